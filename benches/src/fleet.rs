@@ -15,14 +15,14 @@ use nix::unistd::Pid;
 use ollin_consensus::certificates::{self, NewReplica};
 use ollin_protocol::units::ReplicaId;
 
-use crate::order::{Answer, Load, Look, Order, SlotTime, Spec, Timed};
-use crate::proxy::Proxy;
+use crate::proxy::DelayProxy;
+use crate::request::{BenchReplicaSpec, BenchReplicaStatus, BenchRequest, BenchResponse, CallLatencies, Load, SlotTime};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The size of a benchmark cluster, and the delays that are added to its network and disks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Shape {
+pub(crate) struct FleetConfig {
     pub(crate) replicas: u64,
     pub(crate) attesters: u64,
     /// The delay added to every round trip between two replicas.
@@ -30,37 +30,37 @@ pub(crate) struct Shape {
     /// The delay added to every disk sync.
     pub(crate) sync_delay: Duration,
     /// True if connections go through a proxy that counts their bytes, even when no delay is added.
-    pub(crate) counted: bool,
+    pub(crate) counts_bytes: bool,
 }
 
-impl Default for Shape {
+impl Default for FleetConfig {
     fn default() -> Self {
-        Self { replicas: 3, attesters: 500, round_trip: Duration::ZERO, sync_delay: Duration::ZERO, counted: false }
+        Self { replicas: 3, attesters: 500, round_trip: Duration::ZERO, sync_delay: Duration::ZERO, counts_bytes: false }
     }
 }
 
 /// The replica processes of one benchmark cluster. Dropping it kills them, and they also exit when their standard input closes.
 pub(crate) struct Fleet {
     pub(crate) directory: PathBuf,
-    members: BTreeMap<u64, Member>,
-    proxies: Vec<Proxy>,
+    members: BTreeMap<u64, FleetMember>,
+    proxies: Vec<DelayProxy>,
     cluster_id: String,
 }
 
-struct Member {
-    spec: Spec,
-    running: Option<Running>,
+struct FleetMember {
+    spec: BenchReplicaSpec,
+    running: Option<ReplicaPipes>,
 }
 
-struct Running {
+struct ReplicaPipes {
     child: Child,
-    orders: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    requests: ChildStdin,
+    responses: BufReader<ChildStdout>,
 }
 
 impl Fleet {
     /// Starts the replicas and creates the cluster. Returns once there is a leader and every replica has finished recovery.
-    pub(crate) fn start(directory: &Path, shape: Shape) -> Result<Self> {
+    pub(crate) fn start(directory: &Path, shape: FleetConfig) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let ports = free_ports(usize::try_from(shape.replicas)?)?;
         let listens: Vec<(u64, u16)> = (1..).zip(ports).collect();
@@ -69,8 +69,8 @@ impl Fleet {
         for (id, port) in &listens {
             let behind = SocketAddr::from((Ipv4Addr::LOCALHOST, *port));
             let mut address = behind;
-            if shape.counted || !shape.round_trip.is_zero() {
-                let proxy = Proxy::start(0, behind, shape.round_trip / 2)?;
+            if shape.counts_bytes || !shape.round_trip.is_zero() {
+                let proxy = DelayProxy::start(0, behind, shape.round_trip / 2)?;
                 address = proxy.address();
                 proxies.push(proxy);
             }
@@ -81,7 +81,7 @@ impl Fleet {
         // // The heartbeat interval of the one-region timer profile is too short for such a round trip.
         let multi_region = shape.round_trip > Duration::from_millis(15);
         let member = |(id, port): (u64, u16)| {
-            let spec = Spec {
+            let spec = BenchReplicaSpec {
                 id,
                 directory: directory.join(format!("replica-{id}")),
                 certificates: directory.join(format!("certificates/replica-{id}")),
@@ -90,18 +90,18 @@ impl Fleet {
                 multi_region,
                 sync_delay_us: u64::try_from(shape.sync_delay.as_micros()).unwrap_or(u64::MAX),
             };
-            (id, Member { spec, running: None })
+            (id, FleetMember { spec, running: None })
         };
         let members = listens.into_iter().map(member).collect();
         let mut fleet = Self { directory: directory.to_owned(), members, proxies, cluster_id: cluster.cluster_id };
         for id in fleet.ids() {
-            fleet.begin(id)?;
+            fleet.spawn(id)?;
         }
         for id in fleet.ids() {
-            fleet.begun(id)?;
+            fleet.wait_until_open(id)?;
         }
-        fleet.ask(1, &Order::Create)?;
-        fleet.settled()?;
+        fleet.request(1, &BenchRequest::Create)?;
+        fleet.wait_until_settled()?;
         Ok(fleet)
     }
 
@@ -110,24 +110,24 @@ impl Fleet {
     }
 
     /// Returns the number of bytes that the proxies between the replicas have forwarded.
-    pub(crate) fn carried(&self) -> u64 {
-        self.proxies.iter().map(Proxy::carried).sum()
+    pub(crate) fn bytes_forwarded(&self) -> u64 {
+        self.proxies.iter().map(DelayProxy::bytes_forwarded).sum()
     }
 
-    pub(crate) fn data(&self, id: u64) -> PathBuf {
+    pub(crate) fn data_directory(&self, id: u64) -> PathBuf {
         self.directory.join(format!("replica-{id}/data"))
     }
 
-    fn member(&mut self, id: u64) -> Result<&mut Member> {
+    fn member(&mut self, id: u64) -> Result<&mut FleetMember> {
         self.members.get_mut(&id).with_context(|| format!("there is no replica {id}"))
     }
 
-    fn running(&mut self, id: u64) -> Result<&mut Running> {
+    fn running(&mut self, id: u64) -> Result<&mut ReplicaPipes> {
         self.member(id)?.running.as_mut().with_context(|| format!("replica {id} does not run"))
     }
 
     /// Spawns a replica's process, without waiting until it is ready.
-    pub(crate) fn begin(&mut self, id: u64) -> Result<()> {
+    pub(crate) fn spawn(&mut self, id: u64) -> Result<()> {
         let member = self.member(id)?;
         fs::create_dir_all(&member.spec.directory)?;
         let log = File::options().create(true).append(true).open(member.spec.directory.join("log"))?;
@@ -140,43 +140,43 @@ impl Fleet {
             .context("a replica's process")?;
         let orders = child.stdin.take().context("its standard input")?;
         let answers = BufReader::new(child.stdout.take().context("its standard output")?);
-        member.running = Some(Running { child, orders, answers });
+        member.running = Some(ReplicaPipes { child, requests: orders, responses: answers });
         Ok(())
     }
 
     /// Waits until the replica `id` reports that it has opened its signing log.
-    pub(crate) fn begun(&mut self, id: u64) -> Result<()> {
-        let begun = self.answer(id)?;
-        ensure!(matches!(begun, Answer::Done), "replica {id} began with {begun:?}");
+    pub(crate) fn wait_until_open(&mut self, id: u64) -> Result<()> {
+        let begun = self.receive(id)?;
+        ensure!(matches!(begun, BenchResponse::Done), "replica {id} began with {begun:?}");
         Ok(())
     }
 
-    pub(crate) fn tell(&mut self, id: u64, order: &Order) -> Result<()> {
+    pub(crate) fn send(&mut self, id: u64, order: &BenchRequest) -> Result<()> {
         let mut line = serde_json::to_vec(order)?;
         line.push(b'\n');
         let running = self.running(id)?;
-        running.orders.write_all(&line).with_context(|| format!("replica {id} takes no orders"))
+        running.requests.write_all(&line).with_context(|| format!("replica {id} takes no orders"))
     }
 
-    pub(crate) fn answer(&mut self, id: u64) -> Result<Answer> {
+    pub(crate) fn receive(&mut self, id: u64) -> Result<BenchResponse> {
         let mut line = String::new();
-        self.running(id)?.answers.read_line(&mut line)?;
+        self.running(id)?.responses.read_line(&mut line)?;
         ensure!(!line.is_empty(), "replica {id} has ended: see {}", self.directory.join(format!("replica-{id}/log")).display());
         let answer = serde_json::from_str(&line)?;
-        if let Answer::Failed(reason) = answer {
+        if let BenchResponse::Failed(reason) = answer {
             bail!("replica {id}: {reason}");
         }
         Ok(answer)
     }
 
     /// Reads the next response of each replica in `of`, in parallel. Returns each response with the time at which it arrived.
-    pub(crate) fn answers(&mut self, of: &[u64]) -> Result<Vec<(u64, Instant, Answer)>> {
+    pub(crate) fn receive_from_all(&mut self, of: &[u64]) -> Result<Vec<(u64, Instant, BenchResponse)>> {
         let listening = self.members.iter_mut().filter(|(id, _)| of.contains(id));
         let listening = listening.filter_map(|(id, member)| Some((*id, member.running.as_mut()?)));
         std::thread::scope(|scope| {
-            let hear = |(id, running): (u64, &'_ mut Running)| {
+            let hear = |(id, running): (u64, &'_ mut ReplicaPipes)| {
                 let mut line = String::new();
-                running.answers.read_line(&mut line)?;
+                running.responses.read_line(&mut line)?;
                 let heard = Instant::now();
                 let answer = serde_json::from_str(&line).with_context(|| format!("replica {id} answered {line:?}"))?;
                 Ok((id, heard, answer))
@@ -186,35 +186,41 @@ impl Fleet {
         })
     }
 
-    pub(crate) fn ask(&mut self, id: u64, order: &Order) -> Result<Answer> {
-        self.tell(id, order)?;
-        self.answer(id)
+    pub(crate) fn request(&mut self, id: u64, order: &BenchRequest) -> Result<BenchResponse> {
+        self.send(id, order)?;
+        self.receive(id)
     }
 
-    pub(crate) fn look(&mut self, id: u64) -> Result<Look> {
-        let Answer::Look(look) = self.ask(id, &Order::Look)? else { bail!("replica {id} does not say how it is") };
+    pub(crate) fn status(&mut self, id: u64) -> Result<BenchReplicaStatus> {
+        let BenchResponse::Look(look) = self.request(id, &BenchRequest::Look)? else {
+            bail!("replica {id} does not say how it is")
+        };
         Ok(look)
     }
 
     /// Runs `load` on the replica `leader`, and returns the latency of each call.
-    pub(crate) fn load(&mut self, leader: u64, load: Load) -> Result<Timed> {
-        let Answer::Load(timed) = self.ask(leader, &Order::Load(load))? else { bail!("replica {leader} bore no load") };
+    pub(crate) fn load(&mut self, leader: u64, load: Load) -> Result<CallLatencies> {
+        let BenchResponse::Load(timed) = self.request(leader, &BenchRequest::Load(load))? else {
+            bail!("replica {leader} bore no load")
+        };
         Ok(timed)
     }
 
     /// Makes `leader` claim and sign one slot's attestations for `attesters` attesters, and returns the time taken.
-    pub(crate) fn slot(&mut self, leader: u64, attesters: usize) -> Result<SlotTime> {
-        let Answer::Slot(time) = self.ask(leader, &Order::Slot { attesters })? else { bail!("replica {leader} signed no slot") };
+    pub(crate) fn sign_slot(&mut self, leader: u64, attesters: usize) -> Result<SlotTime> {
+        let BenchResponse::Slot(time) = self.request(leader, &BenchRequest::Slot { attesters })? else {
+            bail!("replica {leader} signed no slot")
+        };
         Ok(time)
     }
 
     /// Waits until there is a leader, and every replica has finished recovery and is at most two applied entries behind. Returns
     /// the leader's id.
-    pub(crate) fn settled(&mut self) -> Result<u64> {
-        let until = Instant::now() + PATIENCE;
+    pub(crate) fn wait_until_settled(&mut self) -> Result<u64> {
+        let until = Instant::now() + SETTLE_TIMEOUT;
         let ids = self.ids();
         while Instant::now() < until {
-            let looks = ids.iter().map(|id| Ok((*id, self.look(*id)?))).collect::<Result<Vec<_>>>()?;
+            let looks = ids.iter().map(|id| Ok((*id, self.status(*id)?))).collect::<Result<Vec<_>>>()?;
             if let Some((id, look)) = looks.iter().find(|(_, look)| look.halted.is_some()) {
                 bail!("replica {id} is halted: {look:?}");
             }
@@ -226,7 +232,7 @@ impl Fleet {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        bail!("the cluster did not settle within {} s", PATIENCE.as_secs())
+        bail!("the cluster did not settle within {} s", SETTLE_TIMEOUT.as_secs())
     }
 
     pub(crate) fn pid(&mut self, id: u64) -> Result<u32> {
@@ -239,7 +245,7 @@ impl Fleet {
     }
 
     /// Kills a replica's process if it is still alive, and waits for it to exit.
-    pub(crate) fn bury(&mut self, id: u64) -> Result<()> {
+    pub(crate) fn kill(&mut self, id: u64) -> Result<()> {
         if let Some(mut running) = self.member(id)?.running.take() {
             running.child.kill()?;
             running.child.wait()?;
@@ -248,9 +254,9 @@ impl Fleet {
     }
 
     /// Restarts a replica whose process was killed, and waits until it has opened its signing log.
-    pub(crate) fn revive(&mut self, id: u64) -> Result<()> {
-        self.begin(id)?;
-        self.begun(id)
+    pub(crate) fn restart(&mut self, id: u64) -> Result<()> {
+        self.spawn(id)?;
+        self.wait_until_open(id)
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! `./benches/run` builds and runs this program. The benchmark of claims is typical:
 //!
-//! 1. `main` empties the working directory that `Setting` names, and runs each selected `Question`. A `Question` is one
+//! 1. `main` empties the working directory that `BenchSettings` names, and runs each selected `Benchmark`. A `Benchmark` is one
 //!    benchmark.
 //! 2. The benchmark starts a `Fleet`, a cluster of child processes. Each child is this program again, and runs the real signing
 //!    log (RocksDB and mutual TLS) and the real keystore.
@@ -19,8 +19,7 @@
 #![allow(clippy::print_stdout, reason = "a program that prints figures")]
 
 mod fleet;
-mod floor;
-mod order;
+mod lower_bound;
 mod peer;
 mod plot;
 mod process;
@@ -28,6 +27,7 @@ mod proxy;
 mod question;
 mod replica;
 mod report;
+mod request;
 mod rounds;
 mod sample;
 mod setting;
@@ -39,22 +39,22 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum};
 
-use question::Question;
-use setting::{Peers, Setting, load_average, machine};
+use question::Benchmark;
+use setting::{BenchSettings, OfficialPaths, load_average, machine};
 
 #[derive(Parser)]
 #[command(about = "Measures Ollin's signing log, and its peers in the same run")]
-enum Cli {
+enum BenchCli {
     /// Run the named benchmarks, or all of them if none is named.
-    Run(Run),
+    Run(BenchRunArgs),
     /// Run one replica that takes requests on standard input. `run` starts this command itself.
     #[command(hide = true)]
     Replica { spec: String },
 }
 
 #[derive(clap::Args)]
-struct Run {
-    questions: Vec<Question>,
+struct BenchRunArgs {
+    questions: Vec<Benchmark>,
     /// Working directory for the stores. It must be on a real disk and accessible to the user `postgres`. Its contents are
     /// deleted.
     #[arg(long, default_value = "/var/tmp/ollin-bench")]
@@ -74,9 +74,9 @@ struct Run {
 }
 
 fn main() -> ExitCode {
-    let done = match Cli::parse() {
-        Cli::Run(run) => answer(run),
-        Cli::Replica { spec } => replica_process(&spec),
+    let done = match BenchCli::parse() {
+        BenchCli::Run(run) => run_benchmarks(run),
+        BenchCli::Replica { spec } => replica_process(&spec),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -94,14 +94,14 @@ fn replica_process(spec: &str) -> Result<()> {
     runtime.block_on(replica::run(serde_json::from_str(spec)?))
 }
 
-fn answer(run: Run) -> Result<()> {
-    let peers = run.official.map(|modules| Peers { modules, driver: run.driver });
-    let setting = Setting { directory: run.directory, peers, smoke: run.smoke };
-    let questions = if run.questions.is_empty() { Question::value_variants().to_vec() } else { run.questions };
+fn run_benchmarks(run: BenchRunArgs) -> Result<()> {
+    let peers = run.official.map(|modules| OfficialPaths { modules, driver: run.driver });
+    let setting = BenchSettings { directory: run.directory, peers, smoke: run.smoke };
+    let questions = if run.questions.is_empty() { Benchmark::value_variants().to_vec() } else { run.questions };
     for question in questions {
         setting.prepare()?;
         let before = load_average();
-        let mut section = question.answer(&setting).with_context(|| format!("{question:?}"))?;
+        let mut section = question.run(&setting).with_context(|| format!("{question:?}"))?;
         section.line("");
         section.line(format!("{}; load average {before} before, {} after.", machine(&setting.directory), load_average()));
         println!("== {question:?}\n\n{}", section.text());

@@ -8,15 +8,15 @@ mod postgres;
 use std::process::Child;
 
 pub(crate) use etcd::Etcd;
-pub(crate) use official::{Database, Official};
+pub(crate) use official::{OfficialSignerProcess, SignerInstance};
 pub(crate) use postgres::SignerDatabase;
 
 /// A server process that is killed when this value is dropped.
-struct Server {
+struct ServerProcess {
     child: Child,
 }
 
-impl Drop for Server {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());

@@ -8,7 +8,7 @@ const COLOURS: [RGBColor; 5] =
     [RGBColor(31, 111, 235), RGBColor(209, 36, 47), RGBColor(26, 127, 55), RGBColor(154, 103, 0), RGBColor(130, 80, 223)];
 
 /// One line of a chart.
-pub(crate) struct Line {
+pub(crate) struct ChartLine {
     pub(crate) name: String,
     /// The points, ordered from left to right.
     pub(crate) points: Vec<(f64, f64)>,
@@ -22,7 +22,7 @@ pub(crate) struct Labels {
 }
 
 /// Returns a chart of `lines`. Both axes begin at zero.
-pub(crate) fn svg(labels: &Labels, lines: &[Line]) -> Result<String> {
+pub(crate) fn svg(labels: &Labels, lines: &[ChartLine]) -> Result<String> {
     let points = lines.iter().flat_map(|line| &line.points);
     let (x_end, y_end) = points.fold((1.0, 1.0), |(x_end, y_end), (x, y)| (x.max(x_end), y.max(y_end)));
     let mut text = String::new();
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn every_line_is_named_in_the_legend() {
-        let line = |name: &str, y| Line { name: name.to_owned(), points: vec![(0.0, 0.0), (10.0, y)] };
+        let line = |name: &str, y| ChartLine { name: name.to_owned(), points: vec![(0.0, 0.0), (10.0, y)] };
         let svg = svg(&Labels { title: "t", x: "x", y: "y" }, &[line("first line", 5.0), line("second line", 10.0)]).unwrap();
         assert!(svg.contains("first line") && svg.contains("second line"));
     }

@@ -11,28 +11,28 @@ const TICKS_PER_SECOND: u64 = 100;
 
 /// The current and the peak resident memory of a process, in KiB.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Memory {
+pub(crate) struct ProcessMemory {
     pub(crate) resident_kib: u64,
     pub(crate) peak_kib: u64,
 }
 
 /// Returns the current and the peak resident memory of a process.
-pub(crate) fn memory(pid: u32) -> Result<Memory> {
+pub(crate) fn memory(pid: u32) -> Result<ProcessMemory> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let field = |name: &str| {
         let line = status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name} of {pid}"))?;
         Ok::<_, anyhow::Error>(line.trim().trim_end_matches(" kB").parse()?)
     };
-    Ok(Memory { resident_kib: field("VmRSS:")?, peak_kib: field("VmHWM:")? })
+    Ok(ProcessMemory { resident_kib: field("VmRSS:")?, peak_kib: field("VmHWM:")? })
 }
 
 /// Returns the CPU time that all threads of a process have used so far.
-pub(crate) fn processor(pid: u32) -> Result<Duration> {
+pub(crate) fn cpu_time(pid: u32) -> Result<Duration> {
     Ok(Statistics::read(pid)?.own)
 }
 
 /// Returns the CPU time of a process and of all its descendants, including descendants that have exited.
-pub(crate) fn processor_with_children(pid: u32) -> Result<Duration> {
+pub(crate) fn cpu_time_with_children(pid: u32) -> Result<Duration> {
     let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
     // // A process may exit after it was listed, so read errors are ignored.
     let all: BTreeMap<u32, Statistics> = pids.filter_map(|pid| Some((pid, Statistics::read(pid).ok()?))).collect();
@@ -60,7 +60,7 @@ impl Statistics {
 }
 
 /// Returns the number of bytes that a process has caused to be written to disk.
-pub(crate) fn written(pid: u32) -> Result<u64> {
+pub(crate) fn bytes_written(pid: u32) -> Result<u64> {
     let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
     let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).context("a process's writes")?;
     Ok(line.trim().parse()?)
@@ -76,7 +76,7 @@ mod tests {
         let memory = memory(own).unwrap();
         assert!(memory.resident_kib > 100 && memory.peak_kib >= memory.resident_kib);
         let until = std::time::Instant::now() + Duration::from_secs(5);
-        while processor(own).unwrap().is_zero() {
+        while cpu_time(own).unwrap().is_zero() {
             assert!(std::time::Instant::now() < until);
         }
     }

@@ -12,16 +12,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 /// Maximum number of chunks that are queued in one direction of one connection.
-const PIECES: usize = 4096;
+const MAX_QUEUED_CHUNKS: usize = 4096;
 
 /// A proxy that forwards connections from a loopback port to one target. It runs until the process exits.
 #[derive(Debug)]
-pub(crate) struct Proxy {
+pub(crate) struct DelayProxy {
     address: SocketAddr,
-    carried: Arc<AtomicU64>,
+    bytes_forwarded: Arc<AtomicU64>,
 }
 
-impl Proxy {
+impl DelayProxy {
     /// Starts a proxy on `port`, or on any free port if that is 0. Data is delayed by `delay` in each direction.
     pub(crate) fn start(port: u16, target: SocketAddr, delay: Duration) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).context("a port for a proxy")?;
@@ -34,12 +34,12 @@ impl Proxy {
                 // // If the target refuses the connection, the client's connection is closed too, as it would be without the
                 // proxy.
                 let Ok(far) = TcpStream::connect(target) else { continue };
-                if carry(&near, &far, delay, &counter).is_err() {
+                if forward(&near, &far, delay, &counter).is_err() {
                     drop(near.shutdown(Shutdown::Both));
                 }
             }
         });
-        Ok(Self { address, carried })
+        Ok(Self { address, bytes_forwarded: carried })
     }
 
     pub(crate) const fn address(&self) -> SocketAddr {
@@ -47,12 +47,12 @@ impl Proxy {
     }
 
     /// Returns the number of bytes forwarded so far, in both directions together.
-    pub(crate) fn carried(&self) -> u64 {
-        self.carried.load(Ordering::Relaxed)
+    pub(crate) fn bytes_forwarded(&self) -> u64 {
+        self.bytes_forwarded.load(Ordering::Relaxed)
     }
 }
 
-fn carry(near: &TcpStream, far: &TcpStream, delay: Duration, carried: &Arc<AtomicU64>) -> Result<()> {
+fn forward(near: &TcpStream, far: &TcpStream, delay: Duration, carried: &Arc<AtomicU64>) -> Result<()> {
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;
     for (from, to) in [(near, far), (far, near)] {
@@ -65,7 +65,7 @@ fn carry(near: &TcpStream, far: &TcpStream, delay: Duration, carried: &Arc<Atomi
 /// Copies data from `from` to `to`, delaying each chunk by `delay`. The order of the chunks and the gaps between them are
 /// preserved.
 fn pipe(mut from: TcpStream, mut to: TcpStream, delay: Duration, carried: &AtomicU64) {
-    let (send, due) = mpsc::sync_channel::<(Instant, Vec<u8>)>(PIECES);
+    let (send, due) = mpsc::sync_channel::<(Instant, Vec<u8>)>(MAX_QUEUED_CHUNKS);
     let Ok(from_end) = from.try_clone() else { return };
     let writing = thread::spawn(move || {
         while let Ok((at, piece)) = due.recv() {

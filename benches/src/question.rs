@@ -18,12 +18,12 @@ mod throughput;
 
 use anyhow::Result;
 
-use crate::report::Section;
-use crate::setting::Setting;
+use crate::report::ReportSection;
+use crate::setting::BenchSettings;
 
 /// A benchmark that can be selected on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Question {
+pub(crate) enum Benchmark {
     /// Latency and throughput of claims with three and five replicas, compared with etcd and the official signer.
     Claims,
     /// Latency and throughput of claims with added network delay.
@@ -57,8 +57,8 @@ pub(crate) enum Question {
     Growth,
 }
 
-impl Question {
-    pub(crate) fn answer(self, setting: &Setting) -> Result<Section> {
+impl Benchmark {
+    pub(crate) fn run(self, setting: &BenchSettings) -> Result<ReportSection> {
         match self {
             Self::Claims => claims::answer(setting),
             Self::RoundTrips => round_trips::answer(setting),

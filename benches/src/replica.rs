@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use anyhow::{Context, Result, bail};
-use ollin_consensus::{Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Grant, Memory, Parts, SigningLog};
+use ollin_consensus::{
+    Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Grant, RecoveryStatus, SigningLog, SigningLogParts,
+};
 use ollin_keystore::{Keystore, OutletRecord};
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::CheckpointHeader;
@@ -18,7 +20,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::order::{Answer, Load, Look, Order, SlotTime, Spec, Timed};
+use crate::request::{BenchReplicaSpec, BenchReplicaStatus, BenchRequest, BenchResponse, CallLatencies, Load, SlotTime};
 use crate::slow_disk::SlowDisk;
 
 const CHAIN: u64 = 31337;
@@ -26,15 +28,15 @@ const ROLLUP: Address = Address::repeat_byte(0xcc);
 const FLOOR: Slot = Slot::new(5);
 /// The latest slot that may be claimed. It is far beyond any slot that a benchmark reaches.
 const HORIZON: Slot = Slot::new(1 << 40);
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between housekeeping passes, which set the horizon, raise the watermark and drop old payloads.
-const TICK: Duration = Duration::from_millis(250);
+const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of recent slots whose records are kept. It matches a chain that finalizes two epochs behind its tip.
-const KEEP: u64 = 64;
+const KEPT_SLOTS: u64 = 64;
 
 /// The signing log and keystore of this process's replica.
 #[derive(Clone)]
-struct Replica {
+struct BenchReplica {
     log: SigningLog,
     keystore: Arc<Keystore>,
     attesters: Arc<Vec<Address>>,
@@ -44,17 +46,17 @@ struct Replica {
     keep: Arc<AtomicBool>,
 }
 
-/// Runs the replica until it receives `Order::End` or its standard input closes.
-pub(crate) async fn run(spec: Spec) -> Result<()> {
-    let replica = Replica::open(&spec).await?;
+/// Runs the replica until it receives `BenchRequest::End` or its standard input closes.
+pub(crate) async fn run(spec: BenchReplicaSpec) -> Result<()> {
+    let replica = BenchReplica::open(&spec).await?;
     let tick = tokio::spawn(replica.clone().housekeep());
     let mut lines = lines();
-    say(&Answer::Done)?;
+    respond(&BenchResponse::Done)?;
     while let Some(line) = lines.recv().await {
-        let order: Order = serde_json::from_str(&line).with_context(|| format!("an order: {line}"))?;
-        let ends = matches!(order, Order::End);
-        let answer = replica.serve(order).await.unwrap_or_else(|error| Answer::Failed(format!("{error:#}")));
-        say(&answer)?;
+        let order: BenchRequest = serde_json::from_str(&line).with_context(|| format!("an order: {line}"))?;
+        let ends = matches!(order, BenchRequest::End);
+        let answer = replica.serve(order).await.unwrap_or_else(|error| BenchResponse::Failed(format!("{error:#}")));
+        respond(&answer)?;
         if ends {
             break;
         }
@@ -78,7 +80,7 @@ fn lines() -> mpsc::Receiver<String> {
     lines
 }
 
-fn say(answer: &Answer) -> Result<()> {
+fn respond(answer: &BenchResponse) -> Result<()> {
     let mut line = serde_json::to_vec(answer)?;
     line.push(b'\n');
     let mut out = std::io::stdout().lock();
@@ -86,14 +88,14 @@ fn say(answer: &Answer) -> Result<()> {
     Ok(out.flush()?)
 }
 
-impl Replica {
-    async fn open(spec: &Spec) -> Result<Self> {
+impl BenchReplica {
+    async fn open(spec: &BenchReplicaSpec) -> Result<Self> {
         let id = ReplicaId::new(spec.id);
         let listen = ([127, 0, 0, 1], spec.port).into();
         let mut config = ConsensusConfig::new(spec.directory.join("data"), spec.certificates.clone(), id, listen);
         config.set_timers(spec.timers());
         config.anchor_directory = ollin_consensus::default_anchor_directory();
-        let mut parts = Parts::of(&config)?;
+        let mut parts = SigningLogParts::of(&config)?;
         if spec.sync_delay_us > 0 {
             parts.disk = Box::new(SlowDisk::new(parts.disk, Duration::from_micros(spec.sync_delay_us)));
         }
@@ -108,13 +110,13 @@ impl Replica {
             next: Arc::default(),
             keep: Arc::default(),
         };
-        replica.number_on();
+        replica.skip_claimed_slots();
         Ok(replica)
     }
 
     /// Moves the duty counter past the highest slot in the log, because another replica may have claimed duties while it was the
     /// leader.
-    fn number_on(&self) {
+    fn skip_claimed_slots(&self) {
         let highest = self.log.duties().iter().map(|(duty, _)| duty.slot.get()).max().unwrap_or(FLOOR.get());
         self.next.fetch_max((highest + 1) * self.attesters.len() as u64, Ordering::Relaxed);
     }
@@ -127,12 +129,12 @@ impl Replica {
             let slot = self.slot(self.next.load(Ordering::Relaxed));
             let acts = self.log.role().borrow().active_term().is_some();
             if acts && !self.keep.load(Ordering::Relaxed) {
-                let deadline = Instant::now() + PATIENCE;
+                let deadline = Instant::now() + REQUEST_TIMEOUT;
                 // // Errors are ignored, because neither command matters if this replica has just lost leadership.
-                drop(self.log.raise_watermark(Slot::new(slot.saturating_sub(KEEP)), deadline).await);
+                drop(self.log.raise_watermark(Slot::new(slot.saturating_sub(KEPT_SLOTS)), deadline).await);
                 drop(self.log.drop_payloads(Slot::new(slot.saturating_sub(3)), deadline).await);
             }
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(HOUSEKEEPING_INTERVAL).await;
         }
     }
 
@@ -140,15 +142,15 @@ impl Replica {
         number / self.attesters.len() as u64
     }
 
-    async fn serve(&self, order: Order) -> Result<Answer> {
+    async fn serve(&self, order: BenchRequest) -> Result<BenchResponse> {
         match order {
-            Order::Create => self.create().await.map(|()| Answer::Done),
-            Order::Look => Ok(Answer::Look(self.look())),
-            Order::Load(load) => self.load(load).await.map(Answer::Load),
-            Order::Slot { attesters } => self.sign_slot(attesters).await.map(Answer::Slot),
-            Order::Succeed { old } => self.succeed(old).await,
-            Order::History { slots, keep } => self.history(slots, keep).await.map(|()| Answer::Done),
-            Order::End => Ok(Answer::Done),
+            BenchRequest::Create => self.create().await.map(|()| BenchResponse::Done),
+            BenchRequest::Look => Ok(BenchResponse::Look(self.status())),
+            BenchRequest::Load(load) => self.load(load).await.map(BenchResponse::Load),
+            BenchRequest::Slot { attesters } => self.sign_slot(attesters).await.map(BenchResponse::Slot),
+            BenchRequest::Succeed { old } => self.wait_for_new_leader(old).await,
+            BenchRequest::History { slots, keep } => self.history(slots, keep).await.map(|()| BenchResponse::Done),
+            BenchRequest::End => Ok(BenchResponse::Done),
         }
     }
 
@@ -158,11 +160,11 @@ impl Replica {
         Ok(())
     }
 
-    fn look(&self) -> Look {
+    fn status(&self) -> BenchReplicaStatus {
         let view = self.log.view();
-        Look {
+        BenchReplicaStatus {
             active: self.log.role().borrow().active_term().is_some(),
-            whole: view.memory == Memory::Whole,
+            whole: view.memory == RecoveryStatus::Whole,
             leader: view.leader.map(ReplicaId::get),
             applied: view.applied.map_or(0, |index| index.get()),
             halted: view.halted,
@@ -171,7 +173,7 @@ impl Replica {
     }
 
     async fn claim(&self, duties: Vec<Duty>, payload: DutyPayload) -> Result<Vec<Grant>> {
-        let answers = self.log.claim(vec![ClaimRequest { duties, payload }], Instant::now() + PATIENCE).await?;
+        let answers = self.log.claim(vec![ClaimRequest { duties, payload }], Instant::now() + REQUEST_TIMEOUT).await?;
         answers.into_iter().map(|answer| answer.map_err(|refusal| anyhow::anyhow!("refused: {refusal:?}"))).collect()
     }
 
@@ -182,8 +184,8 @@ impl Replica {
         Ok(Duty { attester: self.attesters[at], slot: Slot::new(self.slot(number)), kind: DutyKind::Attestation })
     }
 
-    async fn load(&self, load: Load) -> Result<Timed> {
-        self.number_on();
+    async fn load(&self, load: Load) -> Result<CallLatencies> {
+        self.skip_claimed_slots();
         let started = Instant::now();
         let until = started + Duration::from_millis(load.millis);
         let mut callers = JoinSet::new();
@@ -191,9 +193,9 @@ impl Replica {
             let replica = self.clone();
             callers.spawn(async move { replica.call_until(until, load.signs).await });
         }
-        let mut all = Timed::default();
+        let mut all = CallLatencies::default();
         while let Some(caller) = callers.join_next().await {
-            let Timed { claim_us, total_us, .. } = caller??;
+            let CallLatencies { claim_us, total_us, .. } = caller??;
             all.claim_us.extend(claim_us);
             all.total_us.extend(total_us);
         }
@@ -201,8 +203,8 @@ impl Replica {
         Ok(all)
     }
 
-    async fn call_until(&self, until: Instant, signs: bool) -> Result<Timed> {
-        let mut timed = Timed::default();
+    async fn call_until(&self, until: Instant, signs: bool) -> Result<CallLatencies> {
+        let mut timed = CallLatencies::default();
         while Instant::now() < until {
             let duty = self.next_duty()?;
             let payload = attestation(duty.slot);
@@ -210,7 +212,7 @@ impl Replica {
             let grant = self.claim(vec![duty], payload).await?.pop().context("one answer for one duty")?;
             timed.claim_us.push(u32::try_from(micros(started))?);
             if signs {
-                self.keystore.sign(grant, Instant::now() + PATIENCE).await?;
+                self.keystore.sign(grant, Instant::now() + REQUEST_TIMEOUT).await?;
             }
             timed.total_us.push(u32::try_from(micros(started))?);
         }
@@ -236,7 +238,7 @@ impl Replica {
         let grants = self.claim_slot(attesters).await?;
         let claim_us = micros(started);
         let asked = grants.len();
-        let signed = self.keystore.sign_all(grants, Instant::now() + PATIENCE).await;
+        let signed = self.keystore.sign_all(grants, Instant::now() + REQUEST_TIMEOUT).await;
         let total_us = micros(started);
         let count = signed.iter().filter(|one| one.is_ok()).count();
         if count != attesters || asked != attesters {
@@ -253,23 +255,23 @@ impl Replica {
         Ok(())
     }
 
-    async fn succeed(&self, old: u64) -> Result<Answer> {
+    async fn wait_for_new_leader(&self, old: u64) -> Result<BenchResponse> {
         let mut role = self.log.role();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < until {
             if role.borrow_and_update().active_term().is_some() {
-                self.number_on();
+                self.skip_claimed_slots();
                 self.claim_slot(1).await?;
-                return Ok(Answer::Succeed { leads: true });
+                return Ok(BenchResponse::Succeed { leads: true });
             }
             if self.log.view().leader.is_some_and(|leader| leader.get() != old && leader != self.log.replica()) {
-                return Ok(Answer::Succeed { leads: false });
+                return Ok(BenchResponse::Succeed { leads: false });
             }
             // // A change of this replica's role wakes the loop at once. Another replica's election is noticed by polling every 5
             // ms.
             drop(tokio::time::timeout(Duration::from_millis(5), role.changed()).await);
         }
-        bail!("no leader but {old} within {} s", PATIENCE.as_secs())
+        bail!("no leader but {old} within {} s", REQUEST_TIMEOUT.as_secs())
     }
 }
 

@@ -7,13 +7,13 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 /// The results of one benchmark, as Markdown text and SVG plots.
-pub(crate) struct Section {
+pub(crate) struct ReportSection {
     name: &'static str,
     text: String,
     plots: Vec<(&'static str, String)>,
 }
 
-impl Section {
+impl ReportSection {
     pub(crate) fn new(name: &'static str) -> Self {
         Self { name, text: String::new(), plots: Vec::new() }
     }

@@ -6,26 +6,26 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 
 use crate::fleet::Fleet;
-use crate::floor::Floor;
-use crate::order::{Load, Timed};
-use crate::report::{Section, ms};
+use crate::lower_bound::LatencyLowerBound;
+use crate::report::{ReportSection, ms};
+use crate::request::{CallLatencies, Load};
 use crate::sample::Figures;
 
 /// The results of all rounds, by measured system and number of callers, with the latency lower bound of each round.
 #[derive(Default)]
 pub(crate) struct Rounds {
     figures: BTreeMap<(String, usize), Vec<Figures>>,
-    floors: Vec<Floor>,
+    floors: Vec<LatencyLowerBound>,
     /// The names of the measured systems, in the order in which they were first added.
     subjects: Vec<String>,
 }
 
 impl Rounds {
-    pub(crate) fn floor(&mut self, floor: Floor) {
+    pub(crate) fn floor(&mut self, floor: LatencyLowerBound) {
         self.floors.push(floor);
     }
 
-    pub(crate) fn add(&mut self, subject: &str, callers: usize, timed: &Timed) -> Result<()> {
+    pub(crate) fn add(&mut self, subject: &str, callers: usize, timed: &CallLatencies) -> Result<()> {
         let figures = Figures::of(timed).with_context(|| format!("{subject}: nothing was measured with {callers} callers"))?;
         self.figures.entry((subject.to_owned(), callers)).or_default().push(figures);
         if !self.subjects.iter().any(|known| known == subject) {
@@ -38,13 +38,13 @@ impl Rounds {
         Figures::median(self.figures.get(&(subject.to_owned(), callers))?)
     }
 
-    pub(crate) fn median_floor(&self) -> Result<Floor> {
-        Floor::median(&self.floors).context("no floor was measured")
+    pub(crate) fn median_floor(&self) -> Result<LatencyLowerBound> {
+        LatencyLowerBound::median(&self.floors).context("no floor was measured")
     }
 
     /// Adds a row for each system and number of callers to the table that [`Self::head`] started. `what` is a prefix for each
     /// row's label.
-    pub(crate) fn rows(&self, what: &str, section: &mut Section) {
+    pub(crate) fn rows(&self, what: &str, section: &mut ReportSection) {
         for subject in &self.subjects {
             for ((_, callers), rounds) in self.figures.iter().filter(|((of, _), _)| of == subject) {
                 let Some(Figures { claim, total, per_second }) = Figures::median(rounds) else { continue };
@@ -63,7 +63,7 @@ impl Rounds {
         }
     }
 
-    pub(crate) fn head(section: &mut Section) {
+    pub(crate) fn head(section: &mut ReportSection) {
         section.head([
             "",
             "callers",
@@ -79,7 +79,7 @@ impl Rounds {
 }
 
 /// Waits until the cluster has a leader and all replicas have caught up, then runs `load` on the leader.
-pub(crate) fn load(fleet: &mut Fleet, load: Load) -> Result<Timed> {
-    let leader = fleet.settled()?;
+pub(crate) fn load(fleet: &mut Fleet, load: Load) -> Result<CallLatencies> {
+    let leader = fleet.wait_until_settled()?;
     fleet.load(leader, load)
 }

@@ -1,6 +1,6 @@
 //! Computes quantiles and medians of measured latencies.
 
-use crate::order::Timed;
+use crate::request::CallLatencies;
 
 /// The latency quantiles and the throughput of one load test.
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Quantiles {
 
 impl Figures {
     /// Computes the quantiles and the throughput of a load test. Returns `None` if no call was measured.
-    pub(crate) fn of(timed: &Timed) -> Option<Self> {
+    pub(crate) fn of(timed: &CallLatencies) -> Option<Self> {
         let count = u64::try_from(timed.claim_us.len()).ok()?;
         Some(Self {
             claim: Quantiles::of(timed.claim_us.clone())?,
@@ -72,12 +72,12 @@ mod tests {
     #[test]
     fn quantiles_are_taken_of_the_sorted_calls_and_the_rate_of_all() {
         let claim_us: Vec<u32> = (0..1000).rev().collect();
-        let timed = Timed { total_us: claim_us.iter().map(|us| us + 10).collect(), claim_us, elapsed_us: 500_000 };
+        let timed = CallLatencies { total_us: claim_us.iter().map(|us| us + 10).collect(), claim_us, elapsed_us: 500_000 };
         let figures = Figures::of(&timed).unwrap();
         assert_eq!(figures.claim, Quantiles { p50_us: 500, p99_us: 990, p999_us: 999 });
         assert_eq!(figures.total, Quantiles { p50_us: 510, p99_us: 1000, p999_us: 1009 });
         assert_eq!(figures.per_second, 2000);
-        assert!(Figures::of(&Timed::default()).is_none());
+        assert!(Figures::of(&CallLatencies::default()).is_none());
     }
 
     #[test]

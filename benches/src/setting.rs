@@ -7,33 +7,33 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
-use crate::order::Load;
-use crate::peer::{Etcd, Official, SignerDatabase};
+use crate::peer::{Etcd, OfficialSignerProcess, SignerDatabase};
+use crate::request::Load;
 
 /// The numbers of concurrent callers with which each load test is run.
 pub(crate) const CALLERS: [usize; 3] = [1, 16, 64];
 
 /// The settings of a benchmark run: its working directory, its reference systems, and its length.
 #[derive(Clone, Debug)]
-pub(crate) struct Setting {
+pub(crate) struct BenchSettings {
     /// The working directory. It must be on a real disk, and is emptied before and after each benchmark.
     pub(crate) directory: PathBuf,
     /// The paths of the official software. With `None`, as in a smoke run, neither etcd nor the official software is measured.
-    pub(crate) peers: Option<Peers>,
+    pub(crate) peers: Option<OfficialPaths>,
     /// True for a very short run that only checks that the benchmarks work. Its figures are meaningless.
     pub(crate) smoke: bool,
 }
 
 /// The paths needed to run the official signer.
 #[derive(Clone, Debug)]
-pub(crate) struct Peers {
+pub(crate) struct OfficialPaths {
     /// The `node_modules` directory with the official packages.
     pub(crate) modules: PathBuf,
     /// The path of `official.mjs`, the script that drives the official signer.
     pub(crate) driver: PathBuf,
 }
 
-impl Setting {
+impl BenchSettings {
     /// Creates an empty working directory. Fails if it is on tmpfs, where a sync costs nothing.
     pub(crate) fn prepare(&self) -> Result<()> {
         if self.directory.exists() {
@@ -51,7 +51,7 @@ impl Setting {
     }
 
     /// Returns the number of repetitions: `full` in a normal run, and 2 in a smoke run.
-    pub(crate) const fn times(&self, full: u64) -> u64 {
+    pub(crate) const fn repetitions(&self, full: u64) -> u64 {
         if self.smoke { 2 } else { full }
     }
 
@@ -60,31 +60,31 @@ impl Setting {
         Load { callers, millis: if self.smoke { 100 } else { 1000 }, signs: true }
     }
 
-    pub(crate) fn at(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
 
     /// Starts an etcd cluster, or returns `None` if this run measures no reference systems.
     pub(crate) fn etcd(&self, name: &str, round_trip: Duration) -> Result<Option<Etcd>> {
-        let start = |_| Etcd::start(&self.at(name), round_trip, crate::replica::payload_bytes());
+        let start = |_| Etcd::start(&self.path(name), round_trip, crate::replica::payload_bytes());
         self.peers.as_ref().map(start).transpose()
     }
 
     /// Starts the official signer and its two databases, with `round_trip` added between them. Returns `None` if this run
     /// measures no reference systems.
-    pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<OfficialSet>> {
+    pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<SignerWithDatabases>> {
         let Some(peers) = &self.peers else { return Ok(None) };
-        let start = |kind, with_standby| SignerDatabase::start(&self.at(&format!("{name}-{kind}")), with_standby);
+        let start = |kind, with_standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), with_standby);
         let databases = [start("alone", false)?, start("with-standby", true)?];
         let urls = [databases[0].url(round_trip)?, databases[1].url(round_trip)?];
-        let signer = Official::start(&self.directory, &peers.driver, &peers.modules, urls)?;
-        Ok(Some(OfficialSet { signer, _databases: databases }))
+        let signer = OfficialSignerProcess::start(&self.directory, &peers.driver, &peers.modules, urls)?;
+        Ok(Some(SignerWithDatabases { signer, _databases: databases }))
     }
 }
 
 /// The official signer with its databases.
-pub(crate) struct OfficialSet {
-    pub(crate) signer: Official,
+pub(crate) struct SignerWithDatabases {
+    pub(crate) signer: OfficialSignerProcess,
     _databases: [SignerDatabase; 2],
 }
 

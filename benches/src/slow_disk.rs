@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{Batch, Disk, DiskError, Record, Table};
+use ollin_consensus::{Disk, DiskBatch, DiskError, StoreTable, TableRecord};
 
 /// A wrapper around the real disk that sleeps after each sync. The written data does not count as durable until the sleep ends.
 pub(crate) struct SlowDisk {
@@ -21,15 +21,15 @@ impl Disk for SlowDisk {
         self.disk.place()
     }
 
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<bytes::Bytes>, DiskError> {
+    fn get(&self, table: StoreTable, key: &[u8]) -> Result<Option<bytes::Bytes>, DiskError> {
         self.disk.get(table, key)
     }
 
-    fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_> {
+    fn scan(&self, table: StoreTable, first: &[u8]) -> Box<dyn Iterator<Item = Result<TableRecord, DiskError>> + '_> {
         self.disk.scan(table, first)
     }
 
-    fn write(&self, batch: Batch) -> Result<(), DiskError> {
+    fn write(&self, batch: DiskBatch) -> Result<(), DiskError> {
         self.disk.write(batch)
     }
 

@@ -7,7 +7,7 @@ use alloy_primitives::{Address, B256, eip191_hash_message};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::ReadError;
+use crate::EvidenceReadError;
 
 /// A checkpoint that one of our attesters proposed, taken from its `CheckpointProposed` log and the `propose` call on L1.
 ///
@@ -41,10 +41,10 @@ impl ChainFact {
     /// Reads a JSON array of facts.
     ///
     /// # Errors
-    /// [`ReadError::Io`] or [`ReadError::ChainFacts`].
-    pub fn read_all(path: &Path) -> Result<Vec<Self>, ReadError> {
-        let bytes = fs::read(path).map_err(|source| ReadError::Io { path: path.to_path_buf(), source })?;
-        serde_json::from_slice(&bytes).map_err(|source| ReadError::ChainFacts { path: path.to_path_buf(), source })
+    /// [`EvidenceReadError::Io`] or [`EvidenceReadError::ChainFacts`].
+    pub fn read_all(path: &Path) -> Result<Vec<Self>, EvidenceReadError> {
+        let bytes = fs::read(path).map_err(|source| EvidenceReadError::Io { path: path.to_path_buf(), source })?;
+        serde_json::from_slice(&bytes).map_err(|source| EvidenceReadError::ChainFacts { path: path.to_path_buf(), source })
     }
 
     /// Returns the signing root of the checkpoint's attestations.

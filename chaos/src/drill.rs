@@ -15,13 +15,13 @@ const PROGRAM: &str = "chaos-drill";
 /// Command-line arguments that are forwarded unchanged to `chaos-drill`.
 #[derive(Args)]
 #[command(disable_help_flag = true)]
-pub(crate) struct PassedOn {
+pub(crate) struct DrillArguments {
     /// The arguments of the subcommand. See `chaos drill --help`.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     words: Vec<OsString>,
 }
 
-impl PassedOn {
+impl DrillArguments {
     /// Replaces this process with `chaos-drill`, running the subcommand `command`.
     ///
     /// # Errors

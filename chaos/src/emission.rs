@@ -11,7 +11,7 @@ use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emission {
     /// The replica, the time, and the position of the line.
-    pub origin: Origin,
+    pub origin: LineOrigin,
     /// The signature or transaction.
     pub emitted: Emitted,
 }
@@ -22,14 +22,14 @@ pub struct Emission {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GossipLine {
     /// The replica, the time, and the position of the line.
-    pub origin: Origin,
+    pub origin: LineOrigin,
     /// The signature, with its duty and root.
-    pub signature: Signature,
+    pub signature: EmittedSignature,
 }
 
 /// The source of an outlet record line: the replica that wrote it, the time, and its position in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Origin {
+pub struct LineOrigin {
     /// The file name of the outlet record.
     pub file: Arc<str>,
     /// The line number in the file, starting at 1.
@@ -44,14 +44,14 @@ pub struct Origin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Emitted {
     /// The keystore returned a signature.
-    Signature(Signature),
+    Signature(EmittedSignature),
     /// A signed transaction was sent to L1.
-    Transaction(Transaction),
+    Transaction(EmittedTransaction),
 }
 
 /// A signature over the root of a duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Signature {
+pub struct EmittedSignature {
     /// The duty that was signed, with its chain and rollup.
     pub key: DutyKey,
     /// The signing root.
@@ -73,9 +73,9 @@ pub struct DutyKey {
 
 /// A signed L1 transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Transaction {
+pub struct EmittedTransaction {
     /// The attempt in the signing log that this transaction was built from.
-    pub attempt: Attempt,
+    pub attempt: AttemptKey,
     /// The rollup contract that the transaction is for.
     pub rollup: Address,
     /// The slot that the transaction was built for.
@@ -88,7 +88,7 @@ pub struct Transaction {
 
 /// The identifier of an attempt to send an L1 transaction: chain, publisher, nonce and attempt number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Attempt {
+pub struct AttemptKey {
     /// L1 chain id.
     pub chain_id: u64,
     /// The L1 account that sends and pays for the transaction.
@@ -99,7 +99,7 @@ pub struct Attempt {
     pub number: u32,
 }
 
-impl Origin {
+impl LineOrigin {
     /// Checks whether this line was written before `other`.
     ///
     /// Lines of the same file are compared by position. Lines of different files are compared by timestamp, which works because
@@ -109,7 +109,7 @@ impl Origin {
     }
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for LineOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "replica {} at {} ms ({}:{})", self.replica, self.time_ms, self.file, self.line)
     }
@@ -130,7 +130,7 @@ impl fmt::Display for DutyKey {
     }
 }
 
-impl fmt::Display for Attempt {
+impl fmt::Display for AttemptKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "attempt {} at nonce {} of publisher {} (chain {})", self.number, self.nonce, self.publisher, self.chain_id)
     }

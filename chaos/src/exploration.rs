@@ -9,14 +9,14 @@ use std::str::FromStr;
 
 use anyhow::Context;
 use clap::Args;
-use ollin_chaos::model::{Outcome, Rule, Switch, World, exhaust, ledger};
+use ollin_chaos::model::{CheckOutcome, ModelConfig, ModelRule, RuleExperiment, exhaust, ledger};
 
 /// The subdirectory of `--histories` that holds the counterexamples of the L1 publishing model.
-const L1: &str = "l1";
+const L1_SUBDIRECTORY: &str = "l1";
 
 /// The arguments of `chaos model`.
 #[derive(Args)]
-pub(crate) struct Exploration {
+pub(crate) struct ModelArguments {
     /// Check the larger model configurations instead of the small ones that the tests use. This takes minutes.
     #[arg(long)]
     full: bool,
@@ -32,32 +32,32 @@ pub(crate) struct Exploration {
     histories: Option<PathBuf>,
 }
 
-impl Exploration {
+impl ModelArguments {
     /// Runs the model checks and prints one line per configuration and per set of dropped rules. Returns exit code 1 if any
     /// result is unexpected.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         if let Some(name) = &self.world {
-            return match name.parse::<ledger::World>() {
-                Ok(world) => self.one(world, L1, ledger::exhaust),
-                Err(_) => {
-                    self.one(name.parse::<World>()?, "", |world, rules: &[Rule]| exhaust(world, rules.iter().copied().collect()))
-                }
+            return match name.parse::<ledger::LedgerConfig>() {
+                Ok(world) => self.check_world(world, L1_SUBDIRECTORY, ledger::exhaust),
+                Err(_) => self.check_world(name.parse::<ModelConfig>()?, "", |world, rules: &[ModelRule]| {
+                    exhaust(world, rules.iter().copied().collect())
+                }),
             };
         }
         let mut as_stated = true;
         println!("every rule followed");
-        for world in if self.full { &World::FULL[..] } else { &World::SHORT[..] } {
-            as_stated &= holds(world.name, &exhaust(*world, Default::default()));
+        for world in if self.full { &ModelConfig::FULL[..] } else { &ModelConfig::SHORT[..] } {
+            as_stated &= report_world(world.name, &exhaust(*world, Default::default()));
         }
-        for world in if self.full { &ledger::World::FULL[..] } else { &ledger::World::SHORT[..] } {
-            as_stated &= holds(world.name, &ledger::exhaust(*world, &[]));
+        for world in if self.full { &ledger::LedgerConfig::FULL[..] } else { &ledger::LedgerConfig::SHORT[..] } {
+            as_stated &= report_world(world.name, &ledger::exhaust(*world, &[]));
         }
         println!("rules dropped{}", if self.full { "" } else { " (two of them only with --full)" });
-        for switch in Switch::ALL.into_iter().filter(|switch| self.full || switch.world.is_short()) {
+        for switch in RuleExperiment::ALL.into_iter().filter(|switch| self.full || switch.world.is_short()) {
             as_stated &= self.judge("", &switch, &switch.search())?;
         }
-        for switch in ledger::SWITCHES {
-            as_stated &= self.judge(L1, &switch, &switch.search())?;
+        for switch in ledger::EXPERIMENTS {
+            as_stated &= self.judge(L1_SUBDIRECTORY, &switch, &switch.search())?;
         }
         println!("{}", if as_stated { "all as stated" } else { "NOT as stated" });
         Ok(exit_code(as_stated))
@@ -65,7 +65,12 @@ impl Exploration {
 
     /// Checks one model configuration without the rules named by `--without`, and prints the steps that lead to a violation, if
     /// any.
-    fn one<W, R, A>(&self, world: W, place: &str, exhaust: impl Fn(W, &[R]) -> Outcome<A>) -> anyhow::Result<ExitCode>
+    fn check_world<W, R, A>(
+        &self,
+        world: W,
+        place: &str,
+        exhaust: impl Fn(W, &[R]) -> CheckOutcome<A>,
+    ) -> anyhow::Result<ExitCode>
     where
         W: Copy + Display,
         R: Clone + Display + FromStr<Err: std::error::Error + Send + Sync + 'static>,
@@ -73,7 +78,7 @@ impl Exploration {
     {
         let rules = self.without.iter().map(|name| name.parse()).collect::<Result<Vec<R>, _>>()?;
         let outcome = exhaust(world, &rules);
-        println!("{}", line(&world.to_string(), &outcome));
+        println!("{}", format_outcome(&world.to_string(), &outcome));
         for step in outcome.violation.iter().flat_map(|violation| &violation.steps) {
             println!("  {step}");
         }
@@ -83,18 +88,18 @@ impl Exploration {
 
     /// Prints and saves the outcome of dropping the rules of `switch`. Returns true if the violated property, if any, is the
     /// expected one.
-    fn judge<W, R, A>(&self, place: &str, switch: &Switch<W, R>, outcome: &Outcome<A>) -> anyhow::Result<bool>
+    fn judge<W, R, A>(&self, place: &str, switch: &RuleExperiment<W, R>, outcome: &CheckOutcome<A>) -> anyhow::Result<bool>
     where
         W: Copy + Display,
         R: Clone + Display,
         A: Clone + Display,
     {
-        println!("{}", line(&format!("{} ({})", switch.name(), switch.world), outcome));
+        println!("{}", format_outcome(&format!("{} ({})", switch.name(), switch.world), outcome));
         self.write(place, switch.world, switch.rules, outcome)?;
         Ok(outcome.violation.as_ref().map(|violation| violation.property) == switch.violates)
     }
 
-    fn write<W, R, A>(&self, place: &str, world: W, rules: &[R], outcome: &Outcome<A>) -> anyhow::Result<()>
+    fn write<W, R, A>(&self, place: &str, world: W, rules: &[R], outcome: &CheckOutcome<A>) -> anyhow::Result<()>
     where
         W: Display,
         R: Clone + Display,
@@ -110,13 +115,13 @@ impl Exploration {
     }
 }
 
-fn holds<A>(name: &str, outcome: &Outcome<A>) -> bool {
-    println!("{}", line(name, outcome));
-    outcome.violation.is_none() && outcome.alive
+fn report_world<A>(name: &str, outcome: &CheckOutcome<A>) -> bool {
+    println!("{}", format_outcome(name, outcome));
+    outcome.violation.is_none() && outcome.made_progress
 }
 
-fn line<A>(name: &str, outcome: &Outcome<A>) -> String {
-    let Outcome { states, depth, elapsed, .. } = outcome;
+fn format_outcome<A>(name: &str, outcome: &CheckOutcome<A>) -> String {
+    let CheckOutcome { states, depth, elapsed, .. } = outcome;
     let found = match &outcome.violation {
         Some(violation) => format!("{} violated in {} steps", violation.property, violation.steps.len()),
         None => "no violation".to_owned(),

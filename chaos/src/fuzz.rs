@@ -3,7 +3,7 @@
 
 use ollin_fuzz::Fuzz;
 
-use crate::{ChainFact, History};
+use crate::{ChainFact, OutletHistory};
 
 #[test]
 fn evidence_is_read_whole_or_refused() {
@@ -16,15 +16,17 @@ fn evidence_is_read_whole_or_refused() {
     let lines = [transaction, &signature.replace("SIG", &"11".repeat(65))].map(|line| line.replace('\n', "") + "\n");
     let seeds = [lines.concat(), lines[0].clone(), lines[1].clone(), lines[1].replace("keystore", "gossip"), "[]".to_owned()]
         .map(String::into_bytes);
-    Fuzz::new("evidence").seeds(seeds).words(&["\"outlet\":\"keystore\"", "\"index\":null", "\n", "\"slot\":"]).run(|bytes| {
-        let mut history = History::default();
-        if history.add_record("file", bytes).is_ok() {
-            let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| *line != b"\n").count();
-            assert_eq!(history.emissions.len() + history.gossip.len() + history.torn_lines, lines, "a line is lost");
-        }
-        if let Ok(facts) = serde_json::from_slice::<Vec<ChainFact>>(bytes) {
-            let text = serde_json::to_vec(&facts).unwrap();
-            assert_eq!(serde_json::from_slice::<Vec<ChainFact>>(&text).unwrap(), facts);
-        }
-    });
+    Fuzz::new("evidence").seeds(seeds).dictionary(&["\"outlet\":\"keystore\"", "\"index\":null", "\n", "\"slot\":"]).run(
+        |bytes| {
+            let mut history = OutletHistory::default();
+            if history.add_record("file", bytes).is_ok() {
+                let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| *line != b"\n").count();
+                assert_eq!(history.emissions.len() + history.gossip.len() + history.torn_lines, lines, "a line is lost");
+            }
+            if let Ok(facts) = serde_json::from_slice::<Vec<ChainFact>>(bytes) {
+                let text = serde_json::to_vec(&facts).unwrap();
+                assert_eq!(serde_json::from_slice::<Vec<ChainFact>>(&text).unwrap(), facts);
+            }
+        },
+    );
 }

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::emission::{Emission, GossipLine, Origin};
-use crate::line::{Event, Line, LineFault};
+use crate::emission::{Emission, GossipLine, LineOrigin};
+use crate::line::{OutletEvent, OutletLine, OutletLineError};
 
 /// The signatures and transactions that left all replicas during a run, across restarts. They are ordered by file name, then by
 /// line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct History {
+pub struct OutletHistory {
     /// The signatures that left a keystore, and the transactions that were sent to L1.
     pub emissions: Vec<Emission>,
     /// The signatures that were gossiped. They are kept apart because gossip only passes on what a keystore has released.
@@ -24,7 +24,7 @@ pub struct History {
 /// nothing.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ReadError {
+pub enum EvidenceReadError {
     /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]
     Io { path: PathBuf, source: io::Error },
@@ -41,27 +41,27 @@ pub enum ReadError {
         file: Arc<str>,
         /// The line number, starting at 1.
         line: usize,
-        source: LineFault,
+        source: OutletLineError,
     },
     /// The file of chain facts is not a valid JSON array of `ChainFact` values.
     #[error("{} holds no chain facts", path.display())]
     ChainFacts { path: PathBuf, source: serde_json::Error },
 }
 
-impl History {
+impl OutletHistory {
     /// Reads every file in `directory` as an outlet record.
     ///
     /// # Errors
-    /// Returns a [`ReadError`] if an entry is not a complete outlet record, or if the directory holds no record.
-    pub fn read(directory: &Path) -> Result<Self, ReadError> {
+    /// Returns a [`EvidenceReadError`] if an entry is not a complete outlet record, or if the directory holds no record.
+    pub fn read(directory: &Path) -> Result<Self, EvidenceReadError> {
         let mut history = Self::default();
         for path in files_of(directory)? {
-            let bytes = fs::read(&path).map_err(|source| ReadError::Io { path: path.clone(), source })?;
+            let bytes = fs::read(&path).map_err(|source| EvidenceReadError::Io { path: path.clone(), source })?;
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             history.add_record(&name, &bytes)?;
         }
         if history.emissions.is_empty() && history.gossip.is_empty() {
-            return Err(ReadError::Empty { path: directory.to_path_buf() });
+            return Err(EvidenceReadError::Empty { path: directory.to_path_buf() });
         }
         Ok(history)
     }
@@ -71,8 +71,8 @@ impl History {
     /// A malformed line is counted as torn by a kill or a full disk if it has no final line feed or is followed by an empty line.
     ///
     /// # Errors
-    /// Returns [`ReadError::Line`] for the first malformed line in any other position.
-    pub fn add_record(&mut self, file: &str, bytes: &[u8]) -> Result<(), ReadError> {
+    /// Returns [`EvidenceReadError::Line`] for the first malformed line in any other position.
+    pub fn add_record(&mut self, file: &str, bytes: &[u8]) -> Result<(), EvidenceReadError> {
         let file: Arc<str> = file.into();
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n').enumerate().peekable();
         while let Some((position, bytes)) = lines.next() {
@@ -81,17 +81,17 @@ impl History {
                 Some(content) => (content, true),
                 None => (bytes, false),
             };
-            match Line::parse(content) {
-                Ok(Line { time_ms, replica, event }) => {
-                    let origin = Origin { file: Arc::clone(&file), line, time_ms, replica };
+            match OutletLine::parse(content) {
+                Ok(OutletLine { time_ms, replica, event }) => {
+                    let origin = LineOrigin { file: Arc::clone(&file), line, time_ms, replica };
                     match event {
-                        Event::Emitted(emitted) => self.emissions.push(Emission { origin, emitted }),
-                        Event::Gossiped(signature) => self.gossip.push(GossipLine { origin, signature }),
+                        OutletEvent::Emitted(emitted) => self.emissions.push(Emission { origin, emitted }),
+                        OutletEvent::Gossiped(signature) => self.gossip.push(GossipLine { origin, signature }),
                     }
                 }
                 Err(_) if content.is_empty() => {}
                 Err(_) if !finished || lines.peek().is_some_and(|(_, next)| *next == b"\n") => self.torn_lines += 1,
-                Err(source) => return Err(ReadError::Line { file, line, source }),
+                Err(source) => return Err(EvidenceReadError::Line { file, line, source }),
             }
         }
         Ok(())
@@ -99,13 +99,13 @@ impl History {
 }
 
 /// Returns the paths of the files in `directory`, sorted by name.
-fn files_of(directory: &Path) -> Result<Vec<PathBuf>, ReadError> {
-    let fault = |source| ReadError::Io { path: directory.to_path_buf(), source };
+fn files_of(directory: &Path) -> Result<Vec<PathBuf>, EvidenceReadError> {
+    let fault = |source| EvidenceReadError::Io { path: directory.to_path_buf(), source };
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory).map_err(fault)? {
         let path = entry.map_err(fault)?.path();
         if !path.is_file() {
-            return Err(ReadError::NotAFile { path });
+            return Err(EvidenceReadError::NotAFile { path });
         }
         paths.push(path);
     }

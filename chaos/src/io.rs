@@ -1,7 +1,7 @@
 //! Injects a disk fault at each file operation (IO point) of a replica and checks the result. An operation can fail, or be torn,
 //! lost or delayed.
 //!
-//! 1. A scripted run ([`life`]) drives the replica under test on real files (RocksDB, anchor, marker). It has two peers, and the
+//! 1. A scripted run ([`scripted_run`]) drives the replica under test on real files (RocksDB, anchor, marker). It has two peers, and the
 //!    network and clock are simulated.
 //! 2. The `ollin-faulty-disk` library, loaded with `LD_PRELOAD`, records each file operation in a [`journal`]. It can also make
 //!    one operation fail.
@@ -15,12 +15,12 @@ pub mod image;
 pub mod inspect;
 pub mod journal;
 pub mod judge;
-pub mod life;
-mod stage;
+pub mod run_event;
+mod sandbox;
+mod scripted_cluster;
+pub mod scripted_run;
 mod tally;
-pub mod told;
 mod wire;
-mod workshop;
 
-pub use campaign::{Campaign, CampaignError, Plan, Sample};
-pub use tally::Tally;
+pub use campaign::{Campaign, CampaignError, DiskFaultPlan, FaultSampling};
+pub use tally::DiskFaultTally;

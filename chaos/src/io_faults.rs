@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Args;
-use ollin_chaos::io::life::{Mishap, Place, Role, Script, play};
-use ollin_chaos::io::{Campaign, Plan, Sample, inspect};
+use ollin_chaos::io::scripted_run::{RunDirectories, RunScript, ScriptedFault, SubjectRole, run_script};
+use ollin_chaos::io::{Campaign, DiskFaultPlan, FaultSampling, inspect};
 
 /// The arguments of `chaos io`, which select the disk faults to inject.
 #[derive(Args)]
@@ -17,7 +17,7 @@ pub(crate) struct IoArguments {
     full: bool,
     /// Test the replica only in this role: leader, follower or recovering.
     #[arg(long)]
-    role: Option<Role>,
+    role: Option<SubjectRole>,
     /// Inject only the fault with this name, as shown in the result table.
     #[arg(long)]
     fault: Option<String>,
@@ -40,7 +40,7 @@ pub(crate) struct IoArguments {
 
 /// The directories that a scripted run of `chaos io` uses.
 #[derive(Args)]
-pub(crate) struct PlaceArguments {
+pub(crate) struct DirectoryArguments {
     /// The directory that holds the replicas' stores.
     #[arg(long)]
     data: PathBuf,
@@ -51,21 +51,21 @@ pub(crate) struct PlaceArguments {
 
 /// The arguments of `chaos io-life`, which executes one scripted run.
 #[derive(Args)]
-pub(crate) struct LifeArguments {
+pub(crate) struct ScriptedRunArguments {
     #[command(flatten)]
-    place: PlaceArguments,
+    place: DirectoryArguments,
     /// The role of the replica under test. If omitted, the replicas start on the existing files and repeat claims that were
     /// granted earlier.
     #[arg(long)]
-    role: Option<Role>,
-    /// A delay or snapshot corruption to inject: `write:SYNC:MS`, `sync:SYNC:MS` or `snapshot:BYTE:BIT`.
+    role: Option<SubjectRole>,
+    /// A delay or snapshot corruption to inject: `write:SYNC_DURATION:MS`, `sync:SYNC_DURATION:MS` or `snapshot:BYTE:BIT`.
     #[arg(long, requires = "role")]
-    mishap: Option<Mishap>,
+    mishap: Option<ScriptedFault>,
 }
 
-impl PlaceArguments {
-    fn place(&self) -> Place {
-        Place { data: self.data.clone(), memory: self.memory.clone() }
+impl DirectoryArguments {
+    fn place(&self) -> RunDirectories {
+        RunDirectories { data: self.data.clone(), memory: self.memory.clone() }
     }
 }
 
@@ -73,9 +73,9 @@ pub(crate) fn io(arguments: &IoArguments) -> anyhow::Result<ExitCode> {
     let started = Instant::now();
     let program = std::env::current_exe()?;
     let layer = arguments.layer.clone().unwrap_or_else(|| program.with_file_name("libollin_faulty_disk.so"));
-    let sample = if arguments.full { Sample::All } else { Sample::OneIn(arguments.one_in.max(1)) };
-    let plan = Plan {
-        roles: arguments.role.map_or(Role::ALL.to_vec(), |role| vec![role]),
+    let sample = if arguments.full { FaultSampling::All } else { FaultSampling::OneIn(arguments.one_in.max(1)) };
+    let plan = DiskFaultPlan {
+        roles: arguments.role.map_or(SubjectRole::ALL.to_vec(), |role| vec![role]),
         fault: arguments.fault.clone(),
         point: arguments.point,
         seed: arguments.seed,
@@ -85,19 +85,19 @@ pub(crate) fn io(arguments: &IoArguments) -> anyhow::Result<ExitCode> {
         Some(threads) => threads.max(1),
         None => std::thread::available_parallelism()?.get(),
     };
-    let tally = Campaign { program, layer, threads }.run(&plan)?;
+    let tally = Campaign { program, preload_library: layer, threads }.run(&plan)?;
     println!("{tally}");
     println!("seed {}, {:.1} s on {threads} threads", arguments.seed, started.elapsed().as_secs_f64());
     Ok(if tally.violations() == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-pub(crate) fn life(arguments: &LifeArguments) -> anyhow::Result<ExitCode> {
-    let script = arguments.role.map_or(Script::Afterwards, |role| Script::Whole { role, mishap: arguments.mishap });
-    play(&arguments.place.place(), script)?;
+pub(crate) fn scripted_run(arguments: &ScriptedRunArguments) -> anyhow::Result<ExitCode> {
+    let script = arguments.role.map_or(RunScript::Afterwards, |role| RunScript::Whole { role, mishap: arguments.mishap });
+    run_script(&arguments.place.place(), script)?;
     Ok(ExitCode::SUCCESS)
 }
 
-pub(crate) fn inspections(arguments: &PlaceArguments) -> anyhow::Result<ExitCode> {
+pub(crate) fn serve_inspections(arguments: &DirectoryArguments) -> anyhow::Result<ExitCode> {
     inspect::serve(&arguments.place())?;
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use crate::invariant::{claimed_checkpoints, gossip_released, no_news_after_wake, one_attempt, one_root, write_ahead};
-use crate::{ChainFact, History, Violation};
+use crate::{ChainFact, OutletHistory, Violation};
 
 /// The behaviour of a signer that signs the same root twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub struct Counts {
 }
 
 /// Runs every oracle that needs no slot schedule. `history` must hold the records of all replicas.
-pub fn judge(history: &History, facts: &[ChainFact], wakes: &[Wake], signer: SignerKind) -> Judgement {
+pub fn judge(history: &OutletHistory, facts: &[ChainFact], wakes: &[Wake], signer: SignerKind) -> Judgement {
     let mut violations = one_root(history, signer);
     violations.extend(write_ahead(history));
     violations.extend(gossip_released(history));
@@ -73,7 +73,7 @@ pub fn judge(history: &History, facts: &[ChainFact], wakes: &[Wake], signer: Sig
 }
 
 impl Counts {
-    fn of(history: &History, facts: &[ChainFact]) -> Self {
+    fn of(history: &OutletHistory, facts: &[ChainFact]) -> Self {
         Self {
             replicas: history.emissions.iter().map(|emission| emission.origin.replica).collect::<BTreeSet<_>>().len(),
             signatures: history.signatures().count(),

@@ -6,7 +6,7 @@
 //! 1. During the run, each replica appends a line to its outlet record before a signature or transaction leaves it (`line.rs`
 //!    defines the format).
 //! 2. The test that ran the scenario reads the cluster's checkpoints from L1, each as a [`ChainFact`].
-//! 3. [`History`] parses the outlet records of all replicas and rejects any malformed record.
+//! 3. [`OutletHistory`] parses the outlet records of all replicas and rejects any malformed record.
 //! 4. [`judge`] passes this evidence to the oracles in [`invariant`]. Each oracle is a pure function that checks one invariant.
 //! 5. The result is a [`Judgement`] that lists every [`Violation`]. A caller that knows the slot schedule also runs
 //!    [`invariant::gossip_in_window`].
@@ -30,14 +30,14 @@ pub mod io;
 mod judge;
 mod line;
 pub mod model;
-mod sample;
+mod shard;
 pub mod simulation;
 mod violation;
 
 pub use chain::ChainFact;
-pub use emission::{Attempt, DutyKey, Emission, Emitted, GossipLine, Origin, Signature, Transaction};
-pub use history::{History, ReadError};
+pub use emission::{AttemptKey, DutyKey, Emission, Emitted, EmittedSignature, EmittedTransaction, GossipLine, LineOrigin};
+pub use history::{EvidenceReadError, OutletHistory};
 pub use judge::{Counts, Judgement, SignerKind, Wake, judge};
-pub use line::LineFault;
-pub use sample::{NoSample, Sample};
+pub use line::OutletLineError;
+pub use shard::{InvalidShard, TestShard};
 pub use violation::Violation;

@@ -5,12 +5,12 @@ use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
 use serde::Deserialize;
 
-use crate::{Attempt, DutyKey, Emitted, Signature, Transaction};
+use crate::{AttemptKey, DutyKey, Emitted, EmittedSignature, EmittedTransaction};
 
 /// An error from parsing one line of an outlet record.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum LineFault {
+pub enum OutletLineError {
     /// The line is not JSON or does not have the expected fields.
     #[error("not an outlet line")]
     Json(#[from] serde_json::Error),
@@ -23,18 +23,18 @@ pub enum LineFault {
 }
 
 /// A parsed line of an outlet record.
-pub(crate) struct Line {
+pub(crate) struct OutletLine {
     pub(crate) time_ms: u64,
     pub(crate) replica: ReplicaId,
-    pub(crate) event: Event,
+    pub(crate) event: OutletEvent,
 }
 
 /// The kind of event that a line records.
-pub(crate) enum Event {
+pub(crate) enum OutletEvent {
     /// A signature left the keystore, or a transaction was sent to L1.
     Emitted(Emitted),
     /// A signature was published or forwarded on the p2p network.
-    Gossiped(Signature),
+    Gossiped(EmittedSignature),
 }
 
 #[derive(Deserialize)]
@@ -89,48 +89,48 @@ enum WireKind {
     SlashingVote,
 }
 
-impl Line {
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, LineFault> {
+impl OutletLine {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, OutletLineError> {
         match serde_json::from_slice(bytes)? {
-            WireLine::Keystore(wire) => wire.parse(|signature| Event::Emitted(Emitted::Signature(signature))),
-            WireLine::Gossip(wire) => wire.parse(Event::Gossiped),
+            WireLine::Keystore(wire) => wire.parse(|signature| OutletEvent::Emitted(Emitted::Signature(signature))),
+            WireLine::Gossip(wire) => wire.parse(OutletEvent::Gossiped),
             WireLine::L1(wire) => Ok(wire.parse()),
         }
     }
 }
 
 impl WireSignature {
-    fn parse(self, event_of: fn(Signature) -> Event) -> Result<Line, LineFault> {
+    fn parse(self, event_of: fn(EmittedSignature) -> OutletEvent) -> Result<OutletLine, OutletLineError> {
         let kind = self.kind.with_index(self.index)?;
         let duty = Duty { attester: self.attester, slot: Slot::new(self.slot), kind };
         let key = DutyKey { chain_id: self.chain_id, rollup: self.rollup, duty };
-        let event = event_of(Signature { key, root: SigningRoot::new(self.root), bytes: self.signature });
-        Ok(Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event })
+        let event = event_of(EmittedSignature { key, root: SigningRoot::new(self.root), bytes: self.signature });
+        Ok(OutletLine { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event })
     }
 }
 
 impl WireTransaction {
-    fn parse(self) -> Line {
+    fn parse(self) -> OutletLine {
         let Self { chain_id, publisher, nonce, attempt: number, .. } = self;
-        let emitted = Emitted::Transaction(Transaction {
-            attempt: Attempt { chain_id, publisher, nonce, number },
+        let emitted = Emitted::Transaction(EmittedTransaction {
+            attempt: AttemptKey { chain_id, publisher, nonce, number },
             rollup: self.rollup,
             slot: Slot::new(self.slot),
             hash: self.transaction,
             root: self.root.map(SigningRoot::new),
         });
-        Line { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event: Event::Emitted(emitted) }
+        OutletLine { time_ms: self.time_ms, replica: ReplicaId::new(self.replica), event: OutletEvent::Emitted(emitted) }
     }
 }
 
 impl WireKind {
-    fn with_index(self, index: Option<u64>) -> Result<DutyKind, LineFault> {
+    fn with_index(self, index: Option<u64>) -> Result<DutyKind, OutletLineError> {
         let kind = match (self, index) {
-            (Self::BlockProposal, None) => return Err(LineFault::IndexMissing),
+            (Self::BlockProposal, None) => return Err(OutletLineError::IndexMissing),
             (Self::BlockProposal, Some(index)) => {
                 return Ok(DutyKind::BlockProposal { index: BlockIndex::new(index) });
             }
-            (_, Some(index)) => return Err(LineFault::IndexUnexpected { index }),
+            (_, Some(index)) => return Err(OutletLineError::IndexUnexpected { index }),
             (Self::CheckpointProposal, None) => DutyKind::CheckpointProposal,
             (Self::Attestation, None) => DutyKind::Attestation,
             (Self::AttestationsAndSigners, None) => DutyKind::AttestationsAndSigners,
@@ -158,19 +158,19 @@ mod tests {
         SIGNATURE.replace("SIG", &"11".repeat(65))
     }
 
-    fn parse(line: &str) -> Result<Line, LineFault> {
-        Line::parse(line.as_bytes())
+    fn parse(line: &str) -> Result<OutletLine, OutletLineError> {
+        OutletLine::parse(line.as_bytes())
     }
 
     #[test]
     fn every_outlet_is_read() {
         let line = parse(&signature()).unwrap();
-        let Event::Emitted(Emitted::Signature(released)) = line.event else { panic!("no signature") };
+        let OutletEvent::Emitted(Emitted::Signature(released)) = line.event else { panic!("no signature") };
         assert_eq!((line.time_ms, line.replica, released.key.duty.slot), (5, ReplicaId::new(2), Slot::new(7)));
         assert_eq!(released.key.duty.kind, DutyKind::BlockProposal { index: BlockIndex::new(0) });
         let gossip = parse(&signature().replace("keystore", "gossip")).unwrap();
-        assert!(matches!(gossip.event, Event::Gossiped(gossiped) if gossiped == released));
-        let Event::Emitted(Emitted::Transaction(transaction)) = parse(TRANSACTION).unwrap().event else {
+        assert!(matches!(gossip.event, OutletEvent::Gossiped(gossiped) if gossiped == released));
+        let OutletEvent::Emitted(Emitted::Transaction(transaction)) = parse(TRANSACTION).unwrap().event else {
             panic!("no transaction")
         };
         assert_eq!((transaction.attempt.nonce, transaction.attempt.number, transaction.root), (3, 1, None));
@@ -179,22 +179,22 @@ mod tests {
     #[test]
     fn unknown_fields_outlets_and_kinds_are_refused() {
         for (from, to) in [(r#""slot":7"#, r#""slot":7,"extra":1"#), ("keystore", "email"), ("block_proposal", "proposal")] {
-            assert!(matches!(parse(&signature().replace(from, to)), Err(LineFault::Json(_))), "{to}");
+            assert!(matches!(parse(&signature().replace(from, to)), Err(OutletLineError::Json(_))), "{to}");
         }
         assert!(parse(&TRANSACTION.replace(r#""slot":7"#, r#""slot":7,"extra":1"#)).is_err());
     }
 
     #[test]
     fn a_missing_field_is_not_taken_for_null() {
-        assert!(matches!(parse(&signature().replace(r#""index":0,"#, "")), Err(LineFault::Json(_))));
-        assert!(matches!(parse(&TRANSACTION.replace(r#","root":null"#, "")), Err(LineFault::Json(_))));
+        assert!(matches!(parse(&signature().replace(r#""index":0,"#, "")), Err(OutletLineError::Json(_))));
+        assert!(matches!(parse(&TRANSACTION.replace(r#","root":null"#, "")), Err(OutletLineError::Json(_))));
     }
 
     #[test]
     fn an_index_belongs_to_block_proposals_alone() {
-        assert!(matches!(parse(&signature().replace(r#""index":0"#, r#""index":null"#)), Err(LineFault::IndexMissing)));
+        assert!(matches!(parse(&signature().replace(r#""index":0"#, r#""index":null"#)), Err(OutletLineError::IndexMissing)));
         let attestation = signature().replace("block_proposal", "attestation");
-        assert!(matches!(parse(&attestation), Err(LineFault::IndexUnexpected { index: 0 })));
+        assert!(matches!(parse(&attestation), Err(OutletLineError::IndexUnexpected { index: 0 })));
     }
 
     #[test]

@@ -18,9 +18,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use ollin_chaos::{ChainFact, History, SignerKind, Wake, judge};
+use ollin_chaos::{ChainFact, OutletHistory, SignerKind, Wake, judge};
 
-use io_faults::{IoArguments, LifeArguments, PlaceArguments};
+use io_faults::{DirectoryArguments, IoArguments, ScriptedRunArguments};
 use simulate::SimulateArguments;
 
 #[derive(Parser)]
@@ -29,13 +29,13 @@ use simulate::SimulateArguments;
     version,
     about = "Judges runs of an Ollin cluster by what left its processes, and explores the model of its signing log"
 )]
-struct Arguments {
+struct ChaosArguments {
     #[command(subcommand)]
-    command: Command,
+    command: ChaosCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum ChaosCommand {
     /// Check the outlet records of a run against the safety invariants. The exit code is 0 without violations, 1 with violations,
     /// and 2 if the evidence cannot be read.
     Judge {
@@ -53,49 +53,49 @@ enum Command {
         varying_signatures: bool,
     },
     /// Model-check the signing log by visiting every state, and show what goes wrong without each safety rule.
-    Model(exploration::Exploration),
+    Model(exploration::ModelArguments),
     /// Plant each known bug in turn, and show which test or oracle catches it.
     Museum(museum::Museum),
     /// Simulate whole clusters under faults, one run per seed. The exit code is 0 without violations and 1 with violations.
     Simulate(SimulateArguments),
     /// Inject a fault into real replicas on a development L1, as many times as requested, and check their outlet records.
-    Drill(drill::PassedOn),
+    Drill(drill::DrillArguments),
     /// Inject faults into real replicas while official signers use them, both with and without companions.
-    Companion(drill::PassedOn),
+    Companion(drill::DrillArguments),
     /// List the available drills.
-    Drills(drill::PassedOn),
+    Drills(drill::DrillArguments),
     /// Run all drills as a release check, and print one summary table.
-    Gate(drill::PassedOn),
+    Gate(drill::DrillArguments),
     /// Print one summary table for the drills of several runs.
-    Tally(drill::PassedOn),
+    Tally(drill::DrillArguments),
     /// Inject disk faults at each file operation of a replica and check the results. The exit code is 0 without violations and 1
     /// with violations.
     Io(IoArguments),
     /// Execute one scripted run of a replica. `chaos io` runs this as a child process.
     #[command(hide = true)]
-    IoLife(LifeArguments),
+    IoLife(ScriptedRunArguments),
     /// Open and summarize a replica's files once for each line of input. `chaos io` runs this as a child process.
     #[command(hide = true)]
-    IoInspect(PlaceArguments),
+    IoInspect(DirectoryArguments),
 }
 
 fn main() -> ExitCode {
-    let result = match Arguments::parse().command {
-        Command::Judge { outlets, chain, wakes, varying_signatures } => {
+    let result = match ChaosArguments::parse().command {
+        ChaosCommand::Judge { outlets, chain, wakes, varying_signatures } => {
             let signer = if varying_signatures { SignerKind::Varying } else { SignerKind::Deterministic };
             run(&outlets, &chain, wakes.as_deref(), signer)
         }
-        Command::Model(exploration) => exploration.run(),
-        Command::Museum(museum) => museum.run(),
-        Command::Simulate(arguments) => simulate::simulate(&arguments),
-        Command::Drill(words) => words.run("drill"),
-        Command::Companion(words) => words.run("companion"),
-        Command::Drills(words) => words.run("drills"),
-        Command::Gate(words) => words.run("gate"),
-        Command::Tally(words) => words.run("tally"),
-        Command::Io(arguments) => io_faults::io(&arguments),
-        Command::IoLife(arguments) => io_faults::life(&arguments),
-        Command::IoInspect(arguments) => io_faults::inspections(&arguments),
+        ChaosCommand::Model(exploration) => exploration.run(),
+        ChaosCommand::Museum(museum) => museum.run(),
+        ChaosCommand::Simulate(arguments) => simulate::simulate(&arguments),
+        ChaosCommand::Drill(words) => words.run("drill"),
+        ChaosCommand::Companion(words) => words.run("companion"),
+        ChaosCommand::Drills(words) => words.run("drills"),
+        ChaosCommand::Gate(words) => words.run("gate"),
+        ChaosCommand::Tally(words) => words.run("tally"),
+        ChaosCommand::Io(arguments) => io_faults::io(&arguments),
+        ChaosCommand::IoLife(arguments) => io_faults::scripted_run(&arguments),
+        ChaosCommand::IoInspect(arguments) => io_faults::serve_inspections(&arguments),
     };
     result.unwrap_or_else(|error| {
         eprintln!("{error:#}");
@@ -104,7 +104,7 @@ fn main() -> ExitCode {
 }
 
 fn run(outlets: &Path, chain: &Path, wakes: Option<&Path>, signer: SignerKind) -> anyhow::Result<ExitCode> {
-    let history = History::read(outlets).context("outlet records")?;
+    let history = OutletHistory::read(outlets).context("outlet records")?;
     let facts = ChainFact::read_all(chain).context("chain facts")?;
     let wakes = wakes.map_or(Ok(Vec::new()), read_wakes).context("pauses")?;
     let judgement = judge(&history, &facts, &wakes, signer);

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::Args;
 use futures::{StreamExt, stream};
-use ollin_chaos::Sample;
+use ollin_chaos::TestShard;
 use serde_json::json;
 use tokio::sync::Mutex;
 
@@ -27,7 +27,7 @@ use artifacts::Artifacts;
 use catalogue::CATALOGUE;
 use exhibit::{Catcher, Exhibit, Planting, Suite};
 use patch::PatchedWorkspace;
-use trial::{Outcome, Trial, run};
+use trial::{Trial, TrialOutcome, run};
 
 /// The options of `chaos museum`, which select the faults to plant and the tests to run against them.
 #[derive(Args)]
@@ -36,11 +36,11 @@ pub(crate) struct Museum {
     #[arg(long)]
     quick: bool,
     /// Plants only this fault. May be repeated.
-    #[arg(long, value_parser = fault)]
+    #[arg(long, value_parser = parse_fault_name)]
     only: Vec<&'static str>,
     /// Plants only a tenth of the faults. The value, 0 to 9, selects which tenth.
     #[arg(long)]
-    sample: Option<Sample>,
+    sample: Option<TestShard>,
     /// A file with the output of `cargo test --no-run --message-format=json`. By default, that command is run now for the whole
     /// workspace.
     #[arg(long)]
@@ -58,9 +58,9 @@ pub(crate) struct Museum {
 }
 
 /// The result of planting one fault, with the outcome and duration of each test that should catch it.
-struct Tried {
+struct ExhibitResult {
     exhibit: &'static Exhibit,
-    outcomes: Vec<(&'static Catcher, Outcome, Duration)>,
+    outcomes: Vec<(&'static Catcher, TrialOutcome, Duration)>,
 }
 
 impl Museum {
@@ -88,7 +88,7 @@ impl Museum {
         let tried = runtime.block_on(self.try_all(&artifacts, &exhibits))?;
         let caught = tried.iter().filter(|tried| tried.is_caught()).count();
         if self.json {
-            let faults: Vec<_> = tried.iter().map(Tried::to_json).collect();
+            let faults: Vec<_> = tried.iter().map(ExhibitResult::to_json).collect();
             println!("{:#}", json!({ "planted": tried.len(), "caught": caught, "faults": faults }));
         } else {
             println!("{} faults planted, {caught} caught, {:.0} s", tried.len(), started.elapsed().as_secs_f64());
@@ -101,7 +101,7 @@ impl Museum {
         exhibit.catchers.iter().filter(|catcher| !self.quick || catcher.is_quick())
     }
 
-    async fn try_all(&self, artifacts: &Artifacts, exhibits: &[&'static Exhibit]) -> anyhow::Result<Vec<Tried>> {
+    async fn try_all(&self, artifacts: &Artifacts, exhibits: &[&'static Exhibit]) -> anyhow::Result<Vec<ExhibitResult>> {
         // Tests that start a cluster are sensitive to timing, so they run one at a time.
         let processors = thread::available_parallelism().context("the number of processors")?.get();
         let workers = if self.quick { processors } else { 1 };
@@ -114,17 +114,17 @@ impl Museum {
         let copy = &Mutex::new(PatchedWorkspace::new(&artifacts.binary(Suite::Guard)?.executable.with_file_name("museum"))?);
         let (green, catchers) = (&green, |exhibit| self.catchers(exhibit).collect::<Vec<_>>());
         let red = stream::iter(exhibits).map(|exhibit| async move {
-            let mut tried = Tried { exhibit, outcomes: Vec::new() };
+            let mut tried = ExhibitResult { exhibit, outcomes: Vec::new() };
             for catcher in catchers(exhibit) {
                 let started = Instant::now();
                 let outcome = match green.get(&catcher.name()) {
                     Some(Ok(sober)) if sober.passed => match run_planted(catcher, exhibit, artifacts, copy).await {
-                        Ok(trial) => Outcome::of(trial, catcher.says()),
-                        Err(error) => Outcome::NotRun(format!("{error:#}")),
+                        Ok(trial) => TrialOutcome::of(trial, catcher.expected_failure()),
+                        Err(error) => TrialOutcome::NotRun(format!("{error:#}")),
                     },
-                    Some(Ok(sober)) => Outcome::RedWithout(sober.output.clone()),
-                    Some(Err(error)) => Outcome::NotRun(format!("{error:#}")),
-                    None => Outcome::NotRun("it was not tried without the fault".to_owned()),
+                    Some(Ok(sober)) => TrialOutcome::FailsWithoutFault(sober.output.clone()),
+                    Some(Err(error)) => TrialOutcome::NotRun(format!("{error:#}")),
+                    None => TrialOutcome::NotRun("it was not tried without the fault".to_owned()),
                 };
                 tried.outcomes.push((catcher, outcome, started.elapsed()));
             }
@@ -142,14 +142,14 @@ impl Museum {
     }
 }
 
-impl Tried {
+impl ExhibitResult {
     fn is_caught(&self) -> bool {
         !self.outcomes.is_empty() && self.outcomes.iter().all(|(_, outcome, _)| outcome.is_caught())
     }
 
     fn print(&self, show: bool) {
         for (catcher, outcome, took) in &self.outcomes {
-            let (word, seconds) = (outcome.word(), took.as_secs_f64());
+            let (word, seconds) = (outcome.label(), took.as_secs_f64());
             let Exhibit { fault, rule, .. } = self.exhibit;
             println!("{word:<14} {rule:<4} {:<28} {} ({seconds:.1} s)", fault.name(), catcher.name());
             if show || !outcome.is_caught() {
@@ -160,11 +160,11 @@ impl Tried {
 
     fn to_json(&self) -> serde_json::Value {
         let catchers = self.outcomes.iter().map(|(catcher, outcome, took)| {
-            json!({ "catcher": catcher.name(), "outcome": outcome.word(), "seconds": took.as_secs_f64() })
+            json!({ "catcher": catcher.name(), "outcome": outcome.label(), "seconds": took.as_secs_f64() })
         });
         let Exhibit { fault, rule, place, .. } = self.exhibit;
         json!({
-            "fault": fault.name(), "what": fault.what(), "rule": rule, "place": place,
+            "fault": fault.name(), "what": fault.description(), "rule": rule, "place": place,
             "caught": self.is_caught(), "catchers": catchers.collect::<Vec<_>>(),
         })
     }
@@ -187,7 +187,7 @@ async fn run_planted(
     }
 }
 
-fn fault(text: &str) -> anyhow::Result<&'static str> {
+fn parse_fault_name(text: &str) -> anyhow::Result<&'static str> {
     let found = CATALOGUE.iter().map(|exhibit| exhibit.fault.name()).find(|name| *name == text);
     found.with_context(|| format!("no fault is called {text}: `chaos museum --list` has them all"))
 }

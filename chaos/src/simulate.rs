@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use anyhow::Context;
 use clap::Args;
-use ollin_chaos::simulation::{Run, Switches, keep_panics_quiet, run};
+use ollin_chaos::simulation::{SimulatedRun, SimulationOptions, keep_panics_quiet, run};
 
 /// The arguments of `chaos simulate`.
 #[derive(Args)]
@@ -35,11 +35,11 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
     keep_panics_quiet();
     let processors = thread::available_parallelism().context("the number of processors")?;
     let threads = if arguments.trace { 1 } else { arguments.threads.unwrap_or(processors.get()) };
-    let switches = Switches { honest_disks: arguments.honest_disks };
+    let switches = SimulationOptions { honest_disks: arguments.honest_disks };
     let started = Instant::now();
     let next = AtomicU64::new(arguments.seeds.start);
-    let (sender, runs) = mpsc::sync_channel::<Run>(threads);
-    let mut totals = Totals::default();
+    let (sender, runs) = mpsc::sync_channel::<SimulatedRun>(threads);
+    let mut totals = SimulationTotals::default();
     thread::scope(|scope| {
         for _ in 0..threads {
             let (sender, next, seeds) = (sender.clone(), &next, &arguments.seeds);
@@ -62,14 +62,14 @@ pub(crate) fn simulate(arguments: &SimulateArguments) -> anyhow::Result<ExitCode
         }
     });
     let seconds = started.elapsed().as_secs_f64();
-    let Totals { runs, failed, events, frames, signatures } = totals;
+    let SimulationTotals { runs, failed, events, frames, signatures } = totals;
     println!("{runs} seeds, {failed} with violations; {events} events, {frames} frames, {signatures} signatures");
     println!("{:.1} seeds/s on {threads} threads, {seconds:.1} s", f64::from(u32::try_from(runs).unwrap_or(u32::MAX)) / seconds);
     Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 #[derive(Default)]
-struct Totals {
+struct SimulationTotals {
     runs: u64,
     failed: u64,
     events: usize,
@@ -77,8 +77,8 @@ struct Totals {
     signatures: usize,
 }
 
-impl Totals {
-    fn add(&mut self, run: &Run) {
+impl SimulationTotals {
+    fn add(&mut self, run: &SimulatedRun) {
         self.runs += 1;
         self.failed += u64::from(!run.findings.is_empty());
         self.events += run.story.events.len();
@@ -87,10 +87,10 @@ impl Totals {
     }
 }
 
-fn show(run: &Run, trace: bool) {
+fn show(run: &SimulatedRun, trace: bool) {
     if trace {
         run.story.events.iter().for_each(|told| println!("{told}"));
-        println!("seed {}: {} frames, hash {:016x}", run.seed, run.story.frame_count, run.story.frames);
+        println!("seed {}: {} frames, hash {:016x}", run.seed, run.story.frame_count, run.story.frame_hash);
     }
     for finding in &run.findings {
         println!("seed {}: {finding}", run.seed);

@@ -9,61 +9,61 @@ mod duties;
 mod evidence;
 mod fault;
 mod host;
+mod inject;
 mod l1;
-mod lead;
-mod look;
+mod leader_policy;
 mod network;
 mod operator;
 pub(crate) mod payload;
 mod plan;
 mod publish;
-mod story;
-mod strike;
+mod supervisor;
+mod trace;
 pub mod verdict;
 
 use std::time::Duration;
 
 use ollin_protocol::units::Slot;
 
-pub use fault::{Fault, Outage, Power};
-pub use l1::Trouble;
+pub use fault::{Outage, Power, SimulatedFault};
+pub use l1::L1EndpointFault;
 pub(crate) use l1::pays_twice;
-pub use operator::Change;
-pub use plan::{Plan, Switches};
-pub use story::{Event, HostId, Lines, Story, Told};
-pub use verdict::{Finding, judge_story};
+pub use operator::SimulatedMemberChange;
+pub use plan::{SimulationOptions, SimulationPlan};
+pub use trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TimedEvent};
+pub use verdict::{SimulationViolation, judge_trace};
 
-use cluster::Cluster;
+use cluster::SimulatedCluster;
 pub use cluster::keep_panics_quiet;
 
 /// The simulated time at which faults may begin. The cluster has been created by then.
-pub const CALM_AT_FIRST: Duration = Duration::from_millis(700);
+pub const FAULTS_START_AT: Duration = Duration::from_millis(700);
 /// The simulated time at which all faults are repaired.
 pub const HEALED_AT: Duration = Duration::from_millis(4700);
 /// The simulated time at which a run ends.
-pub const END: Duration = Duration::from_secs(8);
+pub const RUN_ENDS_AT: Duration = Duration::from_secs(8);
 
 /// The result of simulating one seed.
 #[derive(Debug)]
-pub struct Run {
+pub struct SimulatedRun {
     /// The seed that determined the run.
     pub seed: u64,
     /// The record of all events in the run.
-    pub story: Story,
+    pub story: SimulationTrace,
     /// The violations that the oracles found.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<SimulationViolation>,
 }
 
 /// Generates a fault plan from `seed`, simulates it, and runs the oracles on the result.
-pub fn run(seed: u64, switches: Switches) -> Run {
-    play(seed, &Plan::draw(seed, switches))
+pub fn run(seed: u64, switches: SimulationOptions) -> SimulatedRun {
+    run_plan(seed, &SimulationPlan::generate(seed, switches))
 }
 
 /// Simulates `plan` and runs the oracles on the result. `seed` determines all choices that the plan does not fix.
-pub fn play(seed: u64, plan: &Plan) -> Run {
-    let story = Cluster::new(seed, plan).run(plan);
-    let findings = judge_story(&story);
-    Run { seed, story, findings }
+pub fn run_plan(seed: u64, plan: &SimulationPlan) -> SimulatedRun {
+    let story = SimulatedCluster::new(seed, plan).run(plan);
+    let findings = judge_trace(&story);
+    SimulatedRun { seed, story, findings }
 }
 
 /// Returns the slots whose whole duration, from build start to slot end, falls between `from` and `to` on a correct clock.
@@ -80,45 +80,46 @@ mod tests {
     ///
     /// The clone and the leader then stop, and the original machine resumes with only the third voter. `of_the_third` lists the
     /// faults of that voter.
-    fn a_copy_that_ends_with_the_leader(of_the_third: &[(u64, Fault)]) -> Plan {
+    fn a_copy_that_ends_with_the_leader(of_the_third: &[(u64, SimulatedFault)]) -> SimulationPlan {
         let ms = Duration::from_millis;
-        let copy = Fault::Cloned { host: HostId(2), by: Duration::ZERO, lives: ms(3320), paused: Some(ms(5)) };
-        let others = [(550, copy), (3860, Fault::Kill { host: HostId(1), down: ms(4000) })];
+        let copy = SimulatedFault::Cloned { host: HostId(2), by: Duration::ZERO, lives: ms(3320), paused: Some(ms(5)) };
+        let others = [(550, copy), (3860, SimulatedFault::Kill { host: HostId(1), down: ms(4000) })];
         let mut faults: Vec<_> = others.iter().chain(of_the_third).map(|(at, fault)| (ms(*at), fault.clone())).collect();
         faults.sort_by_key(|(at, _)| *at);
-        Plan { faults, ..Plan::draw(0, Switches::default()).calm() }
+        SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() }
     }
 
-    fn wrong(plan: &Plan) -> Vec<(u64, Vec<Finding>)> {
-        let runs = (0..12).map(|seed| play(seed, plan));
+    fn wrong(plan: &SimulationPlan) -> Vec<(u64, Vec<SimulationViolation>)> {
+        let runs = (0..12).map(|seed| run_plan(seed, plan));
         runs.filter(|run| !run.findings.is_empty()).map(|run| (run.seed, run.findings)).collect()
     }
 
     #[test]
     fn a_machine_that_stood_still_is_not_heard_by_one_that_was_restarted_since_it_heard_the_copy() {
-        let cut = Fault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(880) };
-        let restart = Fault::Kill { host: HostId(3), down: Duration::from_millis(10) };
+        let cut = SimulatedFault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(880) };
+        let restart = SimulatedFault::Kill { host: HostId(3), down: Duration::from_millis(10) };
         let wrong = wrong(&a_copy_that_ends_with_the_leader(&[(3000, cut), (3050, restart)]));
         assert!(wrong.is_empty(), "{wrong:?}");
     }
 
     #[test]
     fn a_machine_that_stood_still_is_not_heard_by_one_that_was_cut_off_when_the_copy_began_to_take_part() {
-        let cut = Fault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(2820) };
+        let cut = SimulatedFault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(2820) };
         let wrong = wrong(&a_copy_that_ends_with_the_leader(&[(1060, cut)]));
         assert!(wrong.is_empty(), "{wrong:?}");
     }
 
     #[test]
     fn the_watermark_passes_what_was_signed_before_a_long_standstill() {
-        let faults = vec![(Duration::from_millis(3200), Fault::Standstill { slots: 80 })];
-        let run = play(0, &Plan { faults, ..Plan::draw(0, Switches::default()).calm() });
+        let faults = vec![(Duration::from_millis(3200), SimulatedFault::Standstill { slots: 80 })];
+        let run =
+            run_plan(0, &SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() });
         assert_eq!(run.findings, []);
         let (mut first_signed, mut watermark, mut oldest) = (None, None, None);
         for told in &run.story.events {
-            if let Event::Signed { duty, .. } = &told.event {
+            if let SimulationEvent::Signed { duty, .. } = &told.event {
                 first_signed.get_or_insert(duty.slot);
-            } else if let Event::Final { bound, lines, .. } = &told.event {
+            } else if let SimulationEvent::Final { bound, lines, .. } = &told.event {
                 (watermark, oldest) = (lines.watermark, bound.iter().map(|(duty, _)| duty.slot).min());
             }
         }
@@ -134,10 +135,13 @@ mod tests {
         let (mut late, mut findings) = (0, Vec::new());
         for host in [1, 2, 3].map(HostId) {
             // Pause the host while it signs for the first slot, so that the other replicas continue without it.
-            let faults = vec![(ms(1780), Fault::Pause { host, down: ms(2700) }), (ms(2700), Fault::Standstill { slots: 80 })];
-            let plan = Plan { faults, ..Plan::draw(0, Switches::default()).calm() };
-            for run in (0..12).map(|seed| play(seed, &plan)) {
-                let is_late = |told: &&Told| matches!(&told.event, Event::Signed { duty, .. } if told.at > ms(4400) && duty.slot < Slot::new(110));
+            let faults = vec![
+                (ms(1780), SimulatedFault::Pause { host, down: ms(2700) }),
+                (ms(2700), SimulatedFault::Standstill { slots: 80 }),
+            ];
+            let plan = SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() };
+            for run in (0..12).map(|seed| run_plan(seed, &plan)) {
+                let is_late = |told: &&TimedEvent| matches!(&told.event, SimulationEvent::Signed { duty, .. } if told.at > ms(4400) && duty.slot < Slot::new(110));
                 late += run.story.events.iter().filter(is_late).count();
                 findings.extend(run.findings);
             }
@@ -149,8 +153,8 @@ mod tests {
     #[test]
     fn nothing_of_a_run_is_left_when_it_has_ended() {
         for seed in 0..4 {
-            let plan = Plan::draw(seed, Switches::default());
-            let cluster = Cluster::new(seed, &plan);
+            let plan = SimulationPlan::generate(seed, SimulationOptions::default());
+            let cluster = SimulatedCluster::new(seed, &plan);
             let recorder = cluster.recorder.clone();
             assert!(cluster.run(&plan).signatures() > 0, "seed {seed}: the logs did nothing");
             assert_eq!(recorder.count(), 1, "seed {seed}: a process's log is still there, and with it its way to the network");
@@ -161,13 +165,13 @@ mod tests {
     fn a_seed_is_one_course_to_the_last_frame_and_breaks_nothing() {
         let mut signatures = 0;
         for seed in 0..4 {
-            let [first, again] = [(), ()].map(|()| run(seed, Switches::default()));
+            let [first, again] = [(), ()].map(|()| run(seed, SimulationOptions::default()));
             assert_eq!(first.findings, [], "seed {seed}");
             signatures += first.story.signatures();
             let told = first.story.events.iter().zip(&again.story.events);
             let parted = told.into_iter().find(|(first, again)| first != again);
             assert!(parted.is_none(), "seed {seed} had two courses: {parted:?}");
-            let frames = [&first, &again].map(|run| (run.story.events.len(), run.story.frame_count, run.story.frames));
+            let frames = [&first, &again].map(|run| (run.story.events.len(), run.story.frame_count, run.story.frame_hash));
             assert_eq!(frames[0], frames[1], "seed {seed} had two courses");
         }
         assert!(signatures > 0, "nothing was signed: this proves nothing");

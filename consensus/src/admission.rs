@@ -12,33 +12,33 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::causes::in_full;
-use crate::chain::Place;
-use crate::halt::Halt;
+use crate::chain::TermIndex;
+use crate::error_chain::format_error_chain;
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
 use crate::membership::{EnlistToken, Member, Retirement};
-use crate::rules::{RulesVersion, Supported};
+use crate::rules::{RulesVersion, SupportedRules};
 use crate::runtime;
-use crate::state::State;
-use crate::store::{Database, Identity, StoreError};
+use crate::state::ReplicatedState;
+use crate::store::{Database, StoreError, StoreIdentity};
 
 /// One replica's report on a certificate, sent to a replica that has started with an empty store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Testimony {
+pub(crate) struct CertificateReport {
     /// The id of the reporting replica's cluster, from its own `cluster.json`.
     pub(crate) cluster: [u8; 16],
     /// True if the reporting replica has a log, which means that a cluster already exists.
     pub(crate) has_log: bool,
-    pub(crate) standing: Standing,
+    pub(crate) standing: CertificateStatus,
     /// The members in the reporting replica's applied state, by Raft id. Empty unless the certificate belongs to a member.
     pub(crate) members: BTreeMap<RaftId, Member>,
     /// The term and index of the log entry that set `members`.
-    pub(crate) set_by: Option<Place>,
+    pub(crate) set_by: Option<TermIndex>,
 }
 
 /// The membership status of a certificate in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Standing {
+pub(crate) enum CertificateStatus {
     Stranger,
     Member {
         id: RaftId,
@@ -53,7 +53,7 @@ pub(crate) enum Standing {
 
 /// The decision on whether an empty store may join, drawn from all the certificate reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
+pub(crate) enum AdmissionDecision {
     /// No replica that responded has a log, so a new cluster may be created.
     Fresh,
     /// The replica was added or healed, and the new store may take the Raft id reserved for it.
@@ -118,7 +118,7 @@ pub enum AdmissionRefusal {
         /// The cluster's current rules version.
         version: RulesVersion,
         /// The rules versions that this binary supports.
-        supported: Supported,
+        supported: SupportedRules,
     },
     /// Another store of the same replica has already taken the reserved Raft id.
     #[error(
@@ -128,16 +128,16 @@ pub enum AdmissionRefusal {
     Taken { replica: ReplicaId, id: RaftId },
 }
 
-impl Testimony {
+impl CertificateReport {
     /// Builds the report on the certificate with this `fingerprint`. Only applied state is used, since a Raft id is reserved
     /// before its member is added.
-    pub(crate) fn of(cluster: [u8; 16], state: &State, has_log: bool, fingerprint: &[u8; 32]) -> Self {
+    pub(crate) fn of(cluster: [u8; 16], state: &ReplicatedState, has_log: bool, fingerprint: &[u8; 32]) -> Self {
         let members = &state.membership().membership.members;
         let newest = members.iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id);
         let standing = match (newest, state.roster().retired_certificate(fingerprint)) {
-            (Some(id), _) => Standing::Member { id, open: state.roster().is_open(id) },
-            (None, Some((id, Retirement { index, .. }))) => Standing::Retired { id, index: *index },
-            (None, None) => Standing::Stranger,
+            (Some(id), _) => CertificateStatus::Member { id, open: state.roster().is_untaken(id) },
+            (None, Some((id, Retirement { index, .. }))) => CertificateStatus::Retired { id, index: *index },
+            (None, None) => CertificateStatus::Stranger,
         };
         let (members, set_by) =
             if newest.is_some() { (members.clone(), state.membership().set_by) } else { (BTreeMap::new(), None) };
@@ -150,26 +150,30 @@ impl Testimony {
 /// Some reports may come from lagging replicas, so the report with the highest Raft id wins. Among reports on the same id, a
 /// removal wins over membership. An id reported as still free wins over one reported as taken, because the log itself decides
 /// when the store tries to take it.
-pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Testimony]) -> Admission {
-    let rank = |standing: &Standing| match standing {
-        Standing::Stranger => (RaftId::default(), 0),
-        Standing::Member { id, open: false } => (*id, 1),
-        Standing::Member { id, open: true } => (*id, 2),
-        Standing::Retired { id, .. } => (*id, 3),
+pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[CertificateReport]) -> AdmissionDecision {
+    let rank = |standing: &CertificateStatus| match standing {
+        CertificateStatus::Stranger => (RaftId::default(), 0),
+        CertificateStatus::Member { id, open: false } => (*id, 1),
+        CertificateStatus::Member { id, open: true } => (*id, 2),
+        CertificateStatus::Retired { id, .. } => (*id, 3),
     };
     let with_log = || testimonies.iter().filter(|one| one.has_log);
     let Some(latest) = with_log().filter(|one| one.cluster == cluster).max_by_key(|one| rank(&one.standing)) else {
-        return with_log().next().map_or(Admission::Fresh, |other| {
+        return with_log().next().map_or(AdmissionDecision::Fresh, |other| {
             let (listed, found) = (hex::encode(cluster), hex::encode(other.cluster));
-            Admission::Refused(AdmissionRefusal::OtherCluster { replica: name, listed, found })
+            AdmissionDecision::Refused(AdmissionRefusal::OtherCluster { replica: name, listed, found })
         });
     };
     match latest.standing {
-        Standing::Member { id, open: true } => Admission::Join { id },
-        Standing::Member { open: false, .. } if planted(Fault::WipedIsFresh) => Admission::Fresh,
-        Standing::Member { id, open: false } => Admission::Refused(AdmissionRefusal::Wiped { replica: name, id }),
-        Standing::Retired { id, index } => Admission::Refused(AdmissionRefusal::Retired { replica: name, id, index }),
-        Standing::Stranger => Admission::Refused(AdmissionRefusal::Stranger { replica: name }),
+        CertificateStatus::Member { id, open: true } => AdmissionDecision::Join { id },
+        CertificateStatus::Member { open: false, .. } if planted(Fault::WipedIsFresh) => AdmissionDecision::Fresh,
+        CertificateStatus::Member { id, open: false } => {
+            AdmissionDecision::Refused(AdmissionRefusal::Wiped { replica: name, id })
+        }
+        CertificateStatus::Retired { id, index } => {
+            AdmissionDecision::Refused(AdmissionRefusal::Retired { replica: name, id, index })
+        }
+        CertificateStatus::Stranger => AdmissionDecision::Refused(AdmissionRefusal::Stranger { replica: name }),
     }
 }
 
@@ -179,14 +183,14 @@ pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Test
 pub(crate) struct Enlistment {
     /// A weak reference, so that the store can close when Raft stops.
     database: Weak<Database>,
-    identity: Identity,
+    identity: StoreIdentity,
     done: Arc<watch::Sender<bool>>,
-    halt: Halt,
+    halt: HaltSwitch,
 }
 
 impl Enlistment {
     /// Creates the flag. `done` is true if the store already has its Raft id.
-    pub(crate) fn new(database: &Arc<Database>, identity: Identity, done: bool, halt: Halt) -> Self {
+    pub(crate) fn new(database: &Arc<Database>, identity: StoreIdentity, done: bool, halt: HaltSwitch) -> Self {
         Self { database: Arc::downgrade(database), identity, done: Arc::new(watch::Sender::new(done)), halt }
     }
 
@@ -196,11 +200,11 @@ impl Enlistment {
 
     /// Durably records the Raft id in the store when a cluster is created. Members that join later get their ids from the log
     /// instead. If the write fails, the replica halts and does not retry.
-    pub(crate) fn found(&self) -> Result<(), StoreError> {
+    pub(crate) fn adopt_founder_id(&self) -> Result<(), StoreError> {
         if !self.is_done() {
-            let adopted = self.database.upgrade().ok_or(StoreError::Closed)?.adopt(&self.identity);
+            let adopted = self.database.upgrade().ok_or(StoreError::Closed)?.write_identity(&self.identity);
             adopted.inspect_err(|error| {
-                self.halt.halt(format!("{}; look at the disk, and start the replica again", in_full(&error)));
+                self.halt.halt(format!("{}; look at the disk, and start the replica again", format_error_chain(&error)));
             })?;
             self.done.send_replace(true);
         }
@@ -221,48 +225,50 @@ mod tests {
     const CLUSTER: [u8; 16] = [7; 16];
     const OWN: ([u8; 16], ReplicaId) = (CLUSTER, NAME);
 
-    fn says(standing: Standing) -> Testimony {
-        Testimony { cluster: CLUSTER, has_log: true, standing, members: BTreeMap::new(), set_by: None }
+    fn says(standing: CertificateStatus) -> CertificateReport {
+        CertificateReport { cluster: CLUSTER, has_log: true, standing, members: BTreeMap::new(), set_by: None }
     }
 
     #[test]
     fn only_where_nobody_has_a_log_may_a_cluster_be_created() {
-        assert_eq!(decide(OWN, &[]), Admission::Fresh);
-        let fresh = Testimony { has_log: false, ..says(Standing::Stranger) };
-        assert_eq!(decide(OWN, std::slice::from_ref(&fresh)), Admission::Fresh);
-        let refused = decide(OWN, &[fresh, says(Standing::Stranger)]);
-        assert_eq!(refused, Admission::Refused(AdmissionRefusal::Stranger { replica: NAME }));
+        assert_eq!(decide(OWN, &[]), AdmissionDecision::Fresh);
+        let fresh = CertificateReport { has_log: false, ..says(CertificateStatus::Stranger) };
+        assert_eq!(decide(OWN, std::slice::from_ref(&fresh)), AdmissionDecision::Fresh);
+        let refused = decide(OWN, &[fresh, says(CertificateStatus::Stranger)]);
+        assert_eq!(refused, AdmissionDecision::Refused(AdmissionRefusal::Stranger { replica: NAME }));
     }
 
     #[test]
     fn a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost() {
-        let open = says(Standing::Member { id: RaftId::new(57), open: true });
-        assert_eq!(decide(OWN, std::slice::from_ref(&open)), Admission::Join { id: RaftId::new(57) });
-        let taken = says(Standing::Member { id: RaftId::new(57), open: false });
-        let wiped = Admission::Refused(AdmissionRefusal::Wiped { replica: NAME, id: RaftId::new(57) });
-        assert_eq!(decide(OWN, &[says(Standing::Stranger), taken.clone()]), wiped);
-        let renewed = says(Standing::Member { id: RaftId::new(90), open: true });
-        assert_eq!(decide(OWN, &[taken, renewed]), Admission::Join { id: RaftId::new(90) });
+        let open = says(CertificateStatus::Member { id: RaftId::new(57), open: true });
+        assert_eq!(decide(OWN, std::slice::from_ref(&open)), AdmissionDecision::Join { id: RaftId::new(57) });
+        let taken = says(CertificateStatus::Member { id: RaftId::new(57), open: false });
+        let wiped = AdmissionDecision::Refused(AdmissionRefusal::Wiped { replica: NAME, id: RaftId::new(57) });
+        assert_eq!(decide(OWN, &[says(CertificateStatus::Stranger), taken.clone()]), wiped);
+        let renewed = says(CertificateStatus::Member { id: RaftId::new(90), open: true });
+        assert_eq!(decide(OWN, &[taken, renewed]), AdmissionDecision::Join { id: RaftId::new(90) });
     }
 
     #[test]
     fn a_cluster_file_of_a_retired_cluster_is_named_and_whoever_is_of_the_own_cluster_counts_first() {
-        let elsewhere = Testimony { cluster: [9; 16], ..says(Standing::Member { id: RaftId::new(57), open: true }) };
+        let elsewhere =
+            CertificateReport { cluster: [9; 16], ..says(CertificateStatus::Member { id: RaftId::new(57), open: true }) };
         let (listed, found) = ("07".repeat(16), "09".repeat(16));
         let refused = AdmissionRefusal::OtherCluster { replica: NAME, listed, found };
-        assert_eq!(decide(OWN, std::slice::from_ref(&elsewhere)), Admission::Refused(refused));
-        let own = says(Standing::Member { id: RaftId::new(60), open: true });
-        assert_eq!(decide(OWN, &[elsewhere.clone(), own]), Admission::Join { id: RaftId::new(60) });
-        let without_log = Testimony { has_log: false, ..elsewhere };
-        assert_eq!(decide(OWN, &[without_log]), Admission::Fresh);
+        assert_eq!(decide(OWN, std::slice::from_ref(&elsewhere)), AdmissionDecision::Refused(refused));
+        let own = says(CertificateStatus::Member { id: RaftId::new(60), open: true });
+        assert_eq!(decide(OWN, &[elsewhere.clone(), own]), AdmissionDecision::Join { id: RaftId::new(60) });
+        let without_log = CertificateReport { has_log: false, ..elsewhere };
+        assert_eq!(decide(OWN, &[without_log]), AdmissionDecision::Fresh);
     }
 
     #[test]
     fn whoever_lags_does_not_outvote_whoever_has_seen_the_removal() {
-        let open = says(Standing::Member { id: RaftId::new(57), open: true });
-        let retired = says(Standing::Retired { id: RaftId::new(57), index: 60 });
+        let open = says(CertificateStatus::Member { id: RaftId::new(57), open: true });
+        let retired = says(CertificateStatus::Retired { id: RaftId::new(57), index: 60 });
         for order in [[open.clone(), retired.clone()], [retired, open]] {
-            let expected = Admission::Refused(AdmissionRefusal::Retired { replica: NAME, id: RaftId::new(57), index: 60 });
+            let expected =
+                AdmissionDecision::Refused(AdmissionRefusal::Retired { replica: NAME, id: RaftId::new(57), index: 60 });
             assert_eq!(decide(OWN, &order), expected);
         }
     }

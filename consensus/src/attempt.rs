@@ -5,7 +5,7 @@
 //! attempts at its nonce carry blobs too. An L1 transaction pool replaces a pending transaction only if all three fees rise (by
 //! 100 % for blobs). The newest attempt therefore wins, in whatever order the attempts reach the pool.
 //!
-//! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals an [`Outcome::ForeignSpend`].
+//! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals an [`NonceOutcome::ForeignSpend`].
 
 mod ledger;
 mod outcome;
@@ -18,7 +18,7 @@ use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
 pub use ledger::{AttemptLedger, MAX_ATTEMPTS, MAX_NONCES, MAX_PUBLISHERS, REMEMBERED_NONCES};
-pub use outcome::Outcome;
+pub use outcome::NonceOutcome;
 
 /// The content of an L1 transaction that a publisher sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -124,13 +124,13 @@ impl PublisherState {
 
     /// Checks whether L1 has already spent a nonce that still has open attempts in the ledger. `count` is the publisher's
     /// transaction count on L1.
-    pub fn is_spent(&self, count: u64) -> bool {
+    pub fn has_spent_open_nonce(&self, count: u64) -> bool {
         self.lowest_open().is_some_and(|(nonce, _)| count > nonce)
     }
 
     /// Checks whether the ledger's next nonce is above `count`, the publisher's transaction count on L1. L1 cannot mine the next
     /// attempt while this gap exists.
-    pub fn is_behind_gap(&self, count: u64) -> bool {
+    pub fn has_nonce_gap(&self, count: u64) -> bool {
         self.next_nonce.is_some_and(|nonce| nonce > count)
     }
 }

@@ -9,39 +9,39 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// The term and index of a log entry. The tuple's ordering matches the way Raft compares logs.
-pub(crate) type Place = (u64, u64);
+pub(crate) type TermIndex = (u64, u64);
 
 /// The hash of the whole log up to and including one entry. It is `SHA-256(previous hash ‖ term ‖ index ‖ entry body)`, with each
 /// number as eight big-endian bytes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Chain([u8; 32]);
+pub(crate) struct EntryHash([u8; 32]);
 
 /// The term, index and chain hash of a log entry. Two logs with the same term and index but different hashes have diverged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) term: u64,
     pub(crate) index: u64,
-    pub(crate) chain: Chain,
+    pub(crate) chain: EntryHash,
 }
 
 /// An in-memory index of the chain hashes of all log entries, and of the last purged entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChainIndex {
     /// The last purged entry, with its chain hash if that is known.
-    base: Option<Base>,
+    base: Option<PurgedEntry>,
     /// The positions of consecutive entries. The first follows `base`, or is the start of the log if nothing was purged.
     entries: VecDeque<Position>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Base {
+pub(crate) struct PurgedEntry {
     pub(crate) term: u64,
     pub(crate) index: u64,
-    pub(crate) chain: Option<Chain>,
+    pub(crate) chain: Option<EntryHash>,
 }
 
-impl Chain {
+impl EntryHash {
     pub(crate) fn extend(self, term: u64, index: u64, body: &[u8]) -> Self {
         let hash = Sha256::new().chain_update(self.0).chain_update(term.to_be_bytes()).chain_update(index.to_be_bytes());
         Self(hash.chain_update(body).finalize().into())
@@ -56,29 +56,29 @@ impl Chain {
     }
 
     /// Returns the first eight bytes of the hash as a big-endian number.
-    pub(crate) fn mark(self) -> u64 {
+    pub(crate) fn prefix_u64(self) -> u64 {
         self.0.iter().take(8).fold(0, |mark, byte| mark << 8 | u64::from(*byte))
     }
 }
 
-impl fmt::Debug for Chain {
+impl fmt::Debug for EntryHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&hex::encode(self.0))
     }
 }
 
-impl fmt::Display for Chain {
+impl fmt::Display for EntryHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&hex::encode(&self.0[..8]))
     }
 }
 
 impl ChainIndex {
-    pub(crate) fn new(base: Option<Base>) -> Self {
+    pub(crate) fn new(base: Option<PurgedEntry>) -> Self {
         Self { base, entries: VecDeque::new() }
     }
 
-    pub(crate) fn base(&self) -> Option<Base> {
+    pub(crate) fn base(&self) -> Option<PurgedEntry> {
         self.base
     }
 
@@ -101,8 +101,8 @@ impl ChainIndex {
 
     /// Returns the last position that this replica has stored, which is its last entry or else its last purged entry. Unlike
     /// `last_position`, it substitutes a zero hash if the purged entry's hash is unknown.
-    pub(crate) fn last_promised(&self) -> Option<Position> {
-        let purged = |base: Base| Position { term: base.term, index: base.index, chain: base.chain.unwrap_or_default() };
+    pub(crate) fn last_stored(&self) -> Option<Position> {
+        let purged = |base: PurgedEntry| Position { term: base.term, index: base.index, chain: base.chain.unwrap_or_default() };
         self.last_position().or_else(|| self.base.map(purged))
     }
 
@@ -119,11 +119,11 @@ impl ChainIndex {
 
     /// Returns the chain hash that the next entry must extend, and the next entry's index. The index is `None` if the log is
     /// empty and was never purged.
-    pub(crate) fn tail(&self) -> (Option<Chain>, Option<u64>) {
+    pub(crate) fn tail(&self) -> (Option<EntryHash>, Option<u64>) {
         match (self.entries.back(), self.base) {
             (Some(last), _) => (Some(last.chain), last.index.checked_add(1)),
             (None, Some(base)) => (base.chain, base.index.checked_add(1)),
-            (None, None) => (Some(Chain::default()), None),
+            (None, None) => (Some(EntryHash::default()), None),
         }
     }
 
@@ -139,7 +139,7 @@ impl ChainIndex {
     }
 
     /// Removes all entries up to and including `base`.
-    pub(crate) fn purge(&mut self, base: Base) {
+    pub(crate) fn purge(&mut self, base: PurgedEntry) {
         while self.entries.front().is_some_and(|first| first.index <= base.index) {
             self.entries.pop_front();
         }
@@ -160,7 +160,7 @@ mod tests {
 
     fn index_of(count: u64) -> ChainIndex {
         let mut index = ChainIndex::default();
-        let mut chain = Chain::default();
+        let mut chain = EntryHash::default();
         for number in 0..count {
             chain = chain.extend(1, number, &[7]);
             index.push(Position { term: 1, index: number, chain });
@@ -170,9 +170,9 @@ mod tests {
 
     #[test]
     fn term_index_and_body_all_enter_the_chain() {
-        let chain = Chain::default().extend(1, 2, b"body");
+        let chain = EntryHash::default().extend(1, 2, b"body");
         for other in [(9, 2, &b"body"[..]), (1, 9, b"body"), (1, 2, b"Body")] {
-            assert_ne!(chain, Chain::default().extend(other.0, other.1, other.2));
+            assert_ne!(chain, EntryHash::default().extend(other.0, other.1, other.2));
         }
         assert_ne!(chain, chain.extend(1, 2, b"body"), "so does what came before");
     }
@@ -182,10 +182,10 @@ mod tests {
         let index = index_of(5);
         let same = index.at(3).unwrap();
         assert!(!index.contradicts(&same));
-        assert!(index.contradicts(&Position { chain: Chain::from_bytes([1; 32]), ..same }));
+        assert!(index.contradicts(&Position { chain: EntryHash::from_bytes([1; 32]), ..same }));
         let unknown = Position { index: 9, ..same };
         assert!(!index.contradicts(&unknown));
-        let other_term = Position { term: 2, chain: Chain::from_bytes([1; 32]), ..same };
+        let other_term = Position { term: 2, chain: EntryHash::from_bytes([1; 32]), ..same };
         assert!(!index.contradicts(&other_term), "Raft resolves this one");
     }
 
@@ -193,7 +193,7 @@ mod tests {
     fn purging_keeps_the_chain_of_the_last_purged_entry() {
         let mut index = index_of(5);
         let third = index.at(3).unwrap();
-        index.purge(Base { term: 1, index: 3, chain: Some(third.chain) });
+        index.purge(PurgedEntry { term: 1, index: 3, chain: Some(third.chain) });
         assert_eq!(index.at(3), Some(third));
         assert_eq!((index.at(2), index.at(4).map(|at| at.index)), (None, Some(4)));
         index.truncate_from(4);

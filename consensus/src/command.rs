@@ -6,21 +6,21 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
+use crate::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
+use crate::checksummed::{self, ChecksummedError};
+use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
 use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
-use crate::sealed::{self, SealError};
 
 /// The version of the command encoding. This build proposes and applies no other version.
 const VERSION: u8 = 4;
 
 /// A command together with the identity of its proposal, as stored in a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Envelope {
+pub struct CommandEnvelope {
     /// The process that proposed the command, and the proposal's sequence number.
-    pub origin: Origin,
+    pub origin: ProposalId,
     /// The command to apply.
     pub command: Command,
 }
@@ -28,7 +28,7 @@ pub struct Envelope {
 /// A unique identifier of one proposal by one process. The reply includes it, so that a process never mistakes the reply to
 /// another proposal for its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
+pub struct ProposalId {
     /// The process that proposed the command.
     pub process: Incarnation,
     /// The proposal's sequence number within the proposing process.
@@ -44,7 +44,7 @@ pub enum Command {
     /// The ledger records an L1 transaction before it is sent.
     Attempt(AttemptRequest),
     /// The ledger records what happened to a publisher's nonce on L1.
-    Outcome(Outcome),
+    Outcome(NonceOutcome),
     /// The log reserves a new Raft id for a replica that is about to be added.
     ReserveId {
         /// The replica that the id is reserved for.
@@ -90,19 +90,19 @@ pub enum Command {
         /// The signature to record.
         signature: Signature,
     },
-    /// The cluster declares, permanently, which family of official nodes it signs for. This command, `Hold`, `GiveBack` and
+    /// The cluster declares, permanently, which family of official nodes it signs for. This command, `HoldRequest`, `GiveBack` and
     /// `Update` need rules version 2.
     Family(Family),
     /// An official node claims a duty and becomes its holder. Both happen in one log entry, so that one entry decides a race
     /// between nodes.
-    Hold(Hold),
+    Hold(HoldRequest),
     /// A holder gives a duty back because it could not sign. The duty stays bound to its root, because the holder's signer may
     /// have signed anyway.
     GiveBack {
         /// The duty that is given back.
         duty: Duty,
         /// The holder's token. The command changes nothing if the current holder has another token.
-        token: Token,
+        token: HolderToken,
     },
     /// An official node reports its signature. The log records it as for `RecordSignature`, and also marks the duty as done.
     /// `RecordSignature` alone cannot mark the duty as done, because a signer's response may never reach a node.
@@ -118,7 +118,7 @@ pub enum Command {
 
 /// The result of applying a command to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum StateMachineReply {
     /// The guard's reply to a command.
     Guard(GuardReply),
     /// The recorded attempt's number at its nonce, or the reason why the ledger refused it.
@@ -146,29 +146,29 @@ pub enum CommandBytesError {
     Version { found: u8 },
     /// The command is unknown to this build, or its bytes are damaged.
     #[error("not a command that this build knows")]
-    Unknown(#[from] SealError),
+    Unknown(#[from] ChecksummedError),
 }
 
-impl Envelope {
+impl CommandEnvelope {
     /// Encodes the envelope as a version byte followed by its postcard encoding.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
-        bytes.extend_from_slice(&sealed::to_bytes(self));
+        bytes.extend_from_slice(&checksummed::to_bytes(self));
         bytes
     }
 
-    /// Reads what [`Envelope::encode`] wrote.
+    /// Reads what [`CommandEnvelope::encode`] wrote.
     ///
     /// # Errors
     /// [`CommandBytesError`] for another version, an unknown command, truncated or trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CommandBytesError> {
         let Some((&version, body)) = bytes.split_first() else {
-            return Err(SealError::Truncated { bytes: 0 }.into());
+            return Err(ChecksummedError::Truncated { bytes: 0 }.into());
         };
         if version != VERSION {
             return Err(CommandBytesError::Version { found: version });
         }
-        Ok(sealed::from_bytes(body)?)
+        Ok(checksummed::from_bytes(body)?)
     }
 }
 
@@ -177,14 +177,14 @@ mod tests {
     use super::*;
     use crate::incarnation::tests::incarnation;
 
-    fn envelope() -> Envelope {
-        let origin = Origin { process: incarnation(1, u64::MAX), sequence: 3 };
-        Envelope { origin, command: Command::Guard(GuardCommand::RaiseFloor { slot: Slot::new(7) }) }
+    fn envelope() -> CommandEnvelope {
+        let origin = ProposalId { process: incarnation(1, u64::MAX), sequence: 3 };
+        CommandEnvelope { origin, command: Command::Guard(GuardCommand::RaiseFloor { slot: Slot::new(7) }) }
     }
 
     #[test]
     fn a_command_is_read_as_it_was_written() {
-        assert_eq!(Envelope::decode(&envelope().encode()), Ok(envelope()));
+        assert_eq!(CommandEnvelope::decode(&envelope().encode()), Ok(envelope()));
     }
 
     #[test]
@@ -192,17 +192,17 @@ mod tests {
         let bytes = envelope().encode();
         let mut newer = bytes.clone();
         newer[0] = VERSION + 1;
-        assert_eq!(Envelope::decode(&newer), Err(CommandBytesError::Version { found: VERSION + 1 }));
+        assert_eq!(CommandEnvelope::decode(&newer), Err(CommandBytesError::Version { found: VERSION + 1 }));
         for length in 0..bytes.len() {
-            assert!(Envelope::decode(&bytes[..length]).is_err(), "cut at {length}");
+            assert!(CommandEnvelope::decode(&bytes[..length]).is_err(), "cut at {length}");
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        assert!(Envelope::decode(&longer).is_err());
-        let origin = sealed::to_bytes(&envelope().origin);
+        assert!(CommandEnvelope::decode(&longer).is_err());
+        let origin = checksummed::to_bytes(&envelope().origin);
         let mut unknown = vec![VERSION];
         unknown.extend_from_slice(&origin);
         unknown.push(99);
-        assert!(matches!(Envelope::decode(&unknown), Err(CommandBytesError::Unknown(_))));
+        assert!(matches!(CommandEnvelope::decode(&unknown), Err(CommandBytesError::Unknown(_))));
     }
 }

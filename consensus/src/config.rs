@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ollin_protocol::units::ReplicaId;
 
-use crate::rules::Supported;
+use crate::rules::SupportedRules;
 
 /// The settings of one replica of the signing log.
 #[derive(Clone, Debug)]
@@ -26,21 +26,21 @@ pub struct ConsensusConfig {
     /// True if the replica may start elections before [`crate::Leadership::set_campaigns`] is first called. The default is
     /// `true`.
     pub campaigns: bool,
-    /// The interval between the leader's heartbeats. The default is that of [`Timers::ONE_REGION`].
+    /// The interval between the leader's heartbeats. The default is that of [`RaftTimers::ONE_REGION`].
     pub heartbeat: Duration,
     /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
     pub election_timeout_min: Duration,
     /// The maximum time that a follower waits before it starts an election. It is also the length of the leader's lease.
     pub election_timeout_max: Duration,
-    /// The rules versions that this replica supports. The default is [`Supported::RELEASED`].
-    pub rules: Supported,
+    /// The rules versions that this replica supports. The default is [`SupportedRules::RELEASED`].
+    pub rules: SupportedRules,
     /// The number of log entries between snapshots. The default is 5000.
     pub snapshot_every: u64,
 }
 
 /// Raft's heartbeat interval and election timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timers {
+pub struct RaftTimers {
     /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
     /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
@@ -49,7 +49,7 @@ pub struct Timers {
     pub election_timeout_max: Duration,
 }
 
-impl Timers {
+impl RaftTimers {
     /// The timers for replicas that are up to 20 ms apart. An election starts about 310 ms after the leader fails, which is the
     /// sum of the lease, the election timeout and the rest of a heartbeat interval.
     pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
@@ -73,7 +73,7 @@ impl Timers {
 /// An invalid setting in a [`ConsensusConfig`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ConfigError {
+pub enum ConsensusConfigError {
     /// A setting's value is outside its allowed range.
     #[error("{key} is {value}, expected {rule}")]
     Value {
@@ -87,7 +87,7 @@ pub enum ConfigError {
 impl ConsensusConfig {
     /// Creates a configuration with the given directories, replica id and address, and defaults for all other settings.
     pub fn new(data_directory: PathBuf, cluster_directory: PathBuf, replica: ReplicaId, listen: SocketAddr) -> Self {
-        let timers = Timers::ONE_REGION;
+        let timers = RaftTimers::ONE_REGION;
         Self {
             data_directory,
             cluster_directory,
@@ -98,22 +98,22 @@ impl ConsensusConfig {
             heartbeat: timers.heartbeat,
             election_timeout_min: timers.election_timeout_min,
             election_timeout_max: timers.election_timeout_max,
-            rules: Supported::RELEASED,
+            rules: SupportedRules::RELEASED,
             snapshot_every: 5000,
         }
     }
 
     /// Sets Raft's timers.
-    pub const fn set_timers(&mut self, timers: Timers) {
-        let Timers { heartbeat, election_timeout_min, election_timeout_max } = timers;
+    pub const fn set_timers(&mut self, timers: RaftTimers) {
+        let RaftTimers { heartbeat, election_timeout_min, election_timeout_max } = timers;
         (self.heartbeat, self.election_timeout_min, self.election_timeout_max) =
             (heartbeat, election_timeout_min, election_timeout_max);
     }
 
     /// Validates the settings and returns every error found.
-    pub fn validate(&self) -> Vec<ConfigError> {
+    pub fn validate(&self) -> Vec<ConsensusConfigError> {
         let mut faults = Vec::new();
-        let mut fault = |key, value: String, rule: String| faults.push(ConfigError::Value { key, value, rule });
+        let mut fault = |key, value: String, rule: String| faults.push(ConsensusConfigError::Value { key, value, rule });
         let milliseconds = |duration: Duration| format!("{} ms", duration.as_millis());
         if !(Duration::from_millis(10)..=Duration::from_secs(5)).contains(&self.heartbeat) {
             fault("heartbeat", milliseconds(self.heartbeat), "10 ms to 5 s".to_owned());

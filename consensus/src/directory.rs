@@ -43,7 +43,7 @@ impl DirectoryLock {
     /// Creates the directory if it is missing, locks it, and writes this process's id to the lock file.
     pub(crate) fn take(path: &Path) -> Result<Self, DirectoryError> {
         let io = |source| DirectoryError::Io { path: path.to_owned(), source };
-        make_durably(path).map_err(io)?;
+        create_dir_durably(path).map_err(io)?;
         let mut options = OpenOptions::new();
         let mut file = options.create(true).truncate(false).read(true).write(true).open(path.join(LOCK_FILE)).map_err(io)?;
         match file.try_lock() {
@@ -103,14 +103,14 @@ pub fn require_unused(path: &Path) -> Result<(), DirectoryError> {
 
 /// Creates a directory and its missing parents so that they survive a power cut. A directory entry is durable only once the
 /// directory that contains it has been synced.
-fn make_durably(path: &Path) -> std::io::Result<()> {
+fn create_dir_durably(path: &Path) -> std::io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing = path.ancestors().skip(1).take_while(|parent| !parent.exists()).count();
     std::fs::create_dir_all(&path)?;
     // Also sync the deepest parent that already existed, because it has a new entry. An earlier process may have created that
     // entry and stopped before syncing it.
     for parent in path.ancestors().skip(1).take(missing + 1) {
-        sync_names(parent)?;
+        sync_directory(parent)?;
     }
     Ok(())
 }
@@ -119,7 +119,7 @@ fn make_durably(path: &Path) -> std::io::Result<()> {
 ///
 /// Two errors are ignored. Permission denied means that this user created neither the directory nor its contents. Invalid input
 /// means that the file system cannot sync directories.
-pub(crate) fn sync_names(directory: &Path) -> std::io::Result<()> {
+pub(crate) fn sync_directory(directory: &Path) -> std::io::Result<()> {
     match File::open(directory).and_then(|opened| opened.sync_all()) {
         Err(error) if !matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => Err(error),
         Ok(()) | Err(_) => Ok(()),
@@ -135,11 +135,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a").join("b").join("c");
         for _ in 0..2 {
-            make_durably(&path).unwrap();
+            create_dir_durably(&path).unwrap();
             assert!(path.is_dir());
         }
         std::fs::write(directory.path().join("file"), "").unwrap();
-        assert!(make_durably(&directory.path().join("file").join("below")).is_err());
+        assert!(create_dir_durably(&directory.path().join("file").join("below")).is_err());
     }
 
     #[test]

@@ -4,26 +4,26 @@ use bytes::Bytes;
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-use crate::chain::{Chain, Place};
+use crate::chain::{EntryHash, TermIndex};
+use crate::checksummed::{self, ChecksummedError};
 use crate::membership::MembershipRecord;
-use crate::sealed::{self, SealError};
 
-/// The version of [`Body`]'s encoding and of the stored entry format.
+/// The version of [`EntryBody`]'s encoding and of the stored entry format.
 const VERSION: u8 = 1;
 /// The size of the header of a stored entry, which is `version ‖ previous chain hash ‖ chain hash`.
 const HEADER_BYTES: usize = 65;
 
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct LogEntry {
     pub(crate) term: u64,
     pub(crate) index: u64,
-    pub(crate) body: Body,
+    pub(crate) body: EntryBody,
 }
 
 /// The contents of a log entry. The position of a variant is part of the format, so append new variants and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Body {
+pub(crate) enum EntryBody {
     /// The entry is the no-op that a new leader writes first.
     Blank,
     /// The entry holds an encoded [`crate::command::Envelope`]. It is decoded only when applied, so that the proposer's exact
@@ -37,7 +37,7 @@ pub(crate) enum Body {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMembership {
     /// The term and index of the log entry that set this membership.
-    pub(crate) set_by: Option<Place>,
+    pub(crate) set_by: Option<TermIndex>,
     pub(crate) membership: MembershipRecord,
 }
 
@@ -45,9 +45,9 @@ pub(crate) struct StoredMembership {
 /// entry's hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredEntry {
-    pub(crate) before: Chain,
-    pub(crate) chain: Chain,
-    pub(crate) entry: Entry,
+    pub(crate) before: EntryHash,
+    pub(crate) chain: EntryHash,
+    pub(crate) entry: LogEntry,
 }
 
 /// An error from decoding or verifying a stored log entry.
@@ -56,7 +56,7 @@ pub(crate) struct StoredEntry {
 pub enum EntryError {
     /// The record is truncated, has another version, or cannot be decoded as an entry.
     #[error(transparent)]
-    Seal(#[from] SealError),
+    Seal(#[from] ChecksummedError),
     /// The entry's contents do not match its stored chain hash.
     #[error("the contents do not match the hash chain")]
     Chain,
@@ -68,15 +68,15 @@ pub enum EntryError {
     Misplaced { term: u64, index: u64 },
 }
 
-impl Entry {
+impl LogEntry {
     /// Computes this entry's chain hash from `before`, the chain hash of the previous entry.
-    pub(crate) fn chain_after(&self, before: Chain) -> Chain {
-        before.extend(self.term, self.index, &sealed::to_bytes(&self.body))
+    pub(crate) fn chain_after(&self, before: EntryHash) -> EntryHash {
+        before.extend(self.term, self.index, &checksummed::to_bytes(&self.body))
     }
 
     /// Encodes the entry for storage as `version ‖ previous chain hash ‖ chain hash ‖ postcard(entry)`.
-    pub(crate) fn to_record(&self, before: Chain, chain: Chain) -> Vec<u8> {
-        let body = sealed::to_bytes(self);
+    pub(crate) fn to_record(&self, before: EntryHash, chain: EntryHash) -> Vec<u8> {
+        let body = checksummed::to_bytes(self);
         let mut record = Vec::with_capacity(HEADER_BYTES + body.len());
         record.push(VERSION);
         record.extend_from_slice(before.as_bytes());
@@ -87,12 +87,12 @@ impl Entry {
 
     /// Decodes the stored entry at `index` and verifies its contents against its chain hash.
     pub(crate) fn from_record(index: u64, record: &[u8]) -> Result<StoredEntry, EntryError> {
-        let truncated = SealError::Truncated { bytes: record.len() };
+        let truncated = ChecksummedError::Truncated { bytes: record.len() };
         let Some((&version, rest)) = record.split_first() else {
             return Err(truncated.into());
         };
         if version != VERSION {
-            return Err(SealError::Version { found: version }.into());
+            return Err(ChecksummedError::Version { found: version }.into());
         }
         let (Some((before, rest)), true) = (rest.split_first_chunk::<32>(), record.len() >= HEADER_BYTES) else {
             return Err(truncated.into());
@@ -100,13 +100,13 @@ impl Entry {
         let Some((chain, body)) = rest.split_first_chunk::<32>() else {
             return Err(truncated.into());
         };
-        let (before, chain) = (Chain::from_bytes(*before), Chain::from_bytes(*chain));
-        let entry: Entry = sealed::from_bytes(body)?;
+        let (before, chain) = (EntryHash::from_bytes(*before), EntryHash::from_bytes(*chain));
+        let entry: LogEntry = checksummed::from_bytes(body)?;
         if entry.index != index {
             return Err(EntryError::Misplaced { term: entry.term, index: entry.index });
         }
         // The chain hash is computed from the re-encoded entry, so the hash check alone would accept a non-canonical encoding.
-        if sealed::to_bytes(&entry) != body {
+        if checksummed::to_bytes(&entry) != body {
             return Err(EntryError::NotCanonical);
         }
         if entry.chain_after(before) != chain && !planted(Fault::EntryUnverified) {
@@ -125,20 +125,20 @@ mod tests {
     use crate::incarnation::tests::raft_ids;
     use crate::membership::Member;
 
-    fn entries() -> Vec<Entry> {
+    fn entries() -> Vec<LogEntry> {
         let member = Member { address: "127.0.0.1:1".to_owned(), fingerprint: [3; 32], ..Member::default() };
         let membership =
             MembershipRecord { configurations: vec![raft_ids([1, 2])], members: BTreeMap::from([(RaftId::new(1), member)]) };
-        let bodies = [Body::Blank, Body::Command(Bytes::from_static(b"command")), Body::Membership(membership)];
-        bodies.into_iter().map(|body| Entry { term: 4, index: 9, body }).collect()
+        let bodies = [EntryBody::Blank, EntryBody::Command(Bytes::from_static(b"command")), EntryBody::Membership(membership)];
+        bodies.into_iter().map(|body| LogEntry { term: 4, index: 9, body }).collect()
     }
 
     #[test]
     fn every_kind_of_entry_is_read_as_it_was_written() {
         for entry in entries() {
-            let before = Chain::from_bytes([5; 32]);
+            let before = EntryHash::from_bytes([5; 32]);
             let chain = entry.chain_after(before);
-            let read = Entry::from_record(9, &entry.to_record(before, chain)).unwrap();
+            let read = LogEntry::from_record(9, &entry.to_record(before, chain)).unwrap();
             assert_eq!(read, StoredEntry { before, chain, entry });
         }
     }
@@ -146,14 +146,14 @@ mod tests {
     #[test]
     fn any_changed_bit_or_cut_of_a_record_is_refused() {
         for entry in entries() {
-            let record = entry.to_record(Chain::default(), entry.chain_after(Chain::default()));
+            let record = entry.to_record(EntryHash::default(), entry.chain_after(EntryHash::default()));
             for position in 0..record.len() {
-                assert!(Entry::from_record(9, &record[..position]).is_err(), "cut at {position}");
+                assert!(LogEntry::from_record(9, &record[..position]).is_err(), "cut at {position}");
                 let mut changed = record.clone();
                 changed[position] ^= 0x10;
-                assert!(Entry::from_record(9, &changed).is_err(), "changed at {position}");
+                assert!(LogEntry::from_record(9, &changed).is_err(), "changed at {position}");
             }
-            assert!(matches!(Entry::from_record(8, &record), Err(EntryError::Misplaced { term: 4, index: 9 })));
+            assert!(matches!(LogEntry::from_record(8, &record), Err(EntryError::Misplaced { term: 4, index: 9 })));
         }
     }
 }

@@ -21,7 +21,7 @@ pub async fn reach(_point: &'static str, _slot: Slot) {}
 pub async fn reach(point: &'static str, slot: Slot) {
     let Some(go) = armed::hit(point, slot) else { return };
     while !go.exists() {
-        tokio::time::sleep(armed::LOOK).await;
+        tokio::time::sleep(armed::POLL_INTERVAL).await;
     }
     tracing::warn!(point, %slot, "failpoint released");
 }
@@ -53,7 +53,7 @@ pub fn hold(point: &'static str) {
     }
     let Some(go) = armed::hit(point, Slot::new(0)) else { return };
     while !go.exists() {
-        std::thread::sleep(armed::LOOK);
+        std::thread::sleep(armed::POLL_INTERVAL);
     }
     tracing::warn!(point, "failpoint released");
 }
@@ -65,7 +65,7 @@ mod armed {
 
     use ollin_protocol::units::Slot;
 
-    pub(super) const LOOK: Duration = Duration::from_millis(5);
+    pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
     /// Returns the block index that the failpoint is armed for, if it is armed for a single block.
     pub(super) fn block(point: &'static str) -> Option<u64> {

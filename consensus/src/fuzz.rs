@@ -18,23 +18,23 @@ use ollin_protocol::units::{L1BlockNumber, ReplicaId, SigningRoot, Slot};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{AttemptContent, AttemptRequest, Fees, Outcome};
+use crate::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome};
 use crate::audit::AuditRecord;
 use crate::audit::file::{AuditCheck, Header, record_line};
-use crate::chain::{Base, Chain, Position};
-use crate::command::{Command, Envelope, Origin};
-use crate::entry::{Body, Entry, EntryError, StoredMembership};
-use crate::holder::Hold;
+use crate::chain::{EntryHash, Position, PurgedEntry};
+use crate::checksummed;
+use crate::command::{Command, CommandEnvelope, ProposalId};
+use crate::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
+use crate::holder::HoldRequest;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
 use crate::membership::{EnlistToken, Member, MemberKind, MembershipRecord};
 use crate::raft::VoteRecord;
-use crate::recovery::{Promise, Seen};
+use crate::recovery::{DurableState, RollCallResponse};
 use crate::rules::RulesVersion;
-use crate::sealed;
 use crate::state::drop_in::tests::{hold, word};
-use crate::state::{ApplyError, State};
-use crate::store::Identity;
+use crate::state::{EntryApplyError, ReplicatedState};
+use crate::store::StoreIdentity;
 
 const ATTESTER: Address = Address::repeat_byte(1);
 const PUBLISHER: Address = Address::repeat_byte(2);
@@ -64,7 +64,7 @@ pub(crate) fn commands() -> Vec<Command> {
     let claim = Claim::native(vec![duty], ROOT, vec![1, 2, 3]);
     let signature = Signature::new(B256::repeat_byte(1), B256::repeat_byte(2), 27).unwrap();
     let held = Duty { attester: PUBLISHER, slot: Slot::new(21), ..duty };
-    let mined = Outcome::Mined {
+    let mined = NonceOutcome::Mined {
         publisher: PUBLISHER,
         nonce: 0,
         tx_hash: B256::repeat_byte(5),
@@ -87,7 +87,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Recover { retired: [9; 16], replica: ReplicaId::new(1), token: EnlistToken::new([8; 16]) },
         Command::Guard(GuardCommand::RaiseWatermark { slot: Slot::new(4) }),
         Command::Guard(GuardCommand::AddAttester { attester: PUBLISHER, usage: Usage::DropIn, floor: Slot::new(20) }),
-        Command::Hold(Hold { duty: held, ..hold(21, 1, "a") }),
+        Command::Hold(HoldRequest { duty: held, ..hold(21, 1, "a") }),
         Command::GiveBack { duty: held, token: word("a") },
         Command::Guard(GuardCommand::ReleaseAttester { attester: ATTESTER, last_slot: Slot::new(30) }),
     ]
@@ -95,43 +95,43 @@ pub(crate) fn commands() -> Vec<Command> {
 
 /// The contents of one entry in a fuzzed log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Step {
+enum FuzzEntry {
     Command(Command),
     Membership(MembershipRecord),
     Blank,
 }
 
-fn steps() -> Vec<Step> {
-    let mut steps = vec![Step::Membership(membership(&[1, 2, 3])), Step::Blank];
-    steps.extend(commands().into_iter().map(Step::Command));
-    steps.extend([Step::Membership(membership(&[1, 2, 3, 7])), Step::Membership(membership(&[1, 2, 7]))]);
+fn steps() -> Vec<FuzzEntry> {
+    let mut steps = vec![FuzzEntry::Membership(membership(&[1, 2, 3])), FuzzEntry::Blank];
+    steps.extend(commands().into_iter().map(FuzzEntry::Command));
+    steps.extend([FuzzEntry::Membership(membership(&[1, 2, 3, 7])), FuzzEntry::Membership(membership(&[1, 2, 7]))]);
     steps
 }
 
-pub(crate) fn entry(index: u64, body: Body) -> Entry {
-    Entry { term: 1, index, body }
+pub(crate) fn entry(index: u64, body: EntryBody) -> LogEntry {
+    LogEntry { term: 1, index, body }
 }
 
-fn command_body(index: u64, command: Command) -> Body {
-    let origin = Origin { process: incarnation(1, 2), sequence: index };
-    Body::Command(Bytes::from(Envelope { origin, command }.encode()))
+fn command_body(index: u64, command: Command) -> EntryBody {
+    let origin = ProposalId { process: incarnation(1, 2), sequence: index };
+    EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode()))
 }
 
-fn body_of(index: u64, step: &Step) -> Body {
+fn body_of(index: u64, step: &FuzzEntry) -> EntryBody {
     match step {
-        Step::Command(command) => command_body(index, command.clone()),
-        Step::Membership(membership) => Body::Membership(membership.clone()),
-        Step::Blank => Body::Blank,
+        FuzzEntry::Command(command) => command_body(index, command.clone()),
+        FuzzEntry::Membership(membership) => EntryBody::Membership(membership.clone()),
+        FuzzEntry::Blank => EntryBody::Blank,
     }
 }
 
 /// Returns a sample log with one entry for each item of `steps()`.
-pub(crate) fn log() -> Vec<Entry> {
+pub(crate) fn log() -> Vec<LogEntry> {
     (0..).zip(&steps()).map(|(index, step)| entry(index, body_of(index, step))).collect()
 }
 
-pub(crate) fn state_after(entries: &[Entry]) -> State {
-    let mut state = State::default();
+pub(crate) fn state_after(entries: &[LogEntry]) -> ReplicatedState {
+    let mut state = ReplicatedState::default();
     for entry in entries {
         state.apply(entry, None).unwrap();
     }
@@ -141,7 +141,7 @@ pub(crate) fn state_after(entries: &[Entry]) -> State {
 /// Returns `body` prefixed with the version byte and a correct checksum.
 pub(crate) fn with_checksum(body: &[u8]) -> Vec<u8> {
     use sha2::{Digest, Sha256};
-    let version = sealed::seal(&())[0];
+    let version = checksummed::encode(&())[0];
     let checksum = Sha256::new().chain_update([version]).chain_update(body).finalize();
     [&[version][..], &checksum, body].concat()
 }
@@ -150,8 +150,8 @@ pub(crate) fn with_checksum(body: &[u8]) -> Vec<u8> {
 /// correct checksum in front.
 pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
     for stored in [bytes, &with_checksum(bytes)] {
-        if let Ok(value) = sealed::open::<T>(stored) {
-            assert_eq!(sealed::open::<T>(&sealed::seal(&value)).as_ref(), Ok(&value));
+        if let Ok(value) = checksummed::decode::<T>(stored) {
+            assert_eq!(checksummed::decode::<T>(&checksummed::encode(&value)).as_ref(), Ok(&value));
         }
     }
 }
@@ -159,64 +159,65 @@ pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(
 #[test]
 fn stored_values_that_are_accepted_are_read_as_they_are_written() {
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
-    let position = Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) };
-    let promise = Promise { vote: Some(vote), last: Some(position) };
-    let identity = Identity {
+    let position = Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) };
+    let promise = DurableState { vote: Some(vote), last: Some(position) };
+    let identity = StoreIdentity {
         cluster: [1; 16],
         name: ReplicaId::new(2),
         id: RaftId::new(2),
         token: Some(EnlistToken::new([3; 16])),
         enlisted: true,
     };
-    let base = Base { term: 1, index: 2, chain: Some(Chain::from_bytes([4; 32])) };
+    let base = PurgedEntry { term: 1, index: 2, chain: Some(EntryHash::from_bytes([4; 32])) };
     let seeds = [
-        sealed::to_bytes(&vote),
-        sealed::to_bytes(&promise),
-        sealed::to_bytes(&identity),
-        sealed::to_bytes(&base),
-        sealed::to_bytes(&Some((1u64, 2u64))),
-        sealed::to_bytes(&("boot id", 7u64, promise)),
-        sealed::seal(&promise),
+        checksummed::to_bytes(&vote),
+        checksummed::to_bytes(&promise),
+        checksummed::to_bytes(&identity),
+        checksummed::to_bytes(&base),
+        checksummed::to_bytes(&Some((1u64, 2u64))),
+        checksummed::to_bytes(&("boot id", 7u64, promise)),
+        checksummed::encode(&promise),
     ];
-    Fuzz::new("sealed").seeds(seeds).longest(1024).run(|bytes| {
+    Fuzz::new("sealed").seeds(seeds).max_input_bytes(1024).run(|bytes| {
         check_sealed::<VoteRecord>(bytes);
-        check_sealed::<Promise>(bytes);
-        check_sealed::<Identity>(bytes);
-        check_sealed::<Base>(bytes);
+        check_sealed::<DurableState>(bytes);
+        check_sealed::<StoreIdentity>(bytes);
+        check_sealed::<PurgedEntry>(bytes);
         check_sealed::<Option<(u64, u64)>>(bytes);
-        check_sealed::<Seen>(bytes);
+        check_sealed::<RollCallResponse>(bytes);
     });
 }
 
 #[test]
 fn a_stored_entry_that_is_accepted_is_spelled_as_it_was_hashed() {
-    let before = Chain::from_bytes([5; 32]);
-    let record = |entry: &Entry| entry.to_record(before, entry.chain_after(before));
-    let seeds = log().iter().flat_map(|entry| [record(entry), sealed::to_bytes(entry)]).collect::<Vec<_>>();
+    let before = EntryHash::from_bytes([5; 32]);
+    let record = |entry: &LogEntry| entry.to_record(before, entry.chain_after(before));
+    let seeds = log().iter().flat_map(|entry| [record(entry), checksummed::to_bytes(entry)]).collect::<Vec<_>>();
     Fuzz::new("entry").seeds(seeds).run(|bytes| {
         let index = 1;
-        if let Ok(stored) = Entry::from_record(index, bytes) {
+        if let Ok(stored) = LogEntry::from_record(index, bytes) {
             assert_eq!(stored.entry.to_record(stored.before, stored.chain), bytes);
         }
         // Treat the input as an entry and give it a correct chain hash, so that the remaining checks are exercised.
-        let Ok(entry) = sealed::from_bytes::<Entry>(bytes) else { return };
+        let Ok(entry) = checksummed::from_bytes::<LogEntry>(bytes) else { return };
         let chain = entry.chain_after(before);
         let forged = [&[1][..], before.as_bytes(), chain.as_bytes(), bytes].concat();
-        match Entry::from_record(entry.index, &forged) {
+        match LogEntry::from_record(entry.index, &forged) {
             Ok(stored) => assert_eq!(stored.entry.to_record(before, chain), forged),
             Err(error) => assert!(matches!(error, EntryError::NotCanonical), "an entry is refused that decodes: {error}"),
         }
         let Ok(raft) = entry.clone().into_raft() else { return };
-        assert_eq!(Entry::from(&raft).chain_after(before), chain, "what openraft hands on is what was hashed");
+        assert_eq!(LogEntry::from(&raft).chain_after(before), chain, "what openraft hands on is what was hashed");
     });
 }
 
 #[test]
 fn a_command_that_is_accepted_is_read_as_it_is_written() {
-    let envelope = |command| Envelope { origin: Origin { process: incarnation(1, u64::MAX), sequence: 3 }, command }.encode();
+    let envelope =
+        |command| CommandEnvelope { origin: ProposalId { process: incarnation(1, u64::MAX), sequence: 3 }, command }.encode();
     Fuzz::new("command").seeds(commands().into_iter().map(envelope)).run(|bytes| {
-        let Ok(command) = Envelope::decode(bytes) else { return };
-        assert_eq!(Envelope::decode(&command.encode()), Ok(command));
+        let Ok(command) = CommandEnvelope::decode(bytes) else { return };
+        assert_eq!(CommandEnvelope::decode(&command.encode()), Ok(command));
     });
 }
 
@@ -228,30 +229,30 @@ fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
     let body = |count: usize| state_after(&log[..count]).encode()[33..].to_vec();
     let seeds: Vec<Vec<u8>> = (0..=log.len()).map(body).collect();
     let next = u64::try_from(log.len()).unwrap();
-    Fuzz::new("state").seeds(seeds).longest(8192).run(|bytes| {
-        assert!(State::decode(bytes).is_err(), "noise with a checksum of its own");
+    Fuzz::new("state").seeds(seeds).max_input_bytes(8192).run(|bytes| {
+        assert!(ReplicatedState::decode(bytes).is_err(), "noise with a checksum of its own");
         let stored = with_checksum(bytes);
-        let Ok(mut state) = State::decode(&stored) else { return };
+        let Ok(mut state) = ReplicatedState::decode(&stored) else { return };
         assert_eq!(state.encode(), stored);
         // Continue in the snapshot's term, because terms in a log never decrease.
         let (term, first) = state.applied().map_or((1, next), |applied| (applied.term, applied.index.saturating_add(1)));
         for (index, command) in (first..).zip(commands()) {
-            let _ = state.apply(&Entry { term, ..entry(index, command_body(index, command)) }, None);
+            let _ = state.apply(&LogEntry { term, ..entry(index, command_body(index, command)) }, None);
         }
-        assert_eq!(State::decode(&state.encode()).unwrap(), state);
+        assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
     });
 }
 
 /// Checks that applying an arbitrary log never panics, and that the resulting state can be encoded and decoded again.
 #[test]
 fn no_log_leads_to_a_state_that_is_refused() {
-    let seeds = (1..=steps().len()).map(|count| sealed::to_bytes(&steps()[..count].to_vec()));
-    Fuzz::new("history").seeds(seeds).longest(4096).run(|bytes| {
-        let Ok(steps) = sealed::from_bytes::<Vec<Step>>(bytes) else { return };
-        let (mut state, mut ids) = (State::default(), BTreeSet::new());
+    let seeds = (1..=steps().len()).map(|count| checksummed::to_bytes(&steps()[..count].to_vec()));
+    Fuzz::new("history").seeds(seeds).max_input_bytes(4096).run(|bytes| {
+        let Ok(steps) = checksummed::from_bytes::<Vec<FuzzEntry>>(bytes) else { return };
+        let (mut state, mut ids) = (ReplicatedState::default(), BTreeSet::new());
         for (index, step) in (0..).zip(&steps) {
             let body = body_of(index, step);
-            if let Body::Membership(membership) = &body {
+            if let EntryBody::Membership(membership) = &body {
                 // Skip memberships that cannot occur. Raft refuses invalid memberships, and Raft ids are never reused and never
                 // grow this large (`membership/rule.rs`).
                 let reused = membership
@@ -266,11 +267,11 @@ fn no_log_leads_to_a_state_that_is_refused() {
             }
             match state.apply(&entry(index, body), None) {
                 // A real replica would stop before an entry that needs an unsupported rules version.
-                Err(ApplyError::Rules { .. }) => break,
+                Err(EntryApplyError::Rules { .. }) => break,
                 applied => drop(applied.unwrap()),
             }
         }
-        assert_eq!(State::decode(&state.encode()).unwrap(), state, "after {steps:?}");
+        assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state, "after {steps:?}");
     });
 }
 
@@ -288,13 +289,13 @@ fn an_audit_file_is_read_as_far_as_its_chain_holds() {
         record_line(record, &head)
     });
     let seeds = [header.clone() + &chained.collect::<String>(), plain].map(String::into_bytes);
-    Fuzz::new("audit-file").seeds(seeds).words(&["\"duties\":", "\"attesters\":[", "\"number\":0", "\n"]).run(|bytes| {
+    Fuzz::new("audit-file").seeds(seeds).dictionary(&["\"duties\":", "\"attesters\":[", "\"number\":0", "\n"]).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let mut check = AuditCheck::default();
-        if check.segment(&text).is_ok() {
-            let (head, whole) = crate::audit::file::end(&text).unwrap();
+        if check.add_segment(&text).is_ok() {
+            let (head, whole) = crate::audit::file::find_segment_end(&text).unwrap();
             assert_eq!((head, whole == text.len()), (check.summary().head, !check.summary().torn));
-            check.agree(&check).unwrap();
+            check.compare_with_replica(&check).unwrap();
         }
         let (mut segment, mut head) = (header.clone(), page.base);
         for record in text.lines().filter_map(|line| serde_json::from_str::<AuditRecord>(line).ok()) {
@@ -303,7 +304,7 @@ fn an_audit_file_is_read_as_far_as_its_chain_holds() {
             segment.push_str(&record_line(&record, &head));
         }
         let mut check = AuditCheck::default();
-        if check.segment(&segment).is_ok() {
+        if check.add_segment(&segment).is_ok() {
             assert_eq!((check.summary().head, check.summary().records), (head, head.count));
         }
     });

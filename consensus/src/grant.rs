@@ -11,7 +11,7 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 
 use crate::attempt::RecordedAttempt;
-use crate::writer::Writer;
+use crate::writer::CommandWriter;
 
 /// A permission to sign one root for one duty. A process gets it only after its own claim is committed. See
 /// [`crate::SigningLog::claim`].
@@ -44,7 +44,7 @@ pub struct Grant {
     recorded: Option<Signature>,
     /// The writer that records this grant's signature in the log. The reference is weak so that a grant does not keep the log
     /// open.
-    writer: Weak<Writer>,
+    writer: Weak<CommandWriter>,
 }
 
 impl PartialEq for Grant {
@@ -58,11 +58,11 @@ impl Grant {
         Self { duty, root, payload, recorded, writer: Weak::new() }
     }
 
-    pub(crate) fn record_by(&mut self, writer: &Arc<Writer>) {
+    pub(crate) fn record_by(&mut self, writer: &Arc<CommandWriter>) {
         self.writer = Arc::downgrade(writer);
     }
 
-    pub(crate) fn writer(&self) -> Weak<Writer> {
+    pub(crate) fn writer(&self) -> Weak<CommandWriter> {
         Weak::clone(&self.writer)
     }
 

@@ -6,11 +6,11 @@ use tokio::sync::watch;
 
 /// A shared handle for halting the replica and for reading why it halted. Only the first reason is kept.
 #[derive(Clone, Debug)]
-pub(crate) struct Halt {
+pub(crate) struct HaltSwitch {
     reason: Arc<watch::Sender<Option<String>>>,
 }
 
-impl Halt {
+impl HaltSwitch {
     pub(crate) fn new() -> Self {
         Self { reason: Arc::new(watch::Sender::new(None)) }
     }
@@ -30,7 +30,7 @@ impl Halt {
     }
 
     /// Halts the replica because its local anchor file can be neither updated nor removed.
-    pub(crate) fn over_anchor(&self, error: &std::io::Error) {
+    pub(crate) fn halt_on_anchor_error(&self, error: &std::io::Error) {
         self.halt(format!(
             "the local anchor can neither be written nor removed: {error}. See that its directory (OLLIN_ANCHOR_DIRECTORY) has room and can \
              be written, and start the replica again"
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn the_first_reason_stays() {
-        let halt = Halt::new();
+        let halt = HaltSwitch::new();
         assert!(!halt.is_halted());
         halt.halt("first".to_owned());
         halt.halt("second".to_owned());

@@ -16,10 +16,10 @@ use crate::rules::RulesVersion;
 
 /// The name that an official node sets in `VALIDATOR_HA_NODE_ID`. The length limit matches the column in the official node's
 /// database table.
-pub type NodeId = Word<255>;
+pub type NodeId = BoundedText<255>;
 /// A random token that an official node generates for each claim (an SQL insert). The node reuses the token when it retries after
 /// getting no response.
-pub type Token = Word<64>;
+pub type HolderToken = BoundedText<64>;
 
 /// The official node that currently has the right to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub struct Holder {
     /// The name that the official node reports for itself.
     pub node: NodeId,
     /// The token of the claim (an SQL insert) that made the node the holder.
-    pub token: Token,
+    pub token: HolderToken,
     /// The time of the claim in Unix milliseconds, by the clock of the replica that received it. No rule of the log depends on
     /// it.
     pub since_ms: u64,
@@ -36,7 +36,7 @@ pub struct Holder {
 /// The signing progress of a duty's latest holder. The position of a variant is part of the snapshot format, so append new
 /// variants and never reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Progress {
+pub(crate) enum HolderProgress {
     Signing,
     GivenBack,
     /// This holder or an earlier holder has reported a signature.
@@ -45,7 +45,7 @@ pub(crate) enum Progress {
 
 /// An official node's request to bind a duty to a message hash and to become the duty's holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hold {
+pub struct HoldRequest {
     /// The duty, as stated by the official node.
     pub duty: Duty,
     /// The message hash that the signing root is derived from.
@@ -54,10 +54,10 @@ pub struct Hold {
     pub holder: Option<Holder>,
     /// The token of an unresponsive holder to replace. The takeover succeeds only if no other node has become the holder in the
     /// meantime.
-    pub replaces: Option<Token>,
+    pub replaces: Option<HolderToken>,
 }
 
-/// The reason why a [`Hold`] was not granted. The position of a variant is part of the wire format, so append new variants and
+/// The reason why a [`HoldRequest`] was not granted. The position of a variant is part of the wire format, so append new variants and
 /// never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
@@ -119,14 +119,14 @@ pub enum DropInRefusal {
 /// Text from a client that is safe to store in the log and to display. It has 1 to `MAX` bytes and no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Word<const MAX: usize>(String);
+pub struct BoundedText<const MAX: usize>(String);
 
-/// An error for text that is not a valid [`Word`], because it is empty, is too long or contains control characters.
+/// An error for text that is not a valid [`BoundedText`], because it is empty, is too long or contains control characters.
 #[derive(Debug, thiserror::Error)]
 #[error("1 to {0} bytes without control characters")]
-pub struct NoWord(usize);
+pub struct BoundedTextError(usize);
 
-impl Hold {
+impl HoldRequest {
     /// Returns the payload that the log stores for this claim. It holds only the message hash, not the full message.
     pub fn payload(&self, family: Family) -> DutyPayload {
         let Duty { slot, kind, .. } = self.duty;
@@ -153,16 +153,16 @@ impl DropInRefusal {
     }
 }
 
-impl<const MAX: usize> TryFrom<String> for Word<MAX> {
-    type Error = NoWord;
+impl<const MAX: usize> TryFrom<String> for BoundedText<MAX> {
+    type Error = BoundedTextError;
 
-    fn try_from(text: String) -> Result<Self, NoWord> {
+    fn try_from(text: String) -> Result<Self, BoundedTextError> {
         let fits = (1..=MAX).contains(&text.len()) && !text.contains(char::is_control);
-        if fits { Ok(Self(text)) } else { Err(NoWord(MAX)) }
+        if fits { Ok(Self(text)) } else { Err(BoundedTextError(MAX)) }
     }
 }
 
-impl<const MAX: usize> fmt::Display for Word<MAX> {
+impl<const MAX: usize> fmt::Display for BoundedText<MAX> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }

@@ -24,7 +24,7 @@ pub struct Incarnation {
 
 /// The way a message refers to a member. It shows the replica's name, or the Raft id if no known membership lists that id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Label {
+pub(crate) enum MemberLabel {
     Member(ReplicaId),
     Unlisted(RaftId),
 }
@@ -53,7 +53,7 @@ impl fmt::Display for RaftId {
     }
 }
 
-impl fmt::Display for Label {
+impl fmt::Display for MemberLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Member(name) => write!(f, "replica {name}"),
@@ -83,6 +83,6 @@ pub(crate) mod tests {
 
     #[test]
     fn an_incarnation_is_stored_and_sent_as_its_two_numbers() {
-        assert_eq!(crate::sealed::to_bytes(&incarnation(57, 300)), [57, 0xac, 2]);
+        assert_eq!(crate::checksummed::to_bytes(&incarnation(57, 300)), [57, 0xac, 2]);
     }
 }

@@ -6,8 +6,8 @@
 //! lease (see "Absent on purpose" in `docs/ARCHITECTURE.md`).
 
 mod hand_over;
+mod leader_exit;
 mod stall;
-mod suspicion;
 mod watchdog;
 mod witness;
 
@@ -21,39 +21,39 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, watch};
 
 pub use hand_over::{HandOverError, HandOverRefusal, HandedOver};
+pub(crate) use leader_exit::LeaderExitDetector;
 pub(crate) use stall::hand_over_when_stalled;
-pub(crate) use suspicion::Suspicion;
 pub(crate) use watchdog::Watchdog;
 pub(crate) use witness::hand_over_as_witness;
 
 use crate::raft::Raft;
-use crate::recovery::Memory;
+use crate::recovery::RecoveryStatus;
 use crate::role::Role;
 use crate::runtime;
 use crate::store::{SharedState, StateMachine, SyncClock};
-use crate::transport::{Client, Request, Shared};
+use crate::transport::{FrameRequest, TransportClient, TransportState};
 use crate::view::MemberView;
 
 /// The number of recent fitness hand-overs whose times are kept.
-const HAND_OVERS: usize = 8;
+const MAX_RECORDED_HAND_OVERS: usize = 8;
 
 /// A handle for inspecting and handing over this replica's leadership, obtained from [`crate::SigningLog::leadership`].
 ///
 /// Each lock is held for a single lookup or update. Only `turn` is held across an await, so that hand-overs run one at a time.
 pub struct Leadership {
-    pub(crate) inner: Levers,
+    pub(crate) inner: LeadershipHandles,
     preference: Mutex<Vec<BTreeSet<ReplicaId>>>,
     hand_overs: Mutex<VecDeque<Instant>>,
-    starts: watch::Sender<bool>,
+    may_start_slots: watch::Sender<bool>,
     pub(crate) turn: Turn<()>,
 }
 
 /// The handles to Raft, the applied state and the transport that `Leadership` works with.
-pub(crate) struct Levers {
+pub(crate) struct LeadershipHandles {
     pub(crate) raft: openraft::Raft<Raft, StateMachine>,
     pub(crate) state: SharedState,
-    pub(crate) shared: Shared,
-    pub(crate) client: Client,
+    pub(crate) shared: TransportState,
+    pub(crate) client: TransportClient,
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) lease: Duration,
     pub(crate) sync_clock: SyncClock,
@@ -64,7 +64,7 @@ pub(crate) struct Levers {
 
 /// The signing log's inputs to this replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Condition {
+pub struct LogFitness {
     /// True if the replica is neither halted nor recovering, and not all of its attesters are frozen.
     pub can_grant: bool,
     /// True if a write or sync of the log is hanging.
@@ -76,9 +76,9 @@ pub struct Condition {
 }
 
 impl Leadership {
-    pub(crate) fn new(inner: Levers) -> Arc<Self> {
+    pub(crate) fn new(inner: LeadershipHandles) -> Arc<Self> {
         let (starts, turn) = (watch::Sender::new(true), Turn::new(()));
-        Arc::new(Self { inner, preference: Mutex::default(), hand_overs: Mutex::default(), starts, turn })
+        Arc::new(Self { inner, preference: Mutex::default(), hand_overs: Mutex::default(), may_start_slots: starts, turn })
     }
 
     /// Sets the ranking of the voters, including this replica. `groups` lists sets of equally ranked replicas, best first, and
@@ -86,7 +86,7 @@ impl Leadership {
     ///
     /// The ranking picks the successor when a hand-over names none, and decides which replica campaigns first after the leader
     /// has exited.
-    pub fn prefer(&self, groups: Vec<BTreeSet<ReplicaId>>) {
+    pub fn set_ranking(&self, groups: Vec<BTreeSet<ReplicaId>>) {
         *self.preference.lock() = groups;
     }
 
@@ -100,12 +100,12 @@ impl Leadership {
     }
 
     /// Returns the signing log's current inputs to this replica's fitness to lead.
-    pub fn condition(&self) -> Condition {
-        let Levers { shared, sync_clock, stalled, .. } = &self.inner;
-        let takes_part = !shared.halt.is_halted() && shared.recovery.memory() != Memory::Recovering;
+    pub fn condition(&self) -> LogFitness {
+        let LeadershipHandles { shared, sync_clock, stalled, .. } = &self.inner;
+        let takes_part = !shared.halt.is_halted() && shared.recovery.status() != RecoveryStatus::Recovering;
         let (can_grant, disk_stalled) = (takes_part && !self.is_wholly_frozen(), *stalled.borrow());
         let hand_overs = self.hand_overs.lock().iter().copied().map(runtime::elapsed).collect();
-        Condition { can_grant, disk_stalled, sync: sync_clock.median(), hand_overs }
+        LogFitness { can_grant, disk_stalled, sync: sync_clock.median(), hand_overs }
     }
 
     fn is_wholly_frozen(&self) -> bool {
@@ -117,26 +117,26 @@ impl Leadership {
     fn note_hand_over(&self) {
         let mut hand_overs = self.hand_overs.lock();
         hand_overs.push_front(runtime::now());
-        hand_overs.truncate(HAND_OVERS);
+        hand_overs.truncate(MAX_RECORDED_HAND_OVERS);
     }
 
     /// Measures the round trip of one `Hello` request on the heartbeat connection. Returns `None` if the request fails or takes
     /// longer than `wait`.
     pub async fn round_trip(&self, to: &MemberView, wait: Duration) -> Option<Duration> {
         let started = runtime::now();
-        self.inner.client.call(to.raft_id, Lane::Heartbeat, Request::Hello, wait).await.ok()?;
+        self.inner.client.call(to.raft_id, Lane::Heartbeat, FrameRequest::Hello, wait).await.ok()?;
         Some(runtime::elapsed(started))
     }
 
     /// Returns true if this replica may start work on a new slot. This is false while a hand-over is being prepared, but a slot
     /// already in progress is still finished.
-    pub fn starts(&self) -> bool {
-        *self.starts.borrow()
+    pub fn may_start_slots(&self) -> bool {
+        *self.may_start_slots.borrow()
     }
 
     /// Allows or forbids this replica to start work on new slots.
-    pub fn set_starts(&self, permitted: bool) {
-        self.starts.send_replace(permitted);
+    pub fn set_may_start_slots(&self, permitted: bool) {
+        self.may_start_slots.send_replace(permitted);
     }
 
     /// Sets whether this replica campaigns when it has no contact with a leader. An unfit replica turns this off for a while so
@@ -147,7 +147,7 @@ impl Leadership {
 
     /// Returns the time since the last frame from the leader, or `None` if this replica leads. Returns `Duration::MAX` if no
     /// leader is known or no frame from it has arrived.
-    pub fn leaderless(&self) -> Option<Duration> {
+    pub fn time_since_leader_contact(&self) -> Option<Duration> {
         let metrics = self.metrics();
         match metrics.current_leader {
             Some(leader) if leader == self.inner.shared.me.raft_id => None,

@@ -50,13 +50,14 @@
 mod admission;
 pub mod attempt;
 pub mod audit;
-mod causes;
 mod chain;
+mod checksummed;
 pub mod command;
 mod config;
 mod directory;
 mod discard;
 mod entry;
+mod error_chain;
 pub mod failpoint;
 #[cfg(test)]
 mod fuzz;
@@ -67,19 +68,19 @@ mod incarnation;
 mod leadership;
 mod lineage;
 mod log;
+mod log_error;
 pub mod membership;
+mod non_duty_grant;
 mod offline;
-mod outcome;
-mod program;
 mod raft;
 mod recovery;
 mod relayed;
+mod release_info;
 mod retired;
 mod role;
 mod rules;
 pub mod runtime;
 mod sample;
-mod sealed;
 mod seen_signature;
 mod signature;
 #[cfg(any(test, feature = "simulation"))]
@@ -90,41 +91,43 @@ mod submission;
 mod survivor;
 mod transport;
 mod view;
-mod waiver;
 mod writer;
 
 pub use admission::AdmissionRefusal;
 pub use attempt::{
-    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, Outcome, PublisherState, RecordedAttempt,
+    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt,
 };
-pub use causes::in_full;
-pub use config::{ConfigError, ConsensusConfig, Timers};
+pub use checksummed::ChecksummedError;
+pub use config::{ConsensusConfig, ConsensusConfigError, RaftTimers};
 pub use directory::{DirectoryError, require_unused};
 pub use discard::{DiscardError, discard_store};
 pub use entry::EntryError;
+pub use error_chain::format_error_chain;
 pub use grant::{AttemptGrant, Grant};
-pub use holder::{DropInRefusal, Hold, HoldRefusal, Holder, NoWord, NodeId, Token, Word};
+pub use holder::{BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, NodeId};
 pub use incarnation::{Incarnation, RaftId};
-pub use leadership::{Condition, HandOverError, HandOverRefusal, HandedOver, Leadership};
+pub use leadership::{HandOverError, HandOverRefusal, HandedOver, Leadership, LogFitness};
 pub use log::{
-    Accounted, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord, HoldError,
-    InvalidClaim, OpenError, Parts, ProceedError, SendRefusal, SigningLog, Unaccounted, Unready,
+    AccountedSignature, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord,
+    HoldError, InvalidClaim, NotReadyReason, OpenError, ProceedError, SendRefusal, SigningLog, SigningLogParts, Unaccounted,
 };
-pub use membership::{MemberChanged, MemberKind, MemberOrder, MemberRefusal};
+pub use log_error::{CommandError, LogError, MemberError, UpgradeError};
+pub use membership::{MemberChanged, MemberKind, MemberRefusal, MemberRequest};
+pub use non_duty_grant::{NonDutyGrant, NonDutyMessage};
 pub use offline::{OfflineError, OfflineLog};
-pub use ollin_guard::{Binding, Duty, DutyKind, Evidence, Phase, Refusal, Sighting, Usage};
+pub use ollin_guard::{Binding, Duty, DutyKind, ForeignSignature, Refusal, SetupPhase, Sighting, Usage};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
-pub use outcome::{CommandError, LogError, MemberError, UpgradeError};
-pub use program::Program;
-pub use recovery::{Anchor, LastWord, Memory, Promise, StartRefusal, Succession, Successions, default_anchor_directory};
+pub use recovery::{
+    Anchor, AnchorRecord, DurableState, MemberBootHistories, MemberBootHistory, RecoveryStatus, StartRefusal,
+    default_anchor_directory,
+};
+pub use release_info::ReleaseInfo;
 pub use role::{LogIndex, Role, Term};
-pub use rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
-pub use sealed::SealError;
+pub use rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
 pub use seen_signature::{NotReportable, SeenSignature};
 pub use signature::{SignerError, UnrecordedSignature};
 pub use state::one_builder::BuilderRefusal;
-pub use store::{Batch, Change, Disk, DiskError, Fatal, Record, StoreError, Table};
-pub use survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor};
-pub use transport::{FRAME_VERSION, Link, LinkError};
+pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};
+pub use survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor};
+pub use transport::{FRAME_VERSION, LinkError, ServiceLink};
 pub use view::{ClusterView, MemberView};
-pub use waiver::{NoDuty, Waiver};

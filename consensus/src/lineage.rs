@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The maximum number of retired clusters kept. A member of an older retired cluster is refused like a member of any unrelated
 /// cluster.
-const KEPT: usize = 16;
+const MAX_RETIRED_CLUSTERS: usize = 16;
 
 /// The retired clusters that this cluster descends from, oldest first. The list is part of the replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ impl Lineage {
     /// Records that the log entry at `index` retires `cluster`.
     pub(crate) fn retire(&mut self, cluster: [u8; 16], index: u64) {
         self.0.push_back(Ancestor { cluster, index });
-        if self.0.len() > KEPT {
+        if self.0.len() > MAX_RETIRED_CLUSTERS {
             self.0.pop_front();
         }
     }
@@ -38,7 +38,7 @@ impl Lineage {
 
     /// Checks whether the membership entry at `index` belongs to a retired cluster, or is the entry written by the latest
     /// recovery.
-    pub(crate) fn ended_by(&self, index: u64) -> bool {
+    pub(crate) fn is_from_retired_cluster(&self, index: u64) -> bool {
         self.0.back().is_some_and(|ancestor| index <= ancestor.index.saturating_add(1))
     }
 
@@ -46,7 +46,7 @@ impl Lineage {
     /// a decoded snapshot.
     pub(crate) fn is_consistent(&self, applied: Option<u64>) -> bool {
         let rises = self.0.iter().zip(self.0.iter().skip(1)).all(|(one, next)| one.index < next.index);
-        rises && self.0.len() <= KEPT && self.0.back().map(|ancestor| ancestor.index) <= applied
+        rises && self.0.len() <= MAX_RETIRED_CLUSTERS && self.0.back().map(|ancestor| ancestor.index) <= applied
     }
 }
 
@@ -57,17 +57,19 @@ mod tests {
     #[test]
     fn a_retired_cluster_is_remembered_with_the_memberships_that_ended_in_it() {
         let mut lineage = Lineage::default();
-        assert!(!lineage.has_retired(&[1; 16]) && !lineage.ended_by(0));
+        assert!(!lineage.has_retired(&[1; 16]) && !lineage.is_from_retired_cluster(0));
         lineage.retire([1; 16], 40);
         assert!(lineage.has_retired(&[1; 16]) && !lineage.has_retired(&[2; 16]));
-        assert!(lineage.ended_by(12) && lineage.ended_by(41) && !lineage.ended_by(42));
+        assert!(
+            lineage.is_from_retired_cluster(12) && lineage.is_from_retired_cluster(41) && !lineage.is_from_retired_cluster(42)
+        );
         assert!(lineage.is_consistent(Some(40)) && !lineage.is_consistent(Some(39)) && !lineage.is_consistent(None));
     }
 
     #[test]
     fn only_so_many_are_kept() {
         let mut lineage = Lineage::default();
-        for number in 0..=u8::try_from(KEPT).unwrap() {
+        for number in 0..=u8::try_from(MAX_RETIRED_CLUSTERS).unwrap() {
             lineage.retire([number; 16], u64::from(number));
         }
         assert!(!lineage.has_retired(&[0; 16]) && lineage.has_retired(&[1; 16]));

@@ -10,16 +10,16 @@ mod drop_in;
 mod error;
 mod evidence;
 mod horizon;
+mod leader_request;
 mod members;
 mod open;
-mod order;
 mod rejoin;
 mod relay;
+mod role_loop;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
-mod watch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_guard::interchange::{ExportRefusal, Interchange};
-use ollin_guard::{AttesterState, Bound, Duty, GuardCommand, Usage};
-use ollin_link::{ClusterFile, Question, Service};
+use ollin_guard::{AttesterState, BoundRoot, Duty, GuardCommand, Usage};
+use ollin_link::{ClusterFile, Service, ServiceRequest};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use openraft::async_runtime::WatchReceiver;
@@ -41,29 +41,29 @@ use crate::audit::{AuditHead, AuditPage};
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
 use crate::leadership::Leadership;
-use crate::outcome::CommandError;
+use crate::log_error::CommandError;
 use crate::raft::Raft;
-use crate::recovery::Memory;
+use crate::recovery::RecoveryStatus;
 use crate::role::{LogIndex, Role, Term};
 use crate::runtime::{self, JoinHandle};
-use crate::store::{Progress, SharedState, StateMachine};
+use crate::store::{ApplyProgress, SharedState, StateMachine};
 use crate::submission;
-use crate::transport::{Client, Link, Order, Shared};
+use crate::transport::{ForwardedRequest, ServiceLink, TransportClient, TransportState};
 use crate::view::{ClusterView, MemberView};
-use crate::writer::Writer;
+use crate::writer::CommandWriter;
 
-use horizon::Horizon;
+use horizon::ClaimHorizon;
 
-pub use accounted::{Accounted, Unaccounted};
+pub use accounted::{AccountedSignature, Unaccounted};
 pub use claim::ClaimRequest;
-pub use drop_in::{DropIn, DutyRecord, HoldError, Unready};
+pub use drop_in::{DropIn, DutyRecord, HoldError, NotReadyReason};
 pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidClaim, OpenError, ProceedError, SendRefusal};
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) use open::Opened;
-pub use open::Parts;
+pub(crate) use open::OpenedFiles;
+pub use open::SigningLogParts;
 
 /// The maximum time to wait for the store to close at shutdown.
-const CLOSE: Duration = Duration::from_secs(5);
+const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A handle to one replica of the signing log. It is cheap to clone, and all clones refer to the same replica.
 #[derive(Clone)]
@@ -77,16 +77,16 @@ struct Inner {
     cluster: ClusterFile,
     raft: openraft::Raft<Raft, StateMachine>,
     state: SharedState,
-    progress: Progress,
-    shared: Shared,
-    client: Client,
+    progress: ApplyProgress,
+    shared: TransportState,
+    client: TransportClient,
     leadership: Arc<Leadership>,
     role: channel::Receiver<Role>,
-    writer: Arc<Writer>,
-    horizon: Arc<Horizon>,
+    writer: Arc<CommandWriter>,
+    horizon: Arc<ClaimHorizon>,
     enlistment: Enlistment,
     /// The queue of the task that handles membership changes and other requests for the leader, one at a time.
-    orders: mpsc::Sender<Order>,
+    leader_requests: mpsc::Sender<ForwardedRequest>,
     admitted: channel::Receiver<bool>,
     stop: CancellationToken,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -116,7 +116,7 @@ impl SigningLog {
     /// that must close the slots that have begun waits for this call.
     pub fn set_slot_horizon(&self, latest: Slot) {
         self.inner.horizon.set(latest, crate::runtime::now());
-        self.inner.shared.recovery.demands().saw(latest);
+        self.inner.shared.recovery.demands().record_begun_slot(latest);
     }
 
     /// Clears the horizon, for use when the local clock and L1 disagree. No claims are accepted and no slots are closed until it
@@ -128,8 +128,8 @@ impl SigningLog {
     /// Returns the floor for an attester that is being added, released or unfrozen. `begun` is the last slot that Ollin's own
     /// sequencer may have started on any replica. The look-ahead is added if official nodes sign, because they build further
     /// ahead. `binding` is the usage of an attester that is about to be bound.
-    pub fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
-        self.inner.state.read().with_lead(begun, binding)
+    pub fn with_lookahead(&self, begun: Slot, binding: Usage) -> Slot {
+        self.inner.state.read().with_lookahead(begun, binding)
     }
 
     /// Checks whether `attester` is bound to official nodes (drop-in). Ollin's own sequencer and validator must not work for such
@@ -259,9 +259,9 @@ impl SigningLog {
     }
 
     /// Subscribes to this process's recovery status. The process does not participate in Raft until the status is
-    /// [`Memory::Whole`] or [`Memory::Doubtful`].
-    pub fn memory(&self) -> channel::Receiver<Memory> {
-        self.inner.shared.recovery.watch_memory()
+    /// [`RecoveryStatus::Whole`] or [`RecoveryStatus::Doubtful`].
+    pub fn recovery_status(&self) -> channel::Receiver<RecoveryStatus> {
+        self.inner.shared.recovery.watch_status()
     }
 
     /// Stops waiting for `replica`, which an operator has declared permanently down. This process may have been waiting for that
@@ -272,7 +272,7 @@ impl SigningLog {
     pub fn proceed_without(&self, replica: ReplicaId) -> Result<(), ProceedError> {
         let recovery = &self.inner.shared.recovery;
         let missing = recovery.missing();
-        if missing.is_empty() && recovery.memory() != Memory::Recovering {
+        if missing.is_empty() && recovery.status() != RecoveryStatus::Recovering {
             return Err(ProceedError::NotRecovering { replica: self.inner.config.replica });
         }
         let Some((id, _)) = missing.iter().find(|(_, name)| **name == replica) else {
@@ -284,9 +284,9 @@ impl SigningLog {
 
     /// Opens `service` for messages between replicas. Returns a link for sending requests and a receiver for the requests that
     /// arrive from now on.
-    pub fn link(&self, service: Service) -> (Link, mpsc::Receiver<Question>) {
+    pub fn link(&self, service: Service) -> (ServiceLink, mpsc::Receiver<ServiceRequest>) {
         let Inner { shared, client, .. } = &*self.inner;
-        (Link { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
+        (ServiceLink { service, shared: shared.clone(), client: client.clone() }, shared.services.open(service))
     }
 
     /// Returns the cluster's id as 32 hexadecimal digits.
@@ -318,9 +318,9 @@ impl SigningLog {
             applied: state.applied().map(|applied| LogIndex::new(applied.index)),
             floor: state.guard().floor(),
             closed: state.guard().closed(),
-            memory: inner.shared.recovery.memory(),
+            memory: inner.shared.recovery.status(),
             waits_for: self.inner.shared.recovery.missing().into_values().collect(),
-            diverged: self.inner.shared.dissenters(),
+            diverged: self.inner.shared.diverged_replicas(),
             watermark: state.guard().watermark(),
             members: MemberView::all(&metrics, &inner.shared),
             frozen: state.guard().attesters().filter_map(|(_, standing)| standing.frozen).collect(),
@@ -353,7 +353,7 @@ impl SigningLog {
     }
 
     async fn hand_over_at_shutdown(&self) {
-        if self.inner.shared.halt.is_halted() || self.leadership().leaderless().is_some() {
+        if self.inner.shared.halt.is_halted() || self.leadership().time_since_leader_contact().is_some() {
             return;
         }
         let Some(to) = self.leadership().best_successor() else { return };
@@ -378,16 +378,16 @@ impl SigningLog {
     }
 }
 
-/// Waits up to `CLOSE` until the store is closed and another process can use its directory.
+/// Waits up to `STORE_CLOSE_TIMEOUT` until the store is closed and another process can use its directory.
 async fn wait_until_closed(mut closed: channel::Receiver<()>) {
     // Nothing is ever sent on this channel. `changed` returns an error once the store is closed and drops the sender.
-    if runtime::timeout(CLOSE, closed.changed()).await.is_err() {
+    if runtime::timeout(STORE_CLOSE_TIMEOUT, closed.changed()).await.is_err() {
         tracing::warn!("the store is still in use after the signing log has stopped");
     }
 }
 
-impl From<&Bound<'_>> for BoundDuty {
-    fn from(bound: &Bound<'_>) -> Self {
+impl From<&BoundRoot<'_>> for BoundDuty {
+    fn from(bound: &BoundRoot<'_>) -> Self {
         let payload = bound.payload.and_then(|bytes| {
             let decoded = DutyPayload::decode(bytes);
             // An imported or foreign record may hold a payload in another format. The duty is still bound to its root.

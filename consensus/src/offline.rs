@@ -10,7 +10,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use crate::chain::Position;
 use crate::directory::{DirectoryError, ReadLock};
 use crate::incarnation::RaftId;
-use crate::state::{ApplyError, State};
+use crate::state::{EntryApplyError, ReplicatedState};
 use crate::store::{Database, RocksDisk, StoreError};
 
 /// A read-only view of a stopped replica's signing log.
@@ -20,7 +20,7 @@ pub struct OfflineLog {
     replica: ReplicaId,
     raft_id: RaftId,
     /// The state after applying the entries that this replica knew to be committed.
-    state: State,
+    state: ReplicatedState,
     /// The highest slot with a bound duty, also counting entries that may never have been committed.
     highest_slot: Option<Slot>,
     uncommitted: u64,
@@ -38,7 +38,7 @@ pub enum OfflineError {
     Store(#[from] StoreError),
     /// The log does not continue from the snapshot, or uses an unsupported version.
     #[error("the log cannot be applied")]
-    Apply(#[from] ApplyError),
+    Apply(#[from] EntryApplyError),
     /// The store has never been part of a cluster.
     #[error("{path} holds the store of no replica: it has never been part of a cluster")]
     Empty { path: PathBuf },
@@ -53,12 +53,12 @@ impl OfflineLog {
     pub fn read(directory: &Path) -> Result<Self, OfflineError> {
         let lock = ReadLock::take(directory)?;
         let (database, _) = Database::open(Box::new(RocksDisk::open_to_read(directory, lock)?))?;
-        let identity = database.said_identity()?.ok_or_else(|| OfflineError::Empty { path: directory.to_owned() })?;
+        let identity = database.stored_identity()?.ok_or_else(|| OfflineError::Empty { path: directory.to_owned() })?;
         let mut state = database.snapshot_state()?;
         let committed = database.committed()?.map_or(0, |(_, index)| index);
         // Entries beyond the local commit index may have been committed by the other replicas, so their duties may have been
         // signed.
-        let mut tail: Option<State> = None;
+        let mut tail: Option<ReplicatedState> = None;
         let mut uncommitted = 0;
         let first = state.applied().map_or(0, |applied| applied.index.saturating_add(1));
         for stored in database.entries(first) {
@@ -93,7 +93,7 @@ impl OfflineLog {
     }
 
     /// Returns the state after the entries that this replica knew to be committed.
-    pub const fn state(&self) -> &State {
+    pub const fn state(&self) -> &ReplicatedState {
         &self.state
     }
 

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::chain::Place;
-use crate::entry::{Body, Entry, StoredMembership};
+use crate::chain::TermIndex;
+use crate::entry::{EntryBody, LogEntry, StoredMembership};
 use crate::incarnation::RaftId;
 use crate::membership::{Member, MembershipRecord};
-use crate::state::Applied;
+use crate::state::AppliedCommand;
 
 openraft::declare_raft_types!(
     /// The openraft type configuration. It selects standard Raft with one leader per term, and keeps commands encoded until they
@@ -23,7 +23,7 @@ openraft::declare_raft_types!(
         Node = Member,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = crate::runtime::Runtime,
+        AsyncRuntime = crate::runtime::RaftRuntime,
 );
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Raft>;
@@ -39,7 +39,7 @@ pub(crate) struct CommandBytes(pub(crate) Bytes);
 
 /// The result of applying a log entry, or `None` for an entry without a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ApplyReply(pub(crate) Option<Arc<Applied>>);
+pub(crate) struct ApplyReply(pub(crate) Option<Arc<AppliedCommand>>);
 
 impl fmt::Debug for CommandBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -77,28 +77,28 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)
 }
 
-pub(crate) fn from_log_id(id: &LogId) -> Place {
+pub(crate) fn from_log_id(id: &LogId) -> TermIndex {
     (id.leader_id.term, id.index)
 }
 
-impl From<&RaftEntryOf> for Entry {
+impl From<&RaftEntryOf> for LogEntry {
     fn from(entry: &RaftEntryOf) -> Self {
         let (term, index) = from_log_id(&entry.log_id);
         let body = match &entry.payload {
-            openraft::EntryPayload::Blank => Body::Blank,
-            openraft::EntryPayload::Normal(command) => Body::Command(command.0.clone()),
-            openraft::EntryPayload::Membership(membership) => Body::Membership(membership.into()),
+            openraft::EntryPayload::Blank => EntryBody::Blank,
+            openraft::EntryPayload::Normal(command) => EntryBody::Command(command.0.clone()),
+            openraft::EntryPayload::Membership(membership) => EntryBody::Membership(membership.into()),
         };
         Self { term, index, body }
     }
 }
 
-impl Entry {
+impl LogEntry {
     pub(crate) fn into_raft(self) -> Result<RaftEntryOf, BadMembership> {
         let payload = match self.body {
-            Body::Blank => openraft::EntryPayload::Blank,
-            Body::Command(bytes) => openraft::EntryPayload::Normal(CommandBytes(bytes)),
-            Body::Membership(record) => openraft::EntryPayload::Membership(record.into_raft()?),
+            EntryBody::Blank => openraft::EntryPayload::Blank,
+            EntryBody::Command(bytes) => openraft::EntryPayload::Normal(CommandBytes(bytes)),
+            EntryBody::Membership(record) => openraft::EntryPayload::Membership(record.into_raft()?),
         };
         Ok(RaftEntryOf::new(log_id(self.term, self.index), payload))
     }

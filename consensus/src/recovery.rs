@@ -35,27 +35,27 @@
 //! Either way, the duty is never signed with a second root.
 
 mod anchor;
-mod descent;
+mod durable_state;
 #[cfg(test)]
 mod fuzz;
 mod marker;
-mod memory;
-mod promise;
+mod member_boot_history;
 mod recover;
 mod roll_call;
-mod succession;
+mod status;
+mod store_boot_history;
 
-pub use anchor::{Anchor, LastWord, default_anchor_directory};
-pub(crate) use anchor::{AnchorFile, Continuity, continuity, memory_backed, replace};
-pub(crate) use descent::Descent;
+pub use anchor::{Anchor, AnchorRecord, default_anchor_directory};
+pub(crate) use anchor::{AnchorFile, Continuity, continuity, memory_backed, write_or_remove};
+pub use durable_state::DurableState;
 pub(crate) use marker::Marker;
-pub(crate) use memory::Demands;
-pub use memory::Memory;
-pub use promise::Promise;
-pub(crate) use recover::{LINGER, Recovery, Said, seen};
-pub(crate) use roll_call::{RollCall, Seen, Standing, Terms};
-pub(crate) use succession::Noted;
-pub use succession::{Succession, Successions};
+pub(crate) use member_boot_history::SenderCheck;
+pub use member_boot_history::{MemberBootHistories, MemberBootHistory};
+pub(crate) use recover::{IN_FLIGHT_TIMEOUT, Recovery, SenderReport, roll_call_response};
+pub(crate) use roll_call::{RejoinConditions, RollCall, RollCallOutcome, RollCallResponse};
+pub(crate) use status::CloseDemands;
+pub use status::RecoveryStatus;
+pub(crate) use store_boot_history::StoreBootHistory;
 
 use ollin_protocol::units::ReplicaId;
 
@@ -118,10 +118,10 @@ pub enum StartRefusal {
 
 impl StartRefusal {
     /// Returns the refusal that follows from comparing the store with the anchor, or `None` if the anchor shows nothing wrong.
-    pub(crate) fn of_anchor(replica: ReplicaId, continuity: &Continuity, store: &Promise) -> Option<Self> {
+    pub(crate) fn from_anchor(replica: ReplicaId, continuity: &Continuity, store: &DurableState) -> Option<Self> {
         let witness = "the anchor of this machine".to_owned();
         match continuity {
-            Continuity::Broken(promised) => Some(Self::of(replica, witness, promised, store)),
+            Continuity::Broken(promised) => Some(Self::for_lost_state(replica, witness, promised, store)),
             Continuity::Exchanged => Some(Self::Exchanged { replica, witness }),
             Continuity::Proven(_) | Continuity::Unknown => None,
         }
@@ -129,7 +129,7 @@ impl StartRefusal {
 
     /// Returns the refusal for a store that lacks the `promised` vote or entries. This is `Wiped` if the store is empty, and
     /// `RolledBack` otherwise.
-    pub(crate) fn of(replica: ReplicaId, witness: String, promised: &Promise, store: &Promise) -> Self {
+    pub(crate) fn for_lost_state(replica: ReplicaId, witness: String, promised: &DurableState, store: &DurableState) -> Self {
         let promised = promised.to_string();
         if store.is_empty() {
             return Self::Wiped { replica, witness, promised };

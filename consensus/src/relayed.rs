@@ -7,21 +7,21 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::chain::Position;
-use crate::holder::{Hold, HoldRefusal, Token};
+use crate::holder::{HoldRefusal, HoldRequest, HolderToken};
 
 /// The maximum number of relayed requests that can wait in the leader's queue. The same number can be in progress.
-pub(crate) const QUEUE: usize = 1024;
+pub(crate) const RELAY_QUEUE_CAPACITY: usize = 1024;
 
 /// A request that a replica relays to the leader for an official node. Every request is safe to repeat, so it can be retried
 /// across a change of leader. The position of a variant is part of the wire format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Relayed {
+pub(crate) enum RelayedRequest {
     /// The sender only wants the leader's applied log position. Nothing is written.
     Position,
-    Hold(Hold),
+    Hold(HoldRequest),
     GiveBack {
         duty: Duty,
-        token: Token,
+        token: HolderToken,
     },
     /// An official node has reported its signature with an SQL update.
     Update {
@@ -40,17 +40,17 @@ pub(crate) enum Relayed {
 /// The leader's response to a relayed request. It is only a hint. The relaying replica waits until it has applied the same entry,
 /// and then relies on its own state (safety rule R3).
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Receipt {
+pub(crate) struct RelayReceipt {
     /// The last entry that the leader had applied when it responded.
     pub(crate) applied: Position,
-    /// The reason why the leader refused a `Hold` request, if it did.
+    /// The reason why the leader refused a `HoldRequest` request, if it did.
     pub(crate) refusal: Option<HoldRefusal>,
 }
 
 /// A relayed request with the channel for its response. If the channel is dropped, the outcome of the request is unknown.
-pub(crate) type Errand = (Relayed, oneshot::Sender<Receipt>);
+pub(crate) type PendingRelay = (RelayedRequest, oneshot::Sender<RelayReceipt>);
 
-impl Relayed {
+impl RelayedRequest {
     /// Checks that the request's signature, if it has one, was made by the duty's attester. This matters because a recorded
     /// signature is never replaced.
     pub(crate) fn is_verified(&self) -> bool {
@@ -60,7 +60,7 @@ impl Relayed {
 
     /// Queues the request on this process, which must be the leader, and waits for the response. Returns `None` if the outcome is
     /// unknown.
-    pub(crate) async fn hand_to(self, errands: &mpsc::Sender<Errand>) -> Option<Receipt> {
+    pub(crate) async fn submit_locally(self, errands: &mpsc::Sender<PendingRelay>) -> Option<RelayReceipt> {
         let (answer, answered) = oneshot::channel();
         errands.try_send((self, answer)).ok()?;
         answered.await.ok()

@@ -35,7 +35,7 @@ pub enum Role {
 
 /// An observation of Raft's state that is fed to [`Role::step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum RoleEvent {
     /// This replica is the leader of `term`, and a quorum has responded within the lease. `barrier` is the last index in its log.
     Elected { term: Term, barrier: LogIndex },
     /// The entry at `index`, written in `term`, is applied.
@@ -46,7 +46,7 @@ pub(crate) enum Event {
 
 /// The action that a change of role requires from the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum RoleAction {
     /// The replica must start performing the attesters' duties in this term.
     StartDuties(Term),
     /// The replica must stop performing the attesters' duties.
@@ -56,25 +56,25 @@ pub(crate) enum Action {
 impl Role {
     /// Updates the role for one event, and returns the action that the caller must perform, if any. Reads no clock and does no
     /// IO.
-    pub(crate) fn step(&mut self, event: Event) -> Option<Action> {
+    pub(crate) fn step(&mut self, event: RoleEvent) -> Option<RoleAction> {
         let was_active = matches!(self, Self::Active { .. });
         match (*self, event) {
             // Applying an entry of the leader's own term proves that all earlier committed entries are applied. The barrier also
             // covers the entries that were in its log when it was elected.
-            (Self::CatchingUp { term, barrier }, Event::Applied { term: applied, index })
+            (Self::CatchingUp { term, barrier }, RoleEvent::Applied { term: applied, index })
                 if index >= barrier && applied == term || planted(Fault::ActsBeforeBarrier) =>
             {
                 *self = Self::Active { term };
-                return Some(Action::StartDuties(term));
+                return Some(RoleAction::StartDuties(term));
             }
-            (_, Event::Applied { .. }) => return None,
-            (Self::CatchingUp { term, .. } | Self::Active { term }, Event::Elected { term: same, .. }) if term == same => {
+            (_, RoleEvent::Applied { .. }) => return None,
+            (Self::CatchingUp { term, .. } | Self::Active { term }, RoleEvent::Elected { term: same, .. }) if term == same => {
                 return None;
             }
-            (_, Event::Elected { term, barrier }) => *self = Self::CatchingUp { term, barrier },
-            (_, Event::Deposed) => *self = Self::Standby,
+            (_, RoleEvent::Elected { term, barrier }) => *self = Self::CatchingUp { term, barrier },
+            (_, RoleEvent::Deposed) => *self = Self::Standby,
         }
-        was_active.then_some(Action::StopDuties)
+        was_active.then_some(RoleAction::StopDuties)
     }
 
     /// Returns the term in which this replica is the active leader, or `None` if it is not active.
@@ -117,10 +117,10 @@ mod tests {
 
     const TERM: Term = Term::new(3);
     const BARRIER: LogIndex = LogIndex::new(10);
-    const ELECTED: Event = Event::Elected { term: TERM, barrier: BARRIER };
+    const ELECTED: RoleEvent = RoleEvent::Elected { term: TERM, barrier: BARRIER };
 
-    fn applied(term: u64, index: u64) -> Event {
-        Event::Applied { term: Term::new(term), index: LogIndex::new(index) }
+    fn applied(term: u64, index: u64) -> RoleEvent {
+        RoleEvent::Applied { term: Term::new(term), index: LogIndex::new(index) }
     }
 
     #[test]
@@ -129,29 +129,32 @@ mod tests {
         assert_eq!(role.step(ELECTED), None);
         assert_eq!(role.step(applied(2, 10)), None, "an entry of an earlier term proves nothing");
         assert_eq!(role.step(applied(3, 9)), None, "the barrier is not reached");
-        assert_eq!(role.step(applied(3, 10)), Some(Action::StartDuties(TERM)));
+        assert_eq!(role.step(applied(3, 10)), Some(RoleAction::StartDuties(TERM)));
         assert_eq!(role, Role::Active { term: TERM });
     }
 
     #[test]
     fn repeated_elections_of_one_term_change_nothing() {
         let mut role = Role::Active { term: TERM };
-        assert_eq!(role.step(Event::Elected { term: TERM, barrier: LogIndex::new(99) }), None);
+        assert_eq!(role.step(RoleEvent::Elected { term: TERM, barrier: LogIndex::new(99) }), None);
         assert_eq!(role, Role::Active { term: TERM });
     }
 
     #[test]
     fn losing_leadership_or_lease_stops_duties_once() {
         let mut role = Role::Active { term: TERM };
-        assert_eq!(role.step(Event::Deposed), Some(Action::StopDuties));
-        assert_eq!(role.step(Event::Deposed), None);
+        assert_eq!(role.step(RoleEvent::Deposed), Some(RoleAction::StopDuties));
+        assert_eq!(role.step(RoleEvent::Deposed), None);
         assert_eq!(role, Role::Standby);
     }
 
     #[test]
     fn an_election_in_a_later_term_starts_over() {
         let mut role = Role::Active { term: TERM };
-        assert_eq!(role.step(Event::Elected { term: Term::new(4), barrier: LogIndex::new(12) }), Some(Action::StopDuties));
+        assert_eq!(
+            role.step(RoleEvent::Elected { term: Term::new(4), barrier: LogIndex::new(12) }),
+            Some(RoleAction::StopDuties)
+        );
         assert_eq!(role, Role::CatchingUp { term: Term::new(4), barrier: LogIndex::new(12) });
     }
 }

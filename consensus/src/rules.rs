@@ -58,12 +58,12 @@ impl fmt::Display for RulesVersion {
 
 /// The inclusive range of rules versions that a binary supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Supported {
+pub struct SupportedRules {
     oldest: RulesVersion,
     newest: RulesVersion,
 }
 
-impl Supported {
+impl SupportedRules {
     /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
@@ -92,13 +92,13 @@ impl Supported {
     }
 }
 
-impl Default for Supported {
+impl Default for SupportedRules {
     fn default() -> Self {
         Self::RELEASED
     }
 }
 
-impl fmt::Display for Supported {
+impl fmt::Display for SupportedRules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.oldest == self.newest {
             return write!(f, "version {}", self.oldest);
@@ -114,11 +114,14 @@ mod tests {
     #[test]
     fn a_program_supports_every_version_up_to_its_newest() {
         let included =
-            |supported: Supported| (0..6).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+            |supported: SupportedRules| (0..6).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
-            [Supported::FIRST, Supported::RELEASED, Supported::BUILD].map(included),
+            [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
             [vec![1], vec![1, 2, 3], vec![1, 2, 3, 4]]
         );
-        assert_eq!([Supported::FIRST, Supported::RELEASED].map(|one| one.to_string()), ["version 1", "versions 1 to 3"]);
+        assert_eq!(
+            [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
+            ["version 1", "versions 1 to 3"]
+        );
     }
 }

@@ -5,7 +5,7 @@
 //! simulated run would then not be reproducible. Both modes use `std`'s `Instant`, read through [`now`].
 
 #[cfg(test)]
-mod discipline;
+mod determinism_check;
 mod join;
 mod raft;
 mod timeout;
@@ -14,15 +14,15 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 pub(crate) use join::{JoinError, JoinHandle};
-pub(crate) use raft::Runtime;
+pub(crate) use raft::RaftRuntime;
 pub(crate) use timeout::{Elapsed, Timeout};
 
 #[cfg(any(test, feature = "simulation"))]
-use crate::simulation::World;
+use crate::simulation::SimulatedWorld;
 
 /// A future that completes at its deadline, on the real or the simulated clock.
 #[cfg(any(test, feature = "simulation"))]
-pub type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::Sleep>;
+pub type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::SimulatedSleep>;
 /// A future that completes at its deadline.
 #[cfg(not(any(test, feature = "simulation")))]
 pub type Sleep = tokio::time::Sleep;
@@ -30,7 +30,7 @@ pub type Sleep = tokio::time::Sleep;
 /// Returns the current time on the monotonic clock, or the simulated time in a simulation.
 pub fn now() -> Instant {
     #[cfg(any(test, feature = "simulation"))]
-    if let Some(now) = World::time() {
+    if let Some(now) = SimulatedWorld::time() {
         return now;
     }
     Instant::now()
@@ -52,7 +52,7 @@ where
     F::Output: Send + 'static,
 {
     #[cfg(any(test, feature = "simulation"))]
-    if let Some(world) = World::current() {
+    if let Some(world) = SimulatedWorld::current() {
         return JoinHandle::Simulated(world.spawn(future));
     }
     JoinHandle::Tokio(tokio::spawn(future))
@@ -62,7 +62,7 @@ where
 pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
     #[cfg(any(test, feature = "simulation"))]
     {
-        if let Some(world) = World::current() {
+        if let Some(world) = SimulatedWorld::current() {
             return futures::future::Either::Right(world.sleep_until(deadline));
         }
         futures::future::Either::Left(tokio::time::sleep_until(deadline.into()))
@@ -91,7 +91,7 @@ pub(crate) fn timeout_at<F: Future>(deadline: Instant, future: F) -> Timeout<F> 
 /// Returns an unpredictable random number, or the next seeded number in a simulation.
 pub(crate) fn random() -> u64 {
     #[cfg(any(test, feature = "simulation"))]
-    if let Some(world) = World::current() {
+    if let Some(world) = SimulatedWorld::current() {
         return world.random();
     }
     rand::random()

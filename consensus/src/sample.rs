@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The maximum number of measurements kept.
-const KEPT: usize = 32;
+const MAX_SAMPLES: usize = 32;
 
 /// The latest measurements, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -12,7 +12,7 @@ pub(crate) struct Samples(VecDeque<Duration>);
 
 impl Samples {
     pub(crate) fn add(&mut self, sample: Duration) {
-        if self.0.len() == KEPT {
+        if self.0.len() == MAX_SAMPLES {
             self.0.pop_front();
         }
         self.0.push_back(sample);

@@ -1,6 +1,6 @@
 //! A signature of one of our attesters that was seen outside the cluster (safety rule R10).
 
-use ollin_guard::{Duty, Evidence, Sighting};
+use ollin_guard::{Duty, ForeignSignature, Sighting};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use crate::rules::RulesVersion;
 /// A duty, a root, and the signature of the duty's attester over that root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenSignature {
-    evidence: Evidence,
+    evidence: ForeignSignature,
     signature: Signature,
 }
 
@@ -29,24 +29,29 @@ pub enum NotReportable {
 impl SeenSignature {
     /// Verifies a signature that was seen on L1. Returns `None` if the duty's attester did not make it.
     ///
-    /// Also returns `None` for a signature from gossip, which must go through [`crate::SigningLog::heard_by_gossip`].
-    pub fn verified(evidence: Evidence, signature: Signature) -> Option<Self> {
+    /// Also returns `None` for a signature from gossip, which must go through [`crate::SigningLog::verify_gossip_signature`].
+    pub fn verified(evidence: ForeignSignature, signature: Signature) -> Option<Self> {
         let seen = Self { evidence, signature };
         (evidence.seen != Sighting::Gossip && seen.is_verified()).then_some(seen)
     }
 
     /// Verifies a signature that was received by gossip. Fails if the rules version `rules` does not support this kind of
     /// evidence (safety rule R13).
-    pub(crate) fn heard(rules: RulesVersion, duty: Duty, root: SigningRoot, signature: Signature) -> Result<Self, NotReportable> {
+    pub(crate) fn from_gossip(
+        rules: RulesVersion,
+        duty: Duty,
+        root: SigningRoot,
+        signature: Signature,
+    ) -> Result<Self, NotReportable> {
         if rules < RulesVersion::GOSSIP {
             return Err(NotReportable::Rules(rules));
         }
-        let seen = Self { evidence: Evidence { duty, root, seen: Sighting::Gossip }, signature };
+        let seen = Self { evidence: ForeignSignature { duty, root, seen: Sighting::Gossip }, signature };
         if seen.is_verified() { Ok(seen) } else { Err(NotReportable::OtherSigner) }
     }
 
     /// Returns the signed duty and root, and the place where the signature was seen.
-    pub const fn evidence(&self) -> &Evidence {
+    pub const fn evidence(&self) -> &ForeignSignature {
         &self.evidence
     }
 

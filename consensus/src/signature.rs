@@ -14,9 +14,9 @@ use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::SigningRoot;
 
 use crate::grant::Grant;
-use crate::outcome::{CommandError, LogError};
-use crate::relayed::Relayed;
-use crate::writer::Writer;
+use crate::log_error::{CommandError, LogError};
+use crate::relayed::RelayedRequest;
+use crate::writer::CommandWriter;
 use crate::{runtime, submission};
 
 /// An error for a signature that is not the attester's signature over the granted root.
@@ -50,14 +50,14 @@ pub struct UnrecordedSignature {
     duty: Duty,
     root: SigningRoot,
     signature: Signature,
-    source: Source,
-    writer: Weak<Writer>,
+    source: SignatureSource,
+    writer: Weak<CommandWriter>,
 }
 
-enum Source {
+enum SignatureSource {
     /// The signature was requested by Ollin's own sequencer or validator. It is recorded only if this replica is still the
     /// leader.
-    OwnEngines,
+    Native,
     SignerPort,
     DatabasePort,
 }
@@ -70,13 +70,22 @@ impl UnrecordedSignature {
     /// [`SignerError`] if the signature was made with another key or over another root.
     pub fn verified(grant: &Grant, signature: Signature) -> Result<Self, SignerError> {
         let (duty, root) = (*grant.duty(), *grant.root());
-        let source = if matches!(**grant.payload(), DutyPayload::Opaque(_)) { Source::SignerPort } else { Source::OwnEngines };
+        let source = if matches!(**grant.payload(), DutyPayload::Opaque(_)) {
+            SignatureSource::SignerPort
+        } else {
+            SignatureSource::Native
+        };
         Self { duty, root, signature, source, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
     }
 
     /// Verifies that a signature reported by an official node is the attester's signature over `root`.
-    pub(crate) fn shown(duty: Duty, root: SigningRoot, signature: Signature, writer: Weak<Writer>) -> Result<Self, SignerError> {
-        Self { duty, root, signature, source: Source::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
+    pub(crate) fn from_official_node(
+        duty: Duty,
+        root: SigningRoot,
+        signature: Signature,
+        writer: Weak<CommandWriter>,
+    ) -> Result<Self, SignerError> {
+        Self { duty, root, signature, source: SignatureSource::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
     }
 
     fn checked(self, unless: Fault) -> Result<Self, SignerError> {
@@ -94,9 +103,13 @@ impl UnrecordedSignature {
         let (started, Self { duty, root, signature, source, writer }) = (runtime::now(), self);
         let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
         let outcome = match source {
-            Source::OwnEngines => writer.submit(submission::signature(duty, root, signature), deadline).await,
-            Source::DatabasePort => writer.relay(&Relayed::Update { duty, root, signature }, deadline).await.map(drop),
-            Source::SignerPort => writer.relay(&Relayed::Signature { duty, root, signature }, deadline).await.map(drop),
+            SignatureSource::Native => writer.submit(submission::signature(duty, root, signature), deadline).await,
+            SignatureSource::DatabasePort => {
+                writer.relay(&RelayedRequest::Update { duty, root, signature }, deadline).await.map(drop)
+            }
+            SignatureSource::SignerPort => {
+                writer.relay(&RelayedRequest::Signature { duty, root, signature }, deadline).await.map(drop)
+            }
         };
         if planted(Fault::SignatureUnrecorded) {
             return Ok(signature);

@@ -8,31 +8,31 @@ mod signature_register;
 
 use std::collections::VecDeque;
 
-use ollin_guard::{Guard, GuardCommand, GuardReply, Phase, SnapshotError, Usage};
+use ollin_guard::{Guard, GuardCommand, GuardReply, SetupPhase, SnapshotError, Usage};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
 use crate::attempt::{AttemptContent, AttemptLedger};
 use crate::audit::AuditTrail;
-use crate::chain::{Chain, Position};
-use crate::command::{Command, CommandBytesError, Envelope, Origin, Reply};
-use crate::entry::{Body, Entry, StoredMembership};
+use crate::chain::{EntryHash, Position};
+use crate::checksummed::{self, ChecksummedError};
+use crate::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
+use crate::entry::{EntryBody, LogEntry, StoredMembership};
 use crate::incarnation::Incarnation;
 use crate::lineage::Lineage;
-use crate::membership::Roster;
-use crate::rules::{RulesVersion, Supported};
-use crate::sealed::{self, SealError};
+use crate::membership::RaftIdRegistry;
+use crate::rules::{RulesVersion, SupportedRules};
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 
 /// The maximum number of satisfied demands to close slots that the state keeps. If a dropped demand is repeated, the only cost is
 /// that slots are closed once more.
-const SETTLED_KEPT: usize = 256;
+const MAX_SETTLED_DEMANDS: usize = 256;
 
 /// The replicated state of the signing log. It is a pure function of the entries applied so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct State {
+pub struct ReplicatedState {
     rules: RulesVersion,
     applied: Option<Position>,
     membership: StoredMembership,
@@ -40,7 +40,7 @@ pub struct State {
     signatures: SignatureRegister,
     attempts: AttemptLedger,
     audit: AuditTrail,
-    roster: Roster,
+    roster: RaftIdRegistry,
     settled: VecDeque<Incarnation>,
     lineage: Lineage,
     family: Option<Family>,
@@ -49,17 +49,17 @@ pub struct State {
 
 /// The result of an applied command, with the identity of its proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedCommand {
     /// The process and sequence number of the proposal that was applied.
-    pub origin: Origin,
+    pub origin: ProposalId,
     /// The state machine's reply to the command.
-    pub reply: Reply,
+    pub reply: StateMachineReply,
 }
 
 /// A fatal error from applying a log entry. The replica halts without applying the entry.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ApplyError {
+pub enum EntryApplyError {
     /// The entry's index is not above the last applied index.
     #[error("entry {index} was applied already, up to {applied}")]
     Repeated { index: u64, applied: u64 },
@@ -68,7 +68,7 @@ pub enum ApplyError {
     Diverged { index: u64 },
     /// The entry raises the rules to a version that this replica does not support.
     #[error("entry {index} raises the rules to version {version}, this program supports {supported}: start one that supports it")]
-    Rules { index: u64, version: RulesVersion, supported: Supported },
+    Rules { index: u64, version: RulesVersion, supported: SupportedRules },
     /// The entry's command cannot be decoded by this build.
     #[error("entry {index} cannot be applied")]
     Command {
@@ -84,7 +84,7 @@ pub enum ApplyError {
 pub enum StateBytesError {
     /// The bytes are damaged, have another format version, or do not encode a state.
     #[error(transparent)]
-    Seal(#[from] SealError),
+    Seal(#[from] ChecksummedError),
     /// The guard's part of the snapshot is invalid.
     #[error("the guard's state was refused")]
     Guard(#[from] SnapshotError),
@@ -105,7 +105,7 @@ pub enum StateBytesError {
     Roster,
     /// The snapshot uses a rules version that this binary does not support.
     #[error("a state under version {version} of the rules, this program supports {supported}: start one that supports it")]
-    Rules { version: RulesVersion, supported: Supported },
+    Rules { version: RulesVersion, supported: SupportedRules },
     /// No sequence of recoveries could have produced the list of retired clusters.
     #[error("the retired clusters are newer than the state")]
     Lineage,
@@ -120,14 +120,14 @@ pub enum StateBytesError {
 impl StateBytesError {
     /// Checks whether the snapshot was refused because it needs another release, rather than because it is damaged.
     pub(crate) fn is_of_other_version(&self) -> bool {
-        matches!(self, Self::Seal(SealError::Version { .. }) | Self::Rules { .. })
+        matches!(self, Self::Seal(ChecksummedError::Version { .. }) | Self::Rules { .. })
     }
 }
 
 /// The serialized form of the replicated state, without the checksum header. From rules version 2 on, the family and the holders
 /// follow it. They are omitted before that, so that the first release can read the snapshots of later releases.
 #[derive(Serialize, Deserialize)]
-struct Record {
+struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
     rules: RulesVersion,
     applied: Option<Position>,
@@ -136,123 +136,123 @@ struct Record {
     signatures: SignatureRegister,
     attempts: AttemptLedger,
     audit: AuditTrail,
-    roster: Roster,
+    roster: RaftIdRegistry,
     settled: VecDeque<Incarnation>,
     lineage: Lineage,
 }
 
-impl State {
+impl ReplicatedState {
     /// Applies the next log entry, and returns its reply or `None` if it has no command. `known` is the log's own position for
     /// this entry, and its chain hash must match the hash that the state computes.
     ///
     /// # Errors
-    /// [`ApplyError`]. The state is unchanged, and no later entry may be applied.
-    pub(crate) fn apply(&mut self, entry: &Entry, known: Option<Position>) -> Result<Option<Applied>, ApplyError> {
-        self.apply_as(Supported::BUILD, entry, known)
+    /// [`EntryApplyError`]. The state is unchanged, and no later entry may be applied.
+    pub(crate) fn apply(&mut self, entry: &LogEntry, known: Option<Position>) -> Result<Option<AppliedCommand>, EntryApplyError> {
+        self.apply_as(SupportedRules::BUILD, entry, known)
     }
 
     /// Applies the next log entry like `apply`, for a replica that supports only the rules versions in `supported`.
     pub(crate) fn apply_as(
         &mut self,
-        supported: Supported,
-        entry: &Entry,
+        supported: SupportedRules,
+        entry: &LogEntry,
         known: Option<Position>,
-    ) -> Result<Option<Applied>, ApplyError> {
+    ) -> Result<Option<AppliedCommand>, EntryApplyError> {
         if let Some(applied) = self.applied
             && entry.index <= applied.index
             && !planted(Fault::AppliedTwice)
         {
-            return Err(ApplyError::Repeated { index: entry.index, applied: applied.index });
+            return Err(EntryApplyError::Repeated { index: entry.index, applied: applied.index });
         }
-        let before = self.applied.map_or(Chain::default(), |applied| applied.chain);
+        let before = self.applied.map_or(EntryHash::default(), |applied| applied.chain);
         let position = Position { term: entry.term, index: entry.index, chain: entry.chain_after(before) };
         if known.is_some_and(|known| known != position) && !planted(Fault::AppliedOnOtherHistory) {
-            return Err(ApplyError::Diverged { index: entry.index });
+            return Err(EntryApplyError::Diverged { index: entry.index });
         }
         let answer = match &entry.body {
-            Body::Blank => None,
-            Body::Command(bytes) if planted(Fault::UnknownCommandSkipped) && Envelope::decode(bytes).is_err() => None,
-            Body::Membership(membership) => {
-                self.roster.note(&self.membership.membership, membership, entry.index);
+            EntryBody::Blank => None,
+            EntryBody::Command(bytes) if planted(Fault::UnknownCommandSkipped) && CommandEnvelope::decode(bytes).is_err() => None,
+            EntryBody::Membership(membership) => {
+                self.roster.apply_membership(&self.membership.membership, membership, entry.index);
                 let set_by = Some((entry.term, entry.index));
                 self.membership = StoredMembership { set_by, membership: membership.clone() };
                 None
             }
-            Body::Command(bytes) => {
-                let decoded = Envelope::decode(bytes);
-                let Envelope { origin, command } =
-                    decoded.map_err(|source| ApplyError::Command { index: entry.index, source })?;
+            EntryBody::Command(bytes) => {
+                let decoded = CommandEnvelope::decode(bytes);
+                let CommandEnvelope { origin, command } =
+                    decoded.map_err(|source| EntryApplyError::Command { index: entry.index, source })?;
                 if let Command::Upgrade { version } = command
                     && version == self.rules.next()
                     && !supported.includes(version)
                     && !planted(Fault::UnknownVersionApplied)
                 {
-                    return Err(ApplyError::Rules { index: entry.index, version, supported });
+                    return Err(EntryApplyError::Rules { index: entry.index, version, supported });
                 }
-                Some(Applied { origin, reply: self.execute(&command, entry.index) })
+                Some(AppliedCommand { origin, reply: self.execute(&command, entry.index) })
             }
         };
         self.applied = Some(position);
         Ok(answer)
     }
 
-    fn execute(&mut self, command: &Command, index: u64) -> Reply {
+    fn execute(&mut self, command: &Command, index: u64) -> StateMachineReply {
         match command {
             Command::Guard(command) => {
                 let reply = self.audit.apply(&mut self.guard, command, index);
                 #[cfg(any(test, feature = "next-rules"))]
-                self.follow(command, index);
+                self.raise_floor_after_claim(command, index);
                 self.signatures.forget(self.guard.watermark());
                 self.holders.forget(self.guard.watermark());
-                Reply::Guard(reply)
+                StateMachineReply::Guard(reply)
             }
             Command::Attempt(request) => {
                 let bundle_root = match &request.content {
                     AttemptContent::Bundle { duty } => self.guard.bound(duty).map(|bound| bound.root),
                     AttemptContent::Cancellation => None,
                 };
-                Reply::Attempt(self.attempts.record(request, bundle_root))
+                StateMachineReply::Attempt(self.attempts.record(request, bundle_root))
             }
-            Command::Outcome(outcome) => Reply::Outcome(self.attempts.conclude(outcome)),
-            Command::ReserveId { replica } => Reply::Reserved(self.roster.reserve(*replica, index)),
-            Command::Enlist { id, token } => Reply::Enlisted(self.roster.enlist(*id, *token)),
+            Command::Outcome(outcome) => StateMachineReply::Outcome(self.attempts.record_outcome(outcome)),
+            Command::ReserveId { replica } => StateMachineReply::Reserved(self.roster.reserve(*replica, index)),
+            Command::Enlist { id, token } => StateMachineReply::Enlisted(self.roster.enlist(*id, *token)),
             Command::Close { slot, settles } => {
                 // There is nothing to close before the log is open, because nothing was granted yet.
-                let open = self.guard.phase() == Phase::Open;
+                let open = self.guard.phase() == SetupPhase::Open;
                 // The look-ahead depends on the family, so it is added here and not by the proposer. A new leader may propose
                 // `Close` before it has applied the entry that declares the family.
-                let close = GuardCommand::Close { slot: self.with_lead(*slot, Usage::Native) };
+                let close = GuardCommand::Close { slot: self.with_lookahead(*slot, Usage::Native) };
                 let reply = if open { self.audit.apply(&mut self.guard, &close, index) } else { GuardReply::Done };
                 self.settled.extend(settles.iter().copied());
-                self.settled.drain(..self.settled.len().saturating_sub(SETTLED_KEPT));
-                Reply::Guard(reply)
+                self.settled.drain(..self.settled.len().saturating_sub(MAX_SETTLED_DEMANDS));
+                StateMachineReply::Guard(reply)
             }
             Command::Upgrade { version } => {
                 if *version == self.rules.next() {
                     self.rules = *version;
                 }
-                Reply::Upgraded(self.rules)
+                StateMachineReply::Upgraded(self.rules)
             }
             Command::RecordSignature { duty, root, signature } => {
                 self.signatures.record(&self.guard, duty, root, signature);
-                Reply::Guard(GuardReply::Done)
+                StateMachineReply::Guard(GuardReply::Done)
             }
-            Command::Family(family) => Reply::Family(self.declare(*family)),
-            Command::Hold(hold) => Reply::Held(self.hold(hold, index)),
+            Command::Family(family) => StateMachineReply::Family(self.declare(*family)),
+            Command::Hold(hold) => StateMachineReply::Held(self.hold(hold, index)),
             Command::GiveBack { duty, token } => {
                 self.holders.give_back(duty, token);
-                Reply::Guard(GuardReply::Done)
+                StateMachineReply::Guard(GuardReply::Done)
             }
             Command::Update { duty, root, signature } => {
                 self.update(duty, root, signature);
-                Reply::Guard(GuardReply::Done)
+                StateMachineReply::Guard(GuardReply::Done)
             }
             Command::Recover { retired, replica, token } => {
                 self.lineage.retire(*retired, index);
                 let id = self.roster.reserve(*replica, index);
                 // This cannot fail, because the id was just reserved and no other store can have taken it.
                 drop(self.roster.enlist(id, *token));
-                Reply::Reserved(id)
+                StateMachineReply::Reserved(id)
             }
         }
     }
@@ -260,7 +260,7 @@ impl State {
     /// Raises the floor to two slots below the highest bound slot after each claim. This rule exists only in the test-only next
     /// rules version, so that tests can see which version a replica applies.
     #[cfg(any(test, feature = "next-rules"))]
-    fn follow(&mut self, command: &GuardCommand, index: u64) {
+    fn raise_floor_after_claim(&mut self, command: &GuardCommand, index: u64) {
         const BEHIND: u64 = 2;
         if self.rules < RulesVersion::NEXT || !matches!(command, GuardCommand::Claim(_)) {
             return;
@@ -315,13 +315,13 @@ impl State {
         &self.membership
     }
 
-    pub(crate) fn roster(&self) -> &Roster {
+    pub(crate) fn roster(&self) -> &RaftIdRegistry {
         &self.roster
     }
 
     /// Encodes the state with a version and a checksum. Equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let record = Record {
+        let record = SerializedState {
             rules: self.rules,
             applied: self.applied,
             membership: self.membership.clone(),
@@ -334,34 +334,34 @@ impl State {
             lineage: self.lineage.clone(),
         };
         if self.rules < RulesVersion::DROP_IN {
-            sealed::seal(&record)
+            checksummed::encode(&record)
         } else {
-            sealed::seal(&(record, self.family, &self.holders))
+            checksummed::encode(&(record, self.family, &self.holders))
         }
     }
 
     /// Reads the rules version of an encoded state, even if this binary does not support that version.
     ///
     /// # Errors
-    /// [`SealError`] if the bytes are damaged or do not encode a state.
-    pub(crate) fn rules_of(bytes: &[u8]) -> Result<RulesVersion, SealError> {
-        sealed::open_first(bytes)
+    /// [`ChecksummedError`] if the bytes are damaged or do not encode a state.
+    pub(crate) fn rules_of(bytes: &[u8]) -> Result<RulesVersion, ChecksummedError> {
+        checksummed::decode_first_field(bytes)
     }
 
-    /// Decodes and validates the output of [`State::encode`].
+    /// Decodes and validates the output of [`ReplicatedState::encode`].
     ///
     /// # Errors
     /// [`StateBytesError`] if the bytes are damaged, have an unsupported version, or hold a state that no sequence of commands
     /// could produce.
     pub fn decode(bytes: &[u8]) -> Result<Self, StateBytesError> {
         let version = Self::rules_of(bytes)?;
-        if !Supported::BUILD.includes(version) {
-            return Err(StateBytesError::Rules { version, supported: Supported::BUILD });
+        if !SupportedRules::BUILD.includes(version) {
+            return Err(StateBytesError::Rules { version, supported: SupportedRules::BUILD });
         }
-        let (record, family, holders): (Record, _, _) = if version < RulesVersion::DROP_IN {
-            (sealed::open(bytes)?, None, HolderRegister::default())
+        let (record, family, holders): (SerializedState, _, _) = if version < RulesVersion::DROP_IN {
+            (checksummed::decode(bytes)?, None, HolderRegister::default())
         } else {
-            sealed::open(bytes)?
+            checksummed::decode(bytes)?
         };
         if !record.attempts.is_consistent() {
             return Err(StateBytesError::Attempts);
@@ -382,7 +382,8 @@ impl State {
         if !holders.is_consistent(&guard, family) {
             return Err(StateBytesError::Holders);
         }
-        let Record { rules, applied, membership, signatures, attempts, audit, roster, settled, lineage, guard: _ } = record;
+        let SerializedState { rules, applied, membership, signatures, attempts, audit, roster, settled, lineage, guard: _ } =
+            record;
         if membership.set_by > applied.map(|applied| (applied.term, applied.index)) {
             return Err(StateBytesError::Membership);
         }
@@ -390,7 +391,7 @@ impl State {
             Self { rules, applied, membership, guard, signatures, attempts, audit, roster, settled, lineage, family, holders };
         // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated
         // keys and overlong numbers.
-        if state.settled.len() > SETTLED_KEPT || state.encode() != bytes {
+        if state.settled.len() > MAX_SETTLED_DEMANDS || state.encode() != bytes {
             return Err(StateBytesError::NotCanonical);
         }
         Ok(state)

@@ -12,6 +12,7 @@
 mod database;
 mod disk;
 mod durable;
+mod entry_cache;
 mod error;
 mod framing;
 #[cfg(test)]
@@ -19,7 +20,6 @@ mod fuzz;
 mod log_store;
 mod machine;
 mod options;
-mod recent;
 mod retired_mark;
 mod rocks;
 mod sync;
@@ -27,14 +27,14 @@ mod sync_clock;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use database::{Database, Identity};
-pub use disk::{Batch, Change, Disk, DiskError, Record, Table};
-pub(crate) use durable::Durable;
+pub(crate) use database::{Database, StoreIdentity};
+pub use disk::{Disk, DiskBatch, DiskError, StoreTable, TableChange, TableRecord};
+pub(crate) use durable::DurabilityTracker;
 pub use error::StoreError;
 pub(crate) use log_store::LogStore;
-pub(crate) use machine::{Progress, SharedState, StateMachine};
+pub(crate) use machine::{ApplyProgress, SharedState, StateMachine};
 pub(crate) use retired_mark::RetiredMark;
 pub(crate) use rocks::RocksDisk;
-pub use sync::Fatal;
+pub use sync::FatalHandler;
 pub(crate) use sync::{SyncQueue, abort_process};
 pub(crate) use sync_clock::SyncClock;

@@ -5,9 +5,9 @@ use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot};
 
-use crate::attempt::{AttemptRefusal, AttemptRequest, Outcome};
-use crate::command::{Command, Reply};
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Token};
+use crate::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
+use crate::command::{Command, StateMachineReply};
+use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
 use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::rules::RulesVersion;
@@ -16,7 +16,7 @@ use crate::rules::RulesVersion;
 pub(crate) struct Submission<T> {
     pub(crate) command: Command,
     /// The function that extracts the typed result. It returns `None` if the reply belongs to another kind of command.
-    pub(crate) read: fn(Reply) -> Option<T>,
+    pub(crate) read: fn(StateMachineReply) -> Option<T>,
 }
 
 pub(crate) fn claims(claims: Vec<Claim>) -> Submission<Result<Vec<Verdict>, CommandRejection>> {
@@ -43,42 +43,42 @@ pub(crate) fn signature(duty: Duty, root: SigningRoot, signature: Signature) -> 
 }
 
 pub(crate) fn attempt(request: AttemptRequest) -> Submission<Result<u32, AttemptRefusal>> {
-    let read = |reply| if let Reply::Attempt(number) = reply { Some(number) } else { None };
+    let read = |reply| if let StateMachineReply::Attempt(number) = reply { Some(number) } else { None };
     Submission { command: Command::Attempt(request), read }
 }
 
-pub(crate) fn outcome(outcome: Outcome) -> Submission<Result<(), AttemptRefusal>> {
-    let read = |reply| if let Reply::Outcome(recorded) = reply { Some(recorded) } else { None };
+pub(crate) fn outcome(outcome: NonceOutcome) -> Submission<Result<(), AttemptRefusal>> {
+    let read = |reply| if let StateMachineReply::Outcome(recorded) = reply { Some(recorded) } else { None };
     Submission { command: Command::Outcome(outcome), read }
 }
 
 pub(crate) fn reservation(replica: ReplicaId) -> Submission<RaftId> {
-    let read = |reply| if let Reply::Reserved(id) = reply { Some(id) } else { None };
+    let read = |reply| if let StateMachineReply::Reserved(id) = reply { Some(id) } else { None };
     Submission { command: Command::ReserveId { replica }, read }
 }
 
 pub(crate) fn enlistment(id: RaftId, token: EnlistToken) -> Submission<Result<(), EnlistRefusal>> {
-    let read = |reply| if let Reply::Enlisted(taken) = reply { Some(taken) } else { None };
+    let read = |reply| if let StateMachineReply::Enlisted(taken) = reply { Some(taken) } else { None };
     Submission { command: Command::Enlist { id, token }, read }
 }
 
 /// Builds the submission for an `Upgrade` command. Its result is the rules version in force afterwards.
 pub(crate) fn upgrade(version: RulesVersion) -> Submission<RulesVersion> {
-    let read = |reply| if let Reply::Upgraded(version) = reply { Some(version) } else { None };
+    let read = |reply| if let StateMachineReply::Upgraded(version) = reply { Some(version) } else { None };
     Submission { command: Command::Upgrade { version }, read }
 }
 
 pub(crate) fn family(family: Family) -> Submission<Result<(), DropInRefusal>> {
-    let read = |reply| if let Reply::Family(declared) = reply { Some(declared) } else { None };
+    let read = |reply| if let StateMachineReply::Family(declared) = reply { Some(declared) } else { None };
     Submission { command: Command::Family(family), read }
 }
 
-pub(crate) fn hold(hold: Hold) -> Submission<Result<(), HoldRefusal>> {
-    let read = |reply| if let Reply::Held(held) = reply { Some(held) } else { None };
+pub(crate) fn hold(hold: HoldRequest) -> Submission<Result<(), HoldRefusal>> {
+    let read = |reply| if let StateMachineReply::Held(held) = reply { Some(held) } else { None };
     Submission { command: Command::Hold(hold), read }
 }
 
-pub(crate) fn give_back(duty: Duty, token: Token) -> Submission<()> {
+pub(crate) fn give_back(duty: Duty, token: HolderToken) -> Submission<()> {
     Submission { command: Command::GiveBack { duty, token }, read: |reply| of_guard(reply).map(drop) }
 }
 
@@ -86,6 +86,6 @@ pub(crate) fn update(duty: Duty, root: SigningRoot, signature: Signature) -> Sub
     Submission { command: Command::Update { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
 }
 
-fn of_guard(reply: Reply) -> Option<GuardReply> {
-    if let Reply::Guard(reply) = reply { Some(reply) } else { None }
+fn of_guard(reply: StateMachineReply) -> Option<GuardReply> {
+    if let StateMachineReply::Guard(reply) = reply { Some(reply) } else { None }
 }

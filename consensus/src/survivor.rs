@@ -26,34 +26,34 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_guard::{AttesterState, Phase};
+use ollin_guard::{AttesterState, SetupPhase};
 use ollin_link::{ClusterFile, ReplicaAddress, Wire};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use crate::admission::Standing;
+use crate::admission::CertificateStatus;
 use crate::audit::AuditHead;
 use crate::audit::file::{AuditCheck, AuditFault};
 use crate::config::ConsensusConfig;
 use crate::incarnation::RaftId;
-use crate::log::Parts;
+use crate::log::SigningLogParts;
 use crate::membership::{Member, MemberKind, MembershipRecord};
-use crate::recovery::{Promise, StartRefusal, continuity};
+use crate::recovery::{DurableState, StartRefusal, continuity};
 use crate::role::LogIndex;
 use crate::runtime;
-use crate::store::{Database, Identity};
-use crate::transport::{NoTestimony, testimony};
+use crate::store::{Database, StoreIdentity};
+use crate::transport::{CertificateReportError, request_certificate_report};
 
 pub use error::RecoverError;
-use log::Held;
+use log::SurvivorState;
 
 /// The timeout for another member to respond to the survivor's query.
-const WAIT: Duration = Duration::from_secs(2);
-const CLUSTER: &str = "cluster.json";
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+const CLUSTER_FILE: &str = "cluster.json";
 
 /// The facts that the operator confirms for a recovery from a survivor, because the command cannot check them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Confirmed {
+pub struct OperatorConfirmation {
     /// The replicas that will never run again with their old data directories.
     pub lost: BTreeSet<ReplicaId>,
     /// True if the operator confirms that the store was not restored from a backup, although it lacks the last records of the
@@ -63,7 +63,7 @@ pub struct Confirmed {
 
 /// A summary of the new cluster that was created from a survivor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoveredCluster {
     /// The surviving replica.
     pub replica: ReplicaId,
     /// The survivor's new Raft id.
@@ -100,46 +100,46 @@ pub struct Recovered {
 /// belong to the new cluster, and repeating the call finishes the recovery. No other error changes anything.
 pub async fn recover_from_survivor(
     config: &ConsensusConfig,
-    confirmed: &Confirmed,
+    confirmed: &OperatorConfirmation,
     audit: Option<&AuditCheck>,
-) -> Result<Recovered, RecoverError> {
+) -> Result<RecoveredCluster, RecoverError> {
     if !config.data_directory.is_dir() {
         return Err(RecoverError::Empty { path: config.data_directory.clone() });
     }
-    recover_with(config, Parts::of(config)?, confirmed, audit).await
+    recover_with(config, SigningLogParts::of(config)?, confirmed, audit).await
 }
 
 /// Does the work of `recover_from_survivor` with the disk, network and anchor given in `parts`.
 pub(crate) async fn recover_with(
     config: &ConsensusConfig,
-    parts: Parts,
-    confirmed: &Confirmed,
+    parts: SigningLogParts,
+    confirmed: &OperatorConfirmation,
     audit: Option<&AuditCheck>,
-) -> Result<Recovered, RecoverError> {
-    let Parts { cluster, disk, wire, anchor, .. } = parts;
+) -> Result<RecoveredCluster, RecoverError> {
+    let SigningLogParts { cluster, disk, wire, anchor, .. } = parts;
     let (database, index) = Database::open(disk)?;
-    let path = config.cluster_directory.join(CLUSTER);
+    let path = config.cluster_directory.join(CLUSTER_FILE);
     let survivor = Survivor { replica: config.replica, listed: cluster.cluster_id_bytes()?, file: &cluster, path: &path };
-    if let Some(recovered) = survivor.finish(&database)? {
+    if let Some(recovered) = survivor.finish_interrupted(&database)? {
         return Ok(recovered);
     }
     let identity = survivor.identity(&database, config)?;
-    let store = database.promise(&index).await?;
+    let store = database.durable_state(&index).await?;
     if let Some(anchor) = &anchor {
-        let continuity = continuity(anchor.read(identity.id).as_ref(), &database.descent()?, &store, &index);
-        if let Some(refusal) = StartRefusal::of_anchor(config.replica, &continuity, &store) {
+        let continuity = continuity(anchor.read(identity.id).as_ref(), &database.boot_history()?, &store, &index);
+        if let Some(refusal) = StartRefusal::from_anchor(config.replica, &continuity, &store) {
             return Err(refusal.into());
         }
     }
-    let held = Held::read(&database, &index)?;
-    let led = audit.map_or(Ok(()), |audit| audit.leads_to(&held.state.audit().page(0)));
+    let held = SurvivorState::read(&database, &index)?;
+    let led = audit.map_or(Ok(()), |audit| audit.compare_with_log(&held.state.audit().page(0)));
     match led {
         // The records missing from the store concern slots that will be closed at the first start.
         Err(AuditFault::Ahead { .. }) if confirmed.audit_ahead => {}
         Err(AuditFault::Ahead { found, log }) => return Err(RecoverError::AuditAhead { found, log }),
         led => led.map_err(|source| RecoverError::Audit { source })?,
     }
-    let recovered = survivor.go_on(&database, (&identity, &store, held), wire.as_ref(), &confirmed.lost).await?;
+    let recovered = survivor.start_new_cluster(&database, (&identity, &store, held), wire.as_ref(), &confirmed.lost).await?;
     if let Some(anchor) = anchor
         && let Err(error) = anchor.remove()
     {
@@ -159,12 +159,12 @@ struct Survivor<'a> {
 impl Survivor<'_> {
     /// Completes an earlier recovery that converted the store but was interrupted before it replaced `cluster.json`. Returns
     /// `None` if there is no such recovery.
-    fn finish(&self, database: &Database) -> Result<Option<Recovered>, RecoverError> {
-        let Some(identity) = database.said_identity()?.filter(|found| found.name == self.replica) else { return Ok(None) };
+    fn finish_interrupted(&self, database: &Database) -> Result<Option<RecoveredCluster>, RecoverError> {
+        let Some(identity) = database.stored_identity()?.filter(|found| found.name == self.replica) else { return Ok(None) };
         if identity.cluster == self.listed {
             return Ok(None);
         }
-        let held = Held::of(database)?;
+        let held = SurvivorState::of(database)?;
         // An interrupted recovery leaves the survivor as the only member, because it cannot have started with the old file. A
         // replica that joined the new cluster later has other members too.
         let is_alone = held.membership.members.keys().eq([&identity.id]);
@@ -173,7 +173,7 @@ impl Survivor<'_> {
         }
         // Prefer the new file that the earlier run wrote before it converted the store, because that file still lists the old
         // members.
-        let fresh = self.fresh();
+        let fresh = self.new_file_path();
         let cluster = hex::encode(identity.cluster);
         if !ClusterFile::load(&fresh).is_ok_and(|written| written.cluster_id == cluster) {
             self.write_file(&identity.cluster, &held.membership)?;
@@ -182,7 +182,7 @@ impl Survivor<'_> {
         Ok(Some(self.recovered(&identity, &held, Vec::new(), true)))
     }
 
-    fn identity(&self, database: &Database, config: &ConsensusConfig) -> Result<Identity, RecoverError> {
+    fn identity(&self, database: &Database, config: &ConsensusConfig) -> Result<StoreIdentity, RecoverError> {
         let empty = || RecoverError::Empty { path: config.data_directory.clone() };
         let identity = database.identity(self.listed, self.replica)?.ok_or_else(empty)?;
         // Compare the cluster id, because a store without an identity may have been started with another cluster's file.
@@ -192,20 +192,20 @@ impl Survivor<'_> {
         Ok(identity)
     }
 
-    async fn go_on(
+    async fn start_new_cluster(
         &self,
         database: &Database,
-        (identity, store, held): (&Identity, &Promise, Held),
+        (identity, store, held): (&StoreIdentity, &DurableState, SurvivorState),
         wire: &dyn Wire,
         lost: &BTreeSet<ReplicaId>,
-    ) -> Result<Recovered, RecoverError> {
+    ) -> Result<RecoveredCluster, RecoverError> {
         let membership = held.membership.clone();
         let own = self.require_voter(&held, identity.id)?;
         let answering = self.ask_others(&held, identity.id, wire).await?;
         if is_quorum(&membership, &answering, identity.id) && !planted(Fault::RecoveredBesideQuorum) {
-            return Err(RecoverError::QuorumReachable { answering: named(&membership, &answering) });
+            return Err(RecoverError::QuorumReachable { answering: replica_ids(&membership, &answering) });
         }
-        let others = names(&membership, identity.id);
+        let others = other_voters(&membership, identity.id);
         if *lost != others {
             return Err(RecoverError::Unconfirmed {
                 lost: others.into_iter().collect(),
@@ -213,22 +213,22 @@ impl Survivor<'_> {
             });
         }
         if !answering.is_empty() && !planted(Fault::RecoveredBesideQuorum) {
-            return Err(RecoverError::LostAnswer { answering: named(&membership, &answering) });
+            return Err(RecoverError::LostAnswer { answering: replica_ids(&membership, &answering) });
         }
         let cluster = new_cluster_id();
         // Write the new cluster file before changing the store, because an unwritable directory is the likeliest failure.
         let fresh = self.write_file(&cluster, &membership)?;
-        let begun = held.begin_anew(identity, cluster, own, store.term())?;
-        database.begin_anew(&begun.identity, &begun.vote, &begun.entries)?;
+        let begun = held.start_new_cluster(identity, cluster, own, store.term())?;
+        database.start_new_cluster(&begun.identity, &begun.vote, &begun.entries)?;
         self.put_in_place(&fresh)?;
         Ok(self.recovered(&begun.identity, &begun.held, others.into_iter().collect(), false))
     }
 
     /// Checks that this replica can be the survivor, and returns its member record. It must be a full voter, and not the only
     /// voter, of a cluster that was opened.
-    fn require_voter(&self, held: &Held, id: RaftId) -> Result<Member, RecoverError> {
+    fn require_voter(&self, held: &SurvivorState, id: RaftId) -> Result<Member, RecoverError> {
         let replica = self.replica;
-        if held.state.guard().phase() != Phase::Open {
+        if held.state.guard().phase() != SetupPhase::Open {
             return Err(RecoverError::Sealed);
         }
         let member = held.membership.members.get(&id).ok_or(RecoverError::NoMember { replica, id })?;
@@ -238,7 +238,7 @@ impl Survivor<'_> {
         if member.kind == MemberKind::Witness {
             return Err(RecoverError::Witness { replica });
         }
-        if names(&held.membership, id).is_empty() {
+        if other_voters(&held.membership, id).is_empty() {
             return Err(RecoverError::Alone { replica });
         }
         Ok(member.clone())
@@ -247,20 +247,21 @@ impl Survivor<'_> {
     /// Queries all other members, and returns the voters that respond with a log of this cluster.
     ///
     /// An unreadable response is an error, because the replica that sent it is running and may be signing.
-    async fn ask_others(&self, held: &Held, own: RaftId, wire: &dyn Wire) -> Result<BTreeSet<RaftId>, RecoverError> {
+    async fn ask_others(&self, held: &SurvivorState, own: RaftId, wire: &dyn Wire) -> Result<BTreeSet<RaftId>, RecoverError> {
         let others = held.membership.members.iter().filter(|(id, _)| **id != own);
-        let asked = others.map(|(id, member)| async move { (*id, member.name, testimony(wire, member, WAIT).await) });
+        let asked = others
+            .map(|(id, member)| async move { (*id, member.name, request_certificate_report(wire, member, QUERY_TIMEOUT).await) });
         let mut answering = BTreeSet::new();
         for (id, replica, answer) in join_all(asked).await {
             let answer = match answer {
                 Ok(answer) if answer.has_log => answer,
-                Ok(_) | Err(NoTestimony::Silent { .. }) => continue,
-                Err(NoTestimony::Unreadable { reason }) => return Err(RecoverError::Unreadable { replica, reason }),
+                Ok(_) | Err(CertificateReportError::Silent { .. }) => continue,
+                Err(CertificateReportError::Unreadable { reason }) => return Err(RecoverError::Unreadable { replica, reason }),
             };
             if answer.cluster != self.listed {
                 return Err(RecoverError::WentOn { replica, cluster: hex::encode(answer.cluster) });
             }
-            if matches!(answer.standing, Standing::Retired { .. }) || answer.set_by > held.state.membership().set_by {
+            if matches!(answer.standing, CertificateStatus::Retired { .. }) || answer.set_by > held.state.membership().set_by {
                 return Err(RecoverError::Outdated { replica });
             }
             answering.insert(id);
@@ -269,8 +270,8 @@ impl Survivor<'_> {
         Ok(answering)
     }
 
-    fn recovered(&self, identity: &Identity, held: &Held, lost: Vec<ReplicaId>, already: bool) -> Recovered {
-        Recovered {
+    fn recovered(&self, identity: &StoreIdentity, held: &SurvivorState, lost: Vec<ReplicaId>, already: bool) -> RecoveredCluster {
+        RecoveredCluster {
             replica: self.replica,
             raft_id: identity.id,
             cluster_id: hex::encode(identity.cluster),
@@ -285,14 +286,14 @@ impl Survivor<'_> {
         }
     }
 
-    fn fresh(&self) -> PathBuf {
+    fn new_file_path(&self) -> PathBuf {
         self.path.with_extension("json.new")
     }
 
     /// Writes a cluster file with the new cluster id next to the current file, and returns its path. It also lists members that
     /// joined after the survivor's own file was made, so that their hosts can use it to rejoin.
     fn write_file(&self, cluster: &[u8; 16], membership: &MembershipRecord) -> Result<PathBuf, RecoverError> {
-        let fresh = self.fresh();
+        let fresh = self.new_file_path();
         let file = ClusterFile { cluster_id: hex::encode(cluster), replicas: self.replicas(membership) };
         let write = || -> io::Result<()> {
             let mut text = serde_json::to_vec_pretty(&file)?;
@@ -325,14 +326,14 @@ impl Survivor<'_> {
     fn put_in_place(&self, fresh: &Path) -> Result<(), RecoverError> {
         let rename = || -> io::Result<()> {
             fs::rename(fresh, self.path)?;
-            crate::directory::sync_names(self.path.parent().unwrap_or(Path::new(".")))
+            crate::directory::sync_directory(self.path.parent().unwrap_or(Path::new(".")))
         };
         rename().map_err(|source| RecoverError::ClusterFile { path: self.path.to_owned(), source })
     }
 }
 
 /// Returns the replica numbers of the other voters.
-fn names(membership: &MembershipRecord, own: RaftId) -> BTreeSet<ReplicaId> {
+fn other_voters(membership: &MembershipRecord, own: RaftId) -> BTreeSet<ReplicaId> {
     let own_name = membership.members.get(&own).map(|member| member.name);
     let voters = membership.configurations.iter().flatten().filter_map(|id| membership.members.get(id));
     voters.map(|member| member.name).filter(|name| Some(*name) != own_name).collect()
@@ -344,7 +345,7 @@ fn is_quorum(membership: &MembershipRecord, answering: &BTreeSet<RaftId>, own: R
     membership.configurations.iter().all(|voters| present(voters) > voters.len() / 2)
 }
 
-fn named(membership: &MembershipRecord, ids: &BTreeSet<RaftId>) -> Vec<ReplicaId> {
+fn replica_ids(membership: &MembershipRecord, ids: &BTreeSet<RaftId>) -> Vec<ReplicaId> {
     ids.iter().filter_map(|id| membership.members.get(id)).map(|member| member.name).collect()
 }
 

@@ -5,33 +5,33 @@
 //! certificate that the membership records for the replica that it dials. A member's kind determines which requests it may make
 //! (see `Right`).
 
-mod book;
+mod append_order;
 mod client;
 mod contact;
-mod dissent;
+mod divergence;
 mod frame;
 #[cfg(test)]
 mod fuzz;
 mod greeter;
 mod inline;
+mod known_members;
 mod link;
 mod network;
 mod peers;
-mod plausible;
-mod right;
+mod permission;
 mod server;
-mod turns;
+mod validation;
 
-pub(crate) use book::SetBy;
-pub(crate) use client::{Answered, CallError, Client, NoTestimony, testimony};
+pub(crate) use client::{CertificateReportError, Responder, TransportCallError, TransportClient, request_certificate_report};
 pub use frame::FRAME_VERSION;
 #[cfg(test)]
-pub(crate) use frame::{AppendAsked, VoteAsked};
-pub(crate) use frame::{Refused, Request, Response};
+pub(crate) use frame::{AppendRequestBody, VoteRequestBody};
+pub(crate) use frame::{FrameRefusal, FrameRequest, FrameResponse};
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) use frame::{answered, asked};
+pub(crate) use frame::{inspect_request, inspect_response};
 pub(crate) use greeter::greet;
-pub use link::{Link, LinkError};
-pub(crate) use network::Network;
-pub(crate) use peers::{LocalProcess, Shared};
-pub(crate) use server::{Order, OrderAnswer, Server, Sources};
+pub(crate) use known_members::SetBy;
+pub use link::{LinkError, ServiceLink};
+pub(crate) use network::RaftClientFactory;
+pub(crate) use peers::{LocalProcess, TransportState};
+pub(crate) use server::{ForwardedRequest, ForwardedResponder, FrameServer, FrameServerParts};

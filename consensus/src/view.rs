@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ollin_guard::{Binding, Evidence, Phase};
+use ollin_guard::{Binding, ForeignSignature, SetupPhase};
 use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::RaftMetrics;
 
 use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind};
-use crate::program::Program;
 use crate::raft::Raft;
-use crate::recovery::Memory;
+use crate::recovery::RecoveryStatus;
+use crate::release_info::ReleaseInfo;
 use crate::role::{LogIndex, Term};
-use crate::rules::{RulesVersion, Supported};
-use crate::transport::Shared;
+use crate::rules::{RulesVersion, SupportedRules};
+use crate::transport::TransportState;
 
 /// One replica's view of the cluster at one moment. It contains no secrets and none of our signing roots.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,11 +27,11 @@ pub struct ClusterView {
     /// This replica's Raft id.
     pub raft_id: RaftId,
     /// The set-up phase that the cluster has reached.
-    pub phase: Phase,
+    pub phase: SetupPhase,
     /// The current rules version.
     pub rules: RulesVersion,
     /// The rules versions that this replica's binary supports.
-    pub supported: Supported,
+    pub supported: SupportedRules,
     /// The leader, as far as this replica knows.
     pub leader: Option<ReplicaId>,
     /// The current term.
@@ -48,7 +48,7 @@ pub struct ClusterView {
     /// claims.
     pub closed: Option<Slot>,
     /// This process's recovery status, which shows whether its store can be trusted to be complete.
-    pub memory: Memory,
+    pub memory: RecoveryStatus,
     /// The replicas that this one is waiting for. During recovery, they have not yet answered the roll call. Afterwards, they
     /// hold entries that it must receive before it may lead.
     pub waits_for: Vec<ReplicaId>,
@@ -59,7 +59,7 @@ pub struct ClusterView {
     /// The members, by Raft id.
     pub members: Vec<MemberView>,
     /// The foreign signature that froze each frozen attester. These attesters get no grants until an operator unfreezes them.
-    pub frozen: Vec<Evidence>,
+    pub frozen: Vec<ForeignSignature>,
     /// The reason why this replica halted, if it has.
     pub halted: Option<String>,
     /// The L1 chain, rollup and attesters that the cluster is bound to.
@@ -84,7 +84,7 @@ pub struct MemberView {
     /// The number of entries that the member is behind. Only the leader knows it.
     pub lag: Option<u64>,
     /// The member's release and supported rules versions, if it has reported them and was in contact recently.
-    pub program: Option<Program>,
+    pub program: Option<ReleaseInfo>,
     /// The time since the last authenticated message from the member. It is `None` for this replica itself, and before the first
     /// message.
     pub last_heard: Option<Duration>,
@@ -99,9 +99,9 @@ pub struct MemberView {
 
 impl MemberView {
     /// The time without a response after which a member is considered unavailable.
-    pub const SILENT: Duration = Duration::from_secs(3);
+    pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
-    pub(crate) fn all(metrics: &RaftMetrics<Raft>, shared: &Shared) -> Vec<Self> {
+    pub(crate) fn all(metrics: &RaftMetrics<Raft>, shared: &TransportState) -> Vec<Self> {
         let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
         let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
         let view = |(id, member): (RaftId, Member)| {
@@ -117,14 +117,14 @@ impl MemberView {
                 last_heard: shared.last_heard(id).filter(|_| id != shared.me.raft_id),
                 last_answer: shared.contacts.last_answer(id),
                 round_trip: shared.contacts.round_trip(id),
-                stored: shared.recovery.heard_of(id).and_then(|promise| promise.last).map(|last| LogIndex::new(last.index)),
+                stored: shared.recovery.reported_state(id).and_then(|promise| promise.last).map(|last| LogIndex::new(last.index)),
             }
         };
         shared.members().into_iter().map(view).collect()
     }
 
     /// Checks whether the member has responded at its address recently. Always returns false for this replica itself.
-    pub fn answers(&self) -> bool {
-        self.last_answer.is_some_and(|ago| ago < Self::SILENT)
+    pub fn is_responsive(&self) -> bool {
+        self.last_answer.is_some_and(|ago| ago < Self::SILENCE_TIMEOUT)
     }
 }

@@ -1,28 +1,28 @@
 //! Carries out the commands that arrive on the admin port of a running replica.
 
 mod attester;
+mod context;
 mod create;
 mod duties;
 mod family;
 mod members;
 mod node_settings;
 mod refusal;
-mod sources;
 
 use ollin_consensus::{SigningLog, UpgradeRefusal, Upgraded};
-use ollin_lead::{Answer, Ask, LeadHandle};
+use ollin_lead::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::{AdminCommand, CommandRefused, LeadershipOrder, OrderDone, RulesUpgraded};
+use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use refusal::not_done;
-pub(crate) use sources::Sources;
+pub(crate) use context::AdminContext;
+use refusal::from_log_error;
 
 /// Serves admin commands until `shutdown`.
 pub(crate) async fn serve(
-    sources: Sources,
-    leadership: LeadHandle,
+    sources: AdminContext,
+    leadership: LeaderPolicyHandle,
     mut commands: mpsc::Receiver<AdminCommand>,
     shutdown: CancellationToken,
 ) {
@@ -39,11 +39,11 @@ pub(crate) async fn serve(
                 let (log, leadership) = (log.clone(), leadership.clone());
                 tokio::spawn(async move {
                     // // The client may have disconnected. The status still shows the outcome.
-                    let _ = reply.send(carry_out(&log, &leadership, order).await);
+                    let _ = reply.send(execute_leadership_request(&log, &leadership, order).await);
                 });
             }
             Some(AdminCommand::CreateCluster { order, reply }) => {
-                let outcome = sources.create_when_all_answer(&order).await;
+                let outcome = sources.create_when_all_reachable(&order).await;
                 if let Err(refused) = &outcome {
                     tracing::warn!(reason = %refused, "cluster not created");
                 }
@@ -51,7 +51,7 @@ pub(crate) async fn serve(
                 let _ = reply.send(outcome);
             }
             Some(AdminCommand::Duties { request, reply }) => {
-                let _ = reply.send(duties::answer(&sources, request).await);
+                let _ = reply.send(duties::handle(&sources, request).await);
             }
             Some(AdminCommand::Upgrade { reply }) => {
                 // // The client may have disconnected. The log and the status still show the outcome.
@@ -70,33 +70,39 @@ pub(crate) async fn serve(
 async fn upgrade(log: &SigningLog) -> Result<RulesUpgraded, CommandRefused> {
     let Upgraded { version, already } = log.upgrade().await.map_err(|error| {
         tracing::warn!(%error, "the rules version could not be raised");
-        not_done(&error, UpgradeRefusal::code, "the version may have been raised, ask again")
+        from_log_error(&error, UpgradeRefusal::code, "the version may have been raised, ask again")
     })?;
     Ok(RulesUpgraded { version: version.get(), already })
 }
 
-fn proceed_without(log: &SigningLog, replica: ReplicaId) -> Answer {
+fn proceed_without(log: &SigningLog, replica: ReplicaId) -> LeaderChangeResponse {
     match log.proceed_without(replica) {
         Ok(()) => {
             let message = format!(
                 "replica {replica} is not waited for any more. The slots that have begun are closed: the next ones are signed again. \
                  Keep replica {replica} from starting with its old disk, or bring it back by `ollin cluster heal {replica}`"
             );
-            Answer::Done { leader: log.view().leader, still_leads: false, message }
+            LeaderChangeResponse::Done { leader: log.view().leader, still_leads: false, message }
         }
-        Err(error) => Answer::Refused { code: "not_waiting".to_owned(), message: error.to_string() },
+        Err(error) => LeaderChangeResponse::Refused { code: "not_waiting".to_owned(), message: error.to_string() },
     }
 }
 
-async fn carry_out(log: &SigningLog, leadership: &LeadHandle, order: LeadershipOrder) -> Result<OrderDone, CommandRefused> {
+async fn execute_leadership_request(
+    log: &SigningLog,
+    leadership: &LeaderPolicyHandle,
+    order: LeadershipRequest,
+) -> Result<LeadershipRequestOutcome, CommandRefused> {
     let answer = match order {
-        LeadershipOrder::Transfer { to } => leadership.order(None, Ask::Transfer { to }).await,
-        LeadershipOrder::Drain { replica, undo } => leadership.order(replica, Ask::Drain { undo }).await,
-        LeadershipOrder::ProceedWithout { replica } => proceed_without(log, replica),
+        LeadershipRequest::Transfer { to } => leadership.request(None, LeaderChangeRequest::Transfer { to }).await,
+        LeadershipRequest::Drain { replica, undo } => leadership.request(replica, LeaderChangeRequest::Drain { undo }).await,
+        LeadershipRequest::ProceedWithout { replica } => proceed_without(log, replica),
     };
     match answer {
-        Answer::Done { leader, still_leads, message } => Ok(OrderDone { leader, still_leads, message }),
-        Answer::Refused { code, message } => {
+        LeaderChangeResponse::Done { leader, still_leads, message } => {
+            Ok(LeadershipRequestOutcome { leader, still_leads, message })
+        }
+        LeaderChangeResponse::Refused { code, message } => {
             tracing::warn!(order = order.to_string(), code, message, "leadership request refused");
             Err(CommandRefused { code, message })
         }

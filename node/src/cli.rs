@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use ollin_config::{Modules, SettingFlags, StartRequest};
-use ollin_consensus::{FRAME_VERSION, Supported};
+use ollin_consensus::{FRAME_VERSION, SupportedRules};
 use ollin_text::unquoted;
 
 /// A highly available sequencer for Aztec: several replicas, one identity.
@@ -15,7 +15,7 @@ use ollin_text::unquoted;
 pub(crate) struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: OllinCommand,
 }
 
 impl Cli {
@@ -48,20 +48,20 @@ fn long_version() -> &'static str {
     format!(
         "{}\nframes between replicas: version {FRAME_VERSION}\nrules of the log: {}",
         env!("CARGO_PKG_VERSION"),
-        Supported::RELEASED
+        SupportedRules::RELEASED
     )
     .leak()
 }
 
 /// The subcommands of `ollin`.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum OllinCommand {
     /// Run a replica
     Start(StartArgs),
     /// Run next to an official node, and retry its requests at another replica when one fails
     Companion(crate::companion::CompanionArgs),
     #[command(flatten)]
-    Operator(ollin_command::Command),
+    Operator(ollin_command::OperatorCommand),
     /// Create, list and check keystores
     Keys(ollin_keys::KeysArgs),
     /// Show an attester's stake on L1, register it, or exit
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn the_guides_start_command_is_understood() {
         let cli = Cli::try_parse_from(["ollin", "start", "--node", "--archiver", "--sequencer", "--network", "local"]).unwrap();
-        let Command::Start(start) = cli.command else { panic!("start") };
+        let OllinCommand::Start(start) = cli.command else { panic!("start") };
         let request = start.request();
         assert_eq!(request.modules, Modules { node: true, archiver: true, sequencer: true });
         assert_eq!(request.flags.get("network"), Some("local"));

@@ -51,6 +51,6 @@ async fn serve(settings: &CompanionSettings) -> anyhow::Result<()> {
     let companion = Companion::open(config, render_metrics).await?;
     let signer_port = config.replica_signer_port.map(|_| config.signer_port);
     tracing::info!(address = %config.listen, config.database_port, signer_port, config.status_port, "companion started");
-    companion.run(signals.stop()).await;
+    companion.run(signals.wait()).await;
     Ok(())
 }

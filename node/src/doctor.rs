@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ollin_config::{Modules, NodeConfig, P2pConfig, SettingFlags, StartRequest};
-use ollin_doctor::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
+use ollin_doctor::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
 use ollin_p2p::{NodeRecord, PeerKey};
 use secrecy::zeroize::Zeroizing;
 
@@ -41,12 +41,12 @@ pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
     ollin_doctor::run(loaded, &arguments.output, ollin_text::secret::hide_arguments).await
 }
 
-fn settings(config: NodeConfig) -> Settings {
-    let rollup = config.l1.map(|l1| Rollup { l1: l1.client(), address: l1.rollup_address, genesis: l1.genesis });
-    Settings {
+fn settings(config: NodeConfig) -> DoctorSettings {
+    let rollup = config.l1.map(|l1| RollupSettings { l1: l1.client(), address: l1.rollup_address, genesis: l1.genesis });
+    DoctorSettings {
         replica: config.cluster.replica,
         data_directory: config.data_directory,
-        disk: DiskNeeds::of(config.cluster.timers),
+        disk: DiskRequirements::from_timers(config.cluster.timers),
         keystore: config.keystore_path,
         rollup,
         witness: config.cluster.witness,
@@ -61,9 +61,9 @@ fn settings(config: NodeConfig) -> Settings {
     }
 }
 
-fn p2p(P2pConfig { network, key, key_path }: &P2pConfig) -> P2p {
+fn p2p(P2pConfig { network, key, key_path }: &P2pConfig) -> P2pCheckSettings {
     let peer = |record: &NodeRecord| ListedPeer { id: record.peer_id().to_string(), address: record.tcp_address() };
-    P2p {
+    P2pCheckSettings {
         tcp: network.accepts_connections().then_some(network.listen),
         udp: network.discovery.is_some().then_some(network.listen),
         external: network.external_ip.map(|ip| SocketAddrV4::new(ip, network.external_port)),

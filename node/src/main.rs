@@ -30,7 +30,7 @@ mod transactions;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
-use cli::{Cli, Command};
+use cli::{Cli, OllinCommand};
 use ollin_command::refusal;
 use ollin_config::NodeConfig;
 use ollin_text::secret;
@@ -40,7 +40,7 @@ fn main() -> ExitCode {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(error) => return misunderstood(&error),
+        Err(error) => return report_usage_error(&error),
     };
     match run(cli) {
         Ok(code) => code,
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
 
 /// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
 /// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
-fn misunderstood(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
         eprint!("{}", secret::hide_arguments(&error.to_string()));
     } else {
@@ -70,7 +70,7 @@ fn misunderstood(error: &clap::Error) -> ExitCode {
 
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
-        Command::Start(arguments) => {
+        OllinCommand::Start(arguments) => {
             let config = NodeConfig::load(&arguments.request(), &ollin_config::environment())?;
             if arguments.print_config {
                 print!("{}", config.print());
@@ -82,40 +82,44 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 runtime()?.block_on(start::run(config, http.handle().clone(), p2p.as_ref().map(|p2p| p2p.handle().clone())));
             // // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
             p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
-            if ended? == start::Ended::StartAnew {
-                return Err(start_anew().into());
+            if ended? == start::ShutdownReason::Restart {
+                return Err(restart_process().into());
             }
         }
-        Command::Companion(arguments) => companion::run(&arguments)?,
-        Command::Operator(command) => return runtime()?.block_on(command.run()),
-        Command::Keys(arguments) => {
-            return Ok(answered(ollin_keys::run(&arguments), ollin_keys::KeysError::code, arguments.json));
+        OllinCommand::Companion(arguments) => companion::run(&arguments)?,
+        OllinCommand::Operator(command) => return runtime()?.block_on(command.run()),
+        OllinCommand::Keys(arguments) => {
+            return Ok(report_outcome(ollin_keys::run(&arguments), ollin_keys::KeysError::code, arguments.json));
         }
-        Command::Sequencer(arguments) => {
-            return Ok(answered(
+        OllinCommand::Sequencer(arguments) => {
+            return Ok(report_outcome(
                 runtime()?.block_on(ollin_stake::run(&arguments)),
                 ollin_stake::StakeError::code,
                 arguments.json,
             ));
         }
-        Command::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
+        OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Reports the error of a command that has its own error type, and returns the exit code. An error for which `code` returns a
 /// value counts as a refusal, and any other as a failure.
-fn answered<E: Into<anyhow::Error>>(outcome: Result<ExitCode, E>, code: fn(&E) -> Option<&'static str>, json: bool) -> ExitCode {
+fn report_outcome<E: Into<anyhow::Error>>(
+    outcome: Result<ExitCode, E>,
+    code: fn(&E) -> Option<&'static str>,
+    json: bool,
+) -> ExitCode {
     let refusal = |error| match code(&error) {
-        Some(code) => refusal::Refusal::of(code, format!("{:#}", error.into())),
-        None => refusal::Refusal::from(error.into()),
+        Some(code) => refusal::CliError::new(code, format!("{:#}", error.into())),
+        None => refusal::CliError::from(error.into()),
     };
     refusal::exit(json, outcome.map_err(refusal))
 }
 
 /// Replaces this process with a new run of the same program, with the same arguments and environment. Returns only if `exec`
 /// fails. A reset of the admin key is not repeated, because that would invalidate the key that the operator was just shown.
-fn start_anew() -> std::io::Error {
+fn restart_process() -> std::io::Error {
     match std::env::current_exe() {
         // // After a package upgrade, Linux appends " (deleted)" to the running program's path. The new binary is at the path
         // without that suffix.

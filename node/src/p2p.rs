@@ -1,26 +1,26 @@
 //! Reports the state of the p2p network in the status, in the metrics and on the public port.
 
-use ollin_consensus::{ClusterView, Phase, RulesVersion};
+use ollin_consensus::{ClusterView, RulesVersion, SetupPhase};
 use ollin_gossip::Gossip;
 use ollin_protocol::attestations::required_signatures;
 use ollin_protocol::gossip::Attestation;
 use ollin_protocol::units::Slot;
 use ollin_rpc::P2pView;
-use ollin_schema::view::{AttestationTally, P2pSection, Warning};
+use ollin_schema::view::{AttestationTally, P2pSection, StatusWarning};
 
 use crate::transactions::gauge;
 
 /// A read-only view of this replica's p2p peers and of the attestations that it has collected.
 #[derive(Clone)]
-pub(crate) struct Peering(pub(crate) Gossip);
+pub(crate) struct P2pStatusView(pub(crate) Gossip);
 
-impl Peering {
+impl P2pStatusView {
     /// Returns the p2p section of the status, and updates the p2p metrics.
     pub(crate) fn section(&self) -> P2pSection {
         let network = self.0.network().borrow().clone();
         let tally = self.0.board().borrow().latest_tally();
         let attestations = tally.and_then(|(slot, collected)| {
-            let committee = self.0.known_turn(slot)?.committee.len();
+            let committee = self.0.cached_committee(slot)?.committee.len();
             Some(AttestationTally { slot, collected, needed: required_signatures(committee), committee })
         });
         gauge("ollin_p2p_peers", network.peers.len());
@@ -40,9 +40,9 @@ impl Peering {
         }
     }
 
-    pub(crate) fn warnings(&self, cluster: &ClusterView) -> Vec<Warning> {
+    pub(crate) fn warnings(&self, cluster: &ClusterView) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(Warning { code: code.to_owned(), message });
+        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
         let network = self.0.network().borrow().clone();
         if network.peers.is_empty() {
             let remedy = "check BOOTSTRAP_NODES or P2P_TRUSTED_PEERS, and run `ollin doctor`";
@@ -70,7 +70,7 @@ impl Peering {
                 ),
             );
         }
-        if cluster.phase == Phase::Open && cluster.rules < RulesVersion::GOSSIP {
+        if cluster.phase == SetupPhase::Open && cluster.rules < RulesVersion::GOSSIP {
             let message = format!(
                 "a second signer that is seen in gossip freezes its attester only from version {} of the rules on, and version {} is in \
                  force: run `ollin cluster upgrade` until it is raised",
@@ -83,7 +83,7 @@ impl Peering {
     }
 }
 
-impl P2pView for Peering {
+impl P2pView for P2pStatusView {
     fn enr(&self) -> String {
         self.0.network().borrow().record.to_string()
     }

@@ -19,25 +19,25 @@ use ollin_journal::audit_file::AuditFiles;
 use ollin_journal::missed;
 use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
 use ollin_l1::RollupId;
-use ollin_lead::{Chain, Lead, LeadHandle, LeadParts, Reports, check_timers};
+use ollin_lead::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
-use crate::p2p::Peering;
+use crate::p2p::P2pStatusView;
 use crate::status::{self, StatusFeed};
 use engines::Engines;
-use http::Http;
-use official::Serving;
-use p2p::P2p;
-use rollup::{Reached, Search};
-pub(crate) use task::{Ended, Signals};
+use http::HttpPorts;
+use official::OfficialPortsHandle;
+use p2p::P2pResources;
+use rollup::{ConnectedRollup, RollupConnector};
+pub(crate) use task::{ShutdownReason, Signals};
 use task::{Tasks, ok, spawn};
 
 /// A replica whose signing log is open, with its settings and its tasks.
-struct Replica {
+struct ReplicaRuntime {
     config: NodeConfig,
     log: SigningLog,
     tasks: Tasks,
@@ -45,28 +45,28 @@ struct Replica {
 }
 
 /// The files, keys and ports that are acquired before the signing log is opened, so that a problem with them is reported at once.
-struct Equipment {
+struct StartupResources {
     outlets: Option<OutletRecord>,
     keystore: UnboundKeystore,
     ports: Option<Ports>,
-    http: Http,
-    p2p: Option<P2p>,
+    http: HttpPorts,
+    p2p: Option<P2pResources>,
 }
 
 /// The state of the first connection to L1 at the time when the signing log is opened.
-enum Look {
+enum FirstL1Connection {
     /// The connection was already attempted. A first start does that before it creates the store, so that wrong settings leave no
     /// store behind.
-    Taken(Box<Option<Reached>>),
+    Attempted(Box<Option<ConnectedRollup>>),
     /// The connection is still to be made. A restart opens the signing log first, because the log records which rollup to read.
-    Due,
+    Pending,
 }
 
 /// The handles needed to shut a running replica down gracefully, or to restart it.
-struct Running {
-    leading: LeadHandle,
-    serving: Option<Serving>,
-    to_start_anew: watch::Receiver<bool>,
+struct ShutdownHandles {
+    leading: LeaderPolicyHandle,
+    serving: Option<OfficialPortsHandle>,
+    restart_needed: watch::Receiver<bool>,
 }
 
 /// Runs a replica until a stop signal arrives, a restart is needed, or one of its tasks fails. `http` and `p2p` are the runtimes
@@ -74,8 +74,8 @@ struct Running {
 ///
 /// # Errors
 /// Returns the error that prevented the start, or the error of the task that failed.
-pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<Ended> {
-    warn_of(&config);
+pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<ShutdownReason> {
+    log_config_warnings(&config);
     // // Install the signal handlers first, so that no stop signal is lost while startup waits, even as process 1 of a container.
     let mut signals = Signals::listen()?;
     // // Check now whether another process uses the data directory. Otherwise the error would come from whichever store is opened
@@ -83,48 +83,54 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
     log::check_kind(&config.cluster)?;
-    let equipment = Equipment {
+    let equipment = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
         keystore: config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), Keystore::load)?,
-        http: Http::bind(&config, http).await?,
+        http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
-        p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2p::prepare(config, runtime)).transpose()?,
+        p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,
     };
     let look = if store.exists() {
-        Look::Due
+        FirstL1Connection::Pending
     } else {
         tokio::select! {
-            () = signals.stop() => return Ok(Ended::Stopped),
-            reached = Search::reach(&config, None) => Look::Taken(Box::new(reached?)),
+            () = signals.wait() => return Ok(ShutdownReason::Stopped),
+            reached = RollupConnector::reach(&config, None) => FirstL1Connection::Attempted(Box::new(reached?)),
         }
     };
     let log = SigningLog::open(log::consensus_config(&config)?).await.context("the signing log")?;
-    let mut replica = Replica { config, log, tasks: Tasks::new(), shutdown: CancellationToken::new() };
+    let mut replica = ReplicaRuntime { config, log, tasks: Tasks::new(), shutdown: CancellationToken::new() };
     let ended = replica.run(equipment, look, &mut signals).await;
     replica.shutdown.cancel();
     task::stop(&mut replica.tasks).await;
     replica.log.shutdown().await;
-    if matches!(ended, Ok(Ended::StartAnew)) && tokio::time::timeout(Duration::ZERO, signals.stop()).await.is_ok() {
-        return Ok(Ended::Stopped);
+    if matches!(ended, Ok(ShutdownReason::Restart)) && tokio::time::timeout(Duration::ZERO, signals.wait()).await.is_ok() {
+        return Ok(ShutdownReason::Stopped);
     }
     ended
 }
 
-impl Replica {
-    async fn run(&mut self, equipment: Equipment, look: Look, signals: &mut Signals) -> anyhow::Result<Ended> {
+impl ReplicaRuntime {
+    async fn run(
+        &mut self,
+        equipment: StartupResources,
+        look: FirstL1Connection,
+        signals: &mut Signals,
+    ) -> anyhow::Result<ShutdownReason> {
         // // Start the fitness reports at once, so that the other replicas stop relying on the last report from before this
         // restart.
-        let reports = Reports::new(self.log.clone());
+        let reports = HealthReports::new(self.log.clone());
         spawn(
             &mut self.tasks,
             "exchange of reports",
             ok(self.shutdown.clone().run_until_cancelled_owned(reports.clone().exchange())),
         );
         let reached = tokio::select! {
-            () = signals.stop() => return Ok(Ended::Stopped),
+            () = signals.wait() => return Ok(ShutdownReason::Stopped),
             reached = self.prepare(look) => reached?,
         };
-        let Running { leading, serving, to_start_anew } = self.start(equipment, reached.as_ref(), reports)?;
+        let ShutdownHandles { leading, serving, restart_needed: to_start_anew } =
+            self.start(equipment, reached.as_ref(), reports)?;
         let ended = task::supervise(&mut self.tasks, signals, to_start_anew).await?;
         let drained = async {
             if let Some(serving) = serving {
@@ -132,17 +138,17 @@ impl Replica {
             }
         };
         let left = async { tokio::join!(leading.stop(), drained) };
-        Ok(if task::leave(left, &mut self.tasks, signals).await { Ended::Stopped } else { ended })
+        Ok(if task::wait_for_drain(left, &mut self.tasks, signals).await { ShutdownReason::Stopped } else { ended })
     }
 
     /// Does the slow steps of startup: connects to L1, checks the Raft timers, and loads the trusted setup for blobs. The replica
     /// already counts towards the quorum during this time.
-    async fn prepare(&self, look: Look) -> anyhow::Result<Option<Reached>> {
+    async fn prepare(&self, look: FirstL1Connection) -> anyhow::Result<Option<ConnectedRollup>> {
         let Self { config, log, .. } = self;
         let blob_setup = (config.l1.is_some() && !config.signs_only).then(|| tokio::task::spawn_blocking(blob::warm_up));
         let reached = match look {
-            Look::Taken(reached) => *reached,
-            Look::Due => Search::reach(config, Some(log)).await?,
+            FirstL1Connection::Attempted(reached) => *reached,
+            FirstL1Connection::Pending => RollupConnector::reach(config, Some(log)).await?,
         };
         check_timers(log, &config.cluster.timers, &config.data_directory.join("consensus")).await.context("the signing log")?;
         if let Some(blob_setup) = blob_setup {
@@ -151,14 +157,19 @@ impl Replica {
         Ok(reached)
     }
 
-    fn start(&mut self, equipment: Equipment, reached: Option<&Reached>, reports: Reports) -> anyhow::Result<Running> {
-        let Equipment { outlets, keystore, ports, http, p2p } = equipment;
-        let keystore_warnings = keystore.lasting_warnings();
-        let chain = reached.map(|reached| self.engines().follow(reached, keystore, outlets, p2p.as_ref())).transpose()?;
-        let leading = self.lead(chain.clone(), reports);
+    fn start(
+        &mut self,
+        equipment: StartupResources,
+        reached: Option<&ConnectedRollup>,
+        reports: HealthReports,
+    ) -> anyhow::Result<ShutdownHandles> {
+        let StartupResources { outlets, keystore, ports, http, p2p } = equipment;
+        let keystore_warnings = keystore.actionable_warnings();
+        let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
+        let leading = self.spawn_leader_policy(chain.clone(), reports);
         let (missed, building) = match &chain {
-            Some(chain) => self.engines().work(chain, &leading, p2p.as_ref())?,
-            None => (missed::nothing(self.log.replica()), None),
+            Some(chain) => self.engines().spawn_duty_tasks(chain, &leading, p2p.as_ref())?,
+            None => (missed::empty_feed(self.log.replica()), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let (transactions, readiness) = building.map(|building| (building.transactions, building.readiness)).unzip();
@@ -167,20 +178,20 @@ impl Replica {
             .zip(chain.as_ref())
             .zip(reached)
             .map(|((ports, chain), reached)| self.engines().serve(ports, chain, reached.votes, &leading));
-        let to_start_anew = self.watch_for_new_start(chain.as_ref().map(|chain| chain.outline.rollup()));
+        let to_start_anew = self.watch_for_restart(chain.as_ref().map(|chain| chain.rollup.rollup()));
 
         let Self { config, log, tasks, shutdown } = self;
-        let status = StatusFeed::start(status::Sources {
+        let status = StatusFeed::start(status::StatusSources {
             log: log.clone(),
             chain: chain.clone(),
             transactions: transactions.clone(),
             readiness,
             activity,
             signs_only: config.signs_only,
-            misses_l1: config.l1.is_some() && chain.is_none(),
+            started_without_l1: config.l1.is_some() && chain.is_none(),
             keystore_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
-            peering: gossip.clone().map(Peering),
+            peering: gossip.clone().map(P2pStatusView),
             wants_p2p: p2p.is_some(),
             leadership: leading.view(),
         });
@@ -189,23 +200,23 @@ impl Replica {
         spawn(tasks, "audit", audit.run(log.clone(), shutdown.clone()));
         // // Exit if Raft stops. A full replica's other tasks would fail too, but a witness has none, and its lost vote must not
         // go unnoticed.
-        spawn(tasks, "signing log", ok(log::until_it_ends(log.role(), shutdown.clone())));
+        spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1)));
-        let views = http.views(node.zip(transactions), gossip.clone().map(Peering), config, status.views);
+        let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
         let commands = http.serve(views, config, tasks, shutdown);
-        let sources = admin::Sources { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip };
+        let sources = admin::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip };
         spawn(tasks, "admin", ok(admin::serve(sources, leading.clone(), commands, shutdown.clone())));
         tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
-        Ok(Running { leading, serving, to_start_anew })
+        Ok(ShutdownHandles { leading, serving, restart_needed: to_start_anew })
     }
 
     fn engines(&mut self) -> Engines<'_> {
         Engines { config: &self.config, log: &self.log, tasks: &mut self.tasks, shutdown: &self.shutdown }
     }
 
-    fn lead(&mut self, chain: Option<Chain>, reports: Reports) -> LeadHandle {
+    fn spawn_leader_policy(&mut self, chain: Option<ChainHandles>, reports: HealthReports) -> LeaderPolicyHandle {
         let cluster = &self.config.cluster;
-        let (leadership, leading) = Lead::new(LeadParts {
+        let (leadership, leading) = LeaderPolicy::new(LeaderPolicyParts {
             reports,
             log: self.log.clone(),
             chain,
@@ -213,20 +224,20 @@ impl Replica {
             data_directory: self.config.data_directory.clone(),
             profile: cluster.profile,
             timers: cluster.timers,
-            patience: cluster.hand_over_patience,
+            safe_point_timeout: cluster.hand_over_timeout,
         });
         spawn(&mut self.tasks, "leadership", ok(leadership.run(self.shutdown.clone())));
         leading
     }
 
-    /// Spawns a task that detects when the process must restart itself (see [`Ended::StartAnew`]). The returned channel then
+    /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]). The returned channel then
     /// becomes true.
-    fn watch_for_new_start(&mut self, read: Option<RollupId>) -> watch::Receiver<bool> {
-        let (search, log, mut admitted) = (Search::of(&self.config), self.log.clone(), self.log.admitted());
+    fn watch_for_restart(&mut self, read: Option<RollupId>) -> watch::Receiver<bool> {
+        let (search, log, mut admitted) = (RollupConnector::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);
         let outdated = async move {
             match search {
-                Some(search) => search.until_outdated(&log, read).await,
+                Some(search) => search.wait_until_restart_needed(&log, read).await,
                 None => std::future::pending().await,
             }
         };
@@ -243,7 +254,7 @@ impl Replica {
     }
 }
 
-fn warn_of(config: &NodeConfig) {
+fn log_config_warnings(config: &NodeConfig) {
     for note in &config.notes {
         tracing::warn!("{note}");
     }

@@ -9,54 +9,55 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverHandle, ArchiverView, InSlot};
-use ollin_consensus::{ClusterFile, ClusterView, Evidence, MemberKind, Phase, Role, SigningLog, Supported};
-use ollin_drop_in::Activity;
-use ollin_journal::list::words;
+use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
+use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
+use ollin_drop_in::PortActivity;
+use ollin_journal::list::duty_name;
 use ollin_l1::L1Block;
-use ollin_lead::{Chain, LeaderHistory, Stragglers};
+use ollin_lead::{ChainHandles, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_schema::view::{
-    ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition, Member,
-    P2pSection, ProtectionWord, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection,
+    ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
+    MemberStatus, P2pSection, ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName,
+    RulesSection,
 };
-use ollin_sequencer::{Protection, Readiness};
+use ollin_sequencer::{DraftSender, Protection};
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::p2p::Peering;
+use crate::p2p::P2pStatusView;
 use crate::transactions::Transactions;
 
 /// The interval at which the status is gathered.
-const EVERY: Duration = Duration::from_millis(250);
+const GATHER_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which the publishers' balances are read from L1.
-const BALANCES_EVERY: Duration = Duration::from_secs(10);
+const BALANCE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of most recently finished slots whose duties are reread on every pass, because a follower may still be applying
 /// their entries.
 const SETTLING_SLOTS: u64 = 2;
 
 /// The parts of the replica from which the status is read.
-pub(crate) struct Sources {
+pub(crate) struct StatusSources {
     pub(crate) log: SigningLog,
     /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
     /// start.
-    pub(crate) chain: Option<Chain>,
+    pub(crate) chain: Option<ChainHandles>,
     /// The transaction pool and the executor. `None` unless this replica builds blocks.
     pub(crate) transactions: Option<Transactions>,
     /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
-    pub(crate) readiness: Option<Readiness>,
+    pub(crate) readiness: Option<DraftSender>,
     /// The recent activity on the database port and the signer port. `None` if neither is configured.
-    pub(crate) activity: Option<Activity>,
+    pub(crate) activity: Option<PortActivity>,
     pub(crate) signs_only: bool,
     /// True if L1 is configured but was not usable when this process started.
-    pub(crate) misses_l1: bool,
+    pub(crate) started_without_l1: bool,
     /// The codes of the keystore's warnings. Their messages are left out, because they contain file names and the status warnings
     /// are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
     pub(crate) cluster_file: PathBuf,
     /// The view of the p2p network. `None` unless this replica has joined the network.
-    pub(crate) peering: Option<Peering>,
+    pub(crate) peering: Option<P2pStatusView>,
     /// True if the settings enable p2p, even if the network has not started yet.
     pub(crate) wants_p2p: bool,
     pub(crate) leadership: watch::Receiver<LeadershipSection>,
@@ -70,21 +71,21 @@ pub(crate) struct Feeds {
 }
 
 /// A new status task, with the channels on which it publishes.
-pub(crate) struct Started {
+pub(crate) struct StartedStatusFeed {
     pub(crate) feed: StatusFeed,
     pub(crate) views: Feeds,
 }
 
 /// The task that gathers the status at a fixed interval and publishes it to the HTTP servers.
 pub(crate) struct StatusFeed {
-    sources: Sources,
+    sources: StatusSources,
     started_ms: u64,
     l2_tips: watch::Sender<L2Tips>,
     cluster: watch::Sender<ClusterStatus>,
     ready: watch::Sender<bool>,
     balances: watch::Sender<BTreeMap<Address, u128>>,
     landed: BTreeMap<Slot, L1BlockNumber>,
-    released: BTreeMap<Slot, Vec<DutyWord>>,
+    released: BTreeMap<Slot, Vec<DutyName>>,
     leadership: LeaderHistory,
     stragglers: Stragglers,
     listed: watch::Sender<Option<ClusterFile>>,
@@ -92,7 +93,7 @@ pub(crate) struct StatusFeed {
 
 impl StatusFeed {
     /// Creates the task and gathers the status once, so that the returned channels never hold an empty status.
-    pub(crate) fn start(sources: Sources) -> Started {
+    pub(crate) fn start(sources: StatusSources) -> StartedStatusFeed {
         let (l2_tips, l2_tips_view) = watch::channel(L2Tips::default());
         let (cluster, cluster_view) = watch::channel(ClusterStatus::default());
         let (ready, ready_view) = watch::channel(false);
@@ -110,7 +111,7 @@ impl StatusFeed {
             listed: watch::Sender::default(),
         };
         feed.gather();
-        Started { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
+        StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
     }
 
     /// Gathers the status periodically until `shutdown`.
@@ -126,7 +127,7 @@ impl StatusFeed {
     }
 
     async fn gather_until(mut self, shutdown: CancellationToken) {
-        let mut tick = tokio::time::interval(EVERY);
+        let mut tick = tokio::time::interval(GATHER_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut role = self.sources.log.role();
         loop {
@@ -146,7 +147,7 @@ impl StatusFeed {
         let view = self.sources.log.view();
         let role = *self.sources.log.role().borrow();
         let head = self.head().map(|head| head.timestamp);
-        let schedule = self.sources.chain.as_ref().map(|chain| chain.outline.schedule());
+        let schedule = self.sources.chain.as_ref().map(|chain| chain.rollup.schedule());
         self.note_released(head.and_then(|head| schedule?.slot_at(head)));
         if let Some(archiver) = archiver {
             self.note_landed(archiver);
@@ -159,12 +160,12 @@ impl StatusFeed {
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         if let Some(section) =
-            status.official_nodes.as_ref().filter(|_| view.phase == Phase::Open && self.sources.activity.is_some())
+            status.official_nodes.as_ref().filter(|_| view.phase == SetupPhase::Open && self.sources.activity.is_some())
         {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
-        let ready = view.phase == Phase::Open && view.halted.is_none() && is_read;
+        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
         self.l2_tips.send_replace(status.l2_tips);
         self.ready.send_replace(ready);
@@ -185,7 +186,7 @@ impl StatusFeed {
         {
             // // Check every recent slot, because the archiver may have read several checkpoints in one pass over L1.
             for slot in self.released.keys().copied().chain([tip]) {
-                if let Ok(InSlot::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
+                if let Ok(SlotLookup::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
                     self.landed.insert(slot, checkpoint.l1_block);
                 }
             }
@@ -203,12 +204,12 @@ impl StatusFeed {
         ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: Some(view.cluster_id.clone()),
-            phase: if view.phase == Phase::Open { "open" } else { "sealed" }.to_owned(),
+            phase: if view.phase == SetupPhase::Open { "open" } else { "sealed" }.to_owned(),
             rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
             replica: ReplicaSection {
                 id: view.replica,
                 raft_id: view.raft_id.get(),
-                role: role_word(view, leads),
+                role: role_name(view, leads),
                 duty_state: match role {
                     Role::Standby => DutyState::Standby,
                     Role::CatchingUp { .. } => DutyState::CatchingUp,
@@ -260,7 +261,7 @@ impl StatusFeed {
     fn note_released(&mut self, current: Option<Slot>) {
         let Some(current) = current else { return };
         for slot in (1..=SETTLING_SLOTS).map(|ago| current.saturating_sub(ago)).filter(|slot| *slot < current) {
-            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| words(duty.kind).0).collect();
+            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| duty_name(duty.kind).0).collect();
             kinds.sort_unstable();
             kinds.dedup();
             if !kinds.is_empty() {
@@ -273,28 +274,30 @@ impl StatusFeed {
     }
 
     fn released(&self) -> Vec<ReleasedSlot> {
-        let row = |(slot, kinds): (&Slot, &Vec<DutyWord>)| ReleasedSlot {
+        let row = |(slot, kinds): (&Slot, &Vec<DutyName>)| ReleasedSlot {
             slot: *slot,
             kinds: kinds.clone(),
             landed_l1_block: self.landed.get(slot).copied(),
             led_by: self.leadership.of_slot(*slot),
-            protection: self.sources.readiness.as_ref().and_then(|readiness| readiness.protection(*slot)).map(protection_word),
+            protection: self.sources.readiness.as_ref().and_then(|readiness| readiness.protection(*slot)).map(protection_name),
         };
         self.released.iter().map(row).collect()
     }
 
     fn p2p_section(&self) -> P2pSection {
         let reason = match &self.sources {
-            Sources { peering: Some(peering), .. } => return peering.section(),
-            Sources { wants_p2p: true, .. } => "it starts once L1 has answered",
-            Sources { transactions: None, misses_l1: false, .. } => "this replica builds no blocks, and needs no peers",
-            Sources { .. } => "P2P_ENABLED is off: this replica follows and publishes through L1 only",
+            StatusSources { peering: Some(peering), .. } => return peering.section(),
+            StatusSources { wants_p2p: true, .. } => "it starts once L1 has answered",
+            StatusSources { transactions: None, started_without_l1: false, .. } => {
+                "this replica builds no blocks, and needs no peers"
+            }
+            StatusSources { .. } => "P2P_ENABLED is off: this replica follows and publishes through L1 only",
         };
         P2pSection { reason: Some(reason.to_owned()), ..P2pSection::default() }
     }
 
     fn l1_section(&self) -> L1Section {
-        let endpoints = self.sources.chain.as_ref().map(|chain| chain.outline.endpoints()).unwrap_or_default();
+        let endpoints = self.sources.chain.as_ref().map(|chain| chain.rollup.endpoints()).unwrap_or_default();
         let endpoints = endpoints.into_iter().map(|endpoint| L1Endpoint {
             url: Some(endpoint.url_redacted),
             healthy: endpoint.healthy,
@@ -314,8 +317,8 @@ impl StatusFeed {
 
 /// Polls the publishers' balances on L1 forever. Does nothing on a replica that only signs, because such a replica sends no
 /// transactions.
-async fn read_balances(chain: Option<Chain>, balances: watch::Sender<BTreeMap<Address, u128>>) {
-    let Some(Chain { l1: Some(l1), archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
+async fn read_balances(chain: Option<ChainHandles>, balances: watch::Sender<BTreeMap<Address, u128>>) {
+    let Some(ChainHandles { l1: Some(l1), archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
     loop {
         for publisher in keystore.publishers() {
             if let Ok(balance) = l1.balance(publisher).await {
@@ -324,37 +327,37 @@ async fn read_balances(chain: Option<Chain>, balances: watch::Sender<BTreeMap<Ad
                 });
             }
         }
-        tokio::time::sleep(BALANCES_EVERY).await;
+        tokio::time::sleep(BALANCE_POLL_INTERVAL).await;
     }
 }
 
-fn role_word(view: &ClusterView, leads: bool) -> RoleWord {
+fn role_name(view: &ClusterView, leads: bool) -> RoleName {
     let voter = view.members.iter().any(|member| member.raft_id == view.raft_id && member.voter);
     match (leads, voter) {
-        (true, _) => RoleWord::Leader,
-        (false, true) => RoleWord::Follower,
-        (false, false) => RoleWord::Learner,
+        (true, _) => RoleName::Leader,
+        (false, true) => RoleName::Follower,
+        (false, false) => RoleName::Learner,
     }
 }
 
-fn versions(supported: Supported) -> (u16, u16) {
+fn versions(supported: SupportedRules) -> (u16, u16) {
     (supported.oldest().get(), supported.newest().get())
 }
 
-fn frozen(evidence: &Evidence) -> FrozenAttester {
-    let Evidence { duty, root, seen } = evidence;
-    let kind = words(duty.kind).0;
+fn frozen(evidence: &ForeignSignature) -> FrozenAttester {
+    let ForeignSignature { duty, root, seen } = evidence;
+    let kind = duty_name(duty.kind).0;
     FrozenAttester { attester: duty.attester, slot: duty.slot, kind, root: *root.get(), seen: seen.to_string() }
 }
 
-fn members(view: &ClusterView, leads: bool) -> Vec<Member> {
-    let member = |member: &ollin_consensus::MemberView| Member {
+fn members(view: &ClusterView, leads: bool) -> Vec<MemberStatus> {
+    let member = |member: &ollin_consensus::MemberView| MemberStatus {
         id: member.id,
         raft_id: member.raft_id.get(),
         address: Some(member.address.clone()),
         voter: member.voter,
         witness: member.kind == MemberKind::Witness,
-        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| member.answers()) },
+        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| member.is_responsive()) },
         rules: member.program.as_ref().map(|program| versions(program.rules)),
         version: member.program.as_ref().and_then(|program| program.version.clone()),
         lag: member.lag,
@@ -362,10 +365,10 @@ fn members(view: &ClusterView, leads: bool) -> Vec<Member> {
     view.members.iter().map(member).collect()
 }
 
-fn protection_word(protection: Protection) -> ProtectionWord {
+fn protection_name(protection: Protection) -> ProtectionName {
     match protection {
-        Protection::Ready => ProtectionWord::Ready,
-        Protection::Unprotected => ProtectionWord::Unprotected,
+        Protection::Ready => ProtectionName::Ready,
+        Protection::Unprotected => ProtectionName::Unprotected,
     }
 }
 

@@ -6,12 +6,12 @@ use tracing_subscriber::EnvFilter;
 
 /// The default log filter for openraft. It hides the step-by-step messages, and the warnings about an unreachable replica. Those
 /// warnings come ten or more times a second, and the status shows the same problem.
-const OF_RAFT: &str = "openraft=warn,openraft::core::heartbeat=error,openraft::replication=error,\
+const OPENRAFT_FILTER: &str = "openraft=warn,openraft::core::heartbeat=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error";
 /// The default log filters of noisy libraries, used unless the operator's filter names the library. The p2p libraries warn about
 /// every bad packet, so anyone could otherwise flood the log.
 const QUIET_UNLESS_NAMED: [(&str, &str); 4] =
-    [("openraft", OF_RAFT), ("discv5", "discv5=off"), ("libp2p", "libp2p=off"), ("yamux", "yamux=off")];
+    [("openraft", OPENRAFT_FILTER), ("discv5", "discv5=off"), ("libp2p", "libp2p=off"), ("yamux", "yamux=off")];
 
 /// Starts logging to standard output as configured.
 ///

@@ -8,7 +8,7 @@ use ollin_builder::Executor;
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_l1::L1;
-use ollin_mempool::{Exchange, Mempool, Pool};
+use ollin_mempool::{Mempool, Pool, PoolSync};
 use ollin_rpc::ChainApi;
 use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
 
@@ -30,11 +30,11 @@ impl Transactions {
         archiver: &ArchiverHandle,
         log: &SigningLog,
         config: &NodeConfig,
-    ) -> anyhow::Result<(Self, Exchange)> {
+    ) -> anyhow::Result<(Self, PoolSync)> {
         let archiver = archiver.clone();
         let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone())
             .context("the pool")?;
-        let (mempool, exchange) = Exchange::connect(pool, log);
+        let (mempool, exchange) = PoolSync::connect(pool, log);
         let executor = Executor::new(archiver.clone(), mempool.clone());
         let api = ChainApi::new(archiver.clone(), mempool.clone(), l1.clone());
         Ok((Self { archiver, mempool, executor, api }, exchange))
@@ -55,7 +55,7 @@ impl Transactions {
             mana: block.header.total_mana_used.to_u64().unwrap_or(u64::MAX),
         });
         let micros = |spent: Duration| u64::try_from(spent.as_micros()).unwrap_or(u64::MAX);
-        let last_executed = self.executor.last().map(|block| LastExecuted {
+        let last_executed = self.executor.last_block().map(|block| LastExecuted {
             number: block.number,
             slot: block.slot,
             transactions: block.transactions,

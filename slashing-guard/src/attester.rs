@@ -18,7 +18,7 @@ pub struct AttesterState {
     pub released: Option<Slot>,
     /// The latest evidence that the attester's key has signed outside this cluster. While this is set, the attester is granted
     /// nothing. An operator clears it with `Unfreeze`.
-    pub frozen: Option<Evidence>,
+    pub frozen: Option<ForeignSignature>,
     /// The last slot in which the key may have signed outside this cluster, set when an operator unfreezes the attester. Nothing
     /// is granted at or below it, not even duties that are already bound.
     pub thawed: Option<Slot>,
@@ -26,7 +26,7 @@ pub struct AttesterState {
 
 /// A report that one of this cluster's attester keys made a signature outside the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evidence {
+pub struct ForeignSignature {
     /// The duty that was signed outside this cluster.
     pub duty: Duty,
     /// The root that was signed outside this cluster.

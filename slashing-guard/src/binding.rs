@@ -34,7 +34,7 @@ pub enum Usage {
 /// The stage that a cluster's setup has reached. Setup consists of the commands `Bind`, at most one `Import`, and `Open`, in this
 /// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Phase {
+pub enum SetupPhase {
     /// No chain, rollup or attesters are set yet.
     #[default]
     Unbound,
@@ -63,7 +63,7 @@ impl fmt::Display for Usage {
     }
 }
 
-impl fmt::Display for Phase {
+impl fmt::Display for SetupPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unbound => "unbound",

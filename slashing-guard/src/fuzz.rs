@@ -8,7 +8,7 @@ use alloy_primitives::{Address, B256};
 use ollin_fuzz::Fuzz;
 use ollin_units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 
-use crate::interchange::{Doubt, Interchange, InterchangeError, Standing};
+use crate::interchange::{ExportedAttester, ImportRisk, Interchange, InterchangeError};
 use crate::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Sighting, Usage, Verdict};
 
 const ALICE: Address = Address::repeat_byte(0xa1);
@@ -90,7 +90,7 @@ fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
         bytes[1..bytes.len() - 4].to_vec()
     };
     let last = history();
-    Fuzz::new("guard-state").seeds((0..=last.len()).map(body)).longest(4096).run(|bytes| {
+    Fuzz::new("guard-state").seeds((0..=last.len()).map(body)).max_input_bytes(4096).run(|bytes| {
         assert!(Guard::decode(bytes).is_err(), "noise with a checksum of its own");
         let bytes = sealed(bytes);
         let Ok(mut guard) = Guard::decode(&bytes) else { return };
@@ -108,7 +108,7 @@ fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
 #[test]
 fn no_list_of_commands_grants_two_roots_or_leads_to_a_state_that_is_refused() {
     let seeds = (1..=history().len()).map(|count| postcard::to_allocvec(&history()[..count].to_vec()).unwrap());
-    Fuzz::new("guard-commands").seeds(seeds).longest(4096).run(|bytes| {
+    Fuzz::new("guard-commands").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         let Ok(commands) = postcard::from_bytes::<Vec<GuardCommand>>(bytes) else { return };
         let (mut guard, mut granted) = (Guard::new(), BTreeMap::<Duty, SigningRoot>::new());
         for command in &commands {
@@ -142,7 +142,7 @@ fn an_interchange_file_that_is_accepted_has_one_meaning() {
         "\"released\":true",
         "\"stop_line\":",
     ];
-    Fuzz::new("interchange").seeds(seeds).words(&words).longest(8192).run(|bytes| {
+    Fuzz::new("interchange").seeds(seeds).dictionary(&words).max_input_bytes(8192).run(|bytes| {
         let parsed = match Interchange::parse(bytes) {
             Err(InterchangeError::Checksum { found, computed }) if !found.is_empty() => {
                 Interchange::parse(String::from_utf8_lossy(bytes).replacen(&found, &computed, 1).as_bytes())
@@ -152,10 +152,10 @@ fn an_interchange_file_that_is_accepted_has_one_meaning() {
         let Ok(file) = parsed else { return };
         assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
         assert!(file.duties().keys().all(|duty| duty.slot <= file.stop_line()));
-        let usage = |standing: &Standing| standing.usage.unwrap_or_default();
+        let usage = |standing: &ExportedAttester| standing.usage.unwrap_or_default();
         let attesters = file.attesters().iter().map(|(attester, standing)| (*attester, usage(standing))).collect();
         let binding = Binding { chain_id: file.chain_id(), rollup: file.rollup(), attesters };
-        let doubts = BTreeSet::from([Doubt::Unreleased, Doubt::Frozen]);
+        let doubts = BTreeSet::from([ImportRisk::Unreleased, ImportRisk::Frozen]);
         let mut guard = guard_after(&[GuardCommand::Bind(binding.clone())]);
         assert_eq!(guard.apply(&file.command(&binding, &doubts).unwrap()), GuardReply::Done);
         assert_eq!(guard.floor(), Some(file.stop_line()));

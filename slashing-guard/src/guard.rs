@@ -10,11 +10,11 @@ use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
 
 use crate::{
-    AttesterState, Binding, Bound, CommandRejection, Duty, Evidence, GuardCommand, GuardReply, Phase, Refusal, SnapshotError,
-    Usage, snapshot,
+    AttesterState, Binding, BoundRoot, CommandRejection, Duty, ForeignSignature, GuardCommand, GuardReply, Refusal, SetupPhase,
+    SnapshotError, Usage, snapshot,
 };
 
-pub(crate) use state::State;
+pub(crate) use state::GuardState;
 
 /// The replicated state that prevents double signing. It holds the root of each bound duty, the attesters, and the slot limits
 /// (floor, closed slot and watermark).
@@ -22,13 +22,13 @@ pub(crate) use state::State;
 /// The guard is deterministic. Equal command sequences produce equal guards, and equal guards encode to equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guard {
-    state: State,
+    state: GuardState,
 }
 
 impl Guard {
     /// Creates an empty guard. It is sealed, which means that it grants nothing until setup is complete.
     pub const fn new() -> Self {
-        Self { state: State::new() }
+        Self { state: GuardState::new() }
     }
 
     /// Applies one command. A rejected command changes nothing.
@@ -43,7 +43,9 @@ impl Guard {
             GuardCommand::DropPayloads { slot } => self.state.drop_payloads(*slot),
             GuardCommand::AddAttester { attester, usage, floor } => self.state.add_attester(*attester, *usage, *floor),
             GuardCommand::ReleaseAttester { attester, last_slot } => self.state.release_attester(*attester, *last_slot),
-            GuardCommand::Foreign { duty, root, seen } => self.state.freeze(Evidence { duty: *duty, root: *root, seen: *seen }),
+            GuardCommand::Foreign { duty, root, seen } => {
+                self.state.freeze(ForeignSignature { duty: *duty, root: *root, seen: *seen })
+            }
             GuardCommand::Close { slot } => self.state.close(*slot),
             GuardCommand::Unfreeze { attester, floor, last_seen, reason } => {
                 self.state.unfreeze(*attester, *floor, *last_seen, reason)
@@ -57,7 +59,7 @@ impl Guard {
 
     /// Returns the root and payload that `duty` is bound to, if any. A frozen attester's duties are returned too, although they
     /// are not granted again.
-    pub fn bound(&self, duty: &Duty) -> Option<Bound<'_>> {
+    pub fn bound(&self, duty: &Duty) -> Option<BoundRoot<'_>> {
         self.state.register.bound(duty)
     }
 
@@ -68,7 +70,7 @@ impl Guard {
     }
 
     /// Returns the bound duties of `slot` with their roots and payloads, sorted by duty.
-    pub fn bound_in_slot(&self, slot: Slot) -> impl Iterator<Item = (&Duty, Bound<'_>)> {
+    pub fn bound_in_slot(&self, slot: Slot) -> impl Iterator<Item = (&Duty, BoundRoot<'_>)> {
         self.state.register.bound_in_slot(slot)
     }
 
@@ -79,12 +81,12 @@ impl Guard {
 
     /// Returns the reason that the signature in `evidence` does not prove use of the key outside this cluster. Returns `None` if
     /// it does, in which case reporting it would freeze the attester.
-    pub fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
+    pub fn no_evidence(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
         self.state.no_evidence(evidence)
     }
 
     /// Returns the stage that the cluster's setup has reached.
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> SetupPhase {
         self.state.phase
     }
 

@@ -5,7 +5,7 @@
 //! line. This alone prevents double signing, and the records are a second safeguard.
 //!
 //! A stop line is guaranteed only if the attester was released. Otherwise the exporting cluster could continue to sign, and the
-//! operator must confirm on import that it will not (see [`Doubt`]).
+//! operator must confirm on import that it will not (see [`ImportRisk`]).
 
 mod document;
 mod error;
@@ -17,10 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
 
-use crate::{AttesterState, Binding, Duty, Guard, GuardCommand, Phase, Usage};
+use crate::{AttesterState, Binding, Duty, Guard, GuardCommand, SetupPhase, Usage};
 
 pub use document::{FORMAT, MAX_BYTES, VERSION};
-pub use error::{Doubt, ExportRefusal, ImportRefusal, InterchangeError};
+pub use error::{ExportRefusal, ImportRefusal, ImportRisk, InterchangeError};
 
 /// The contents of an interchange file, which transfers signing history to another cluster. A value is exported from a guard,
 /// built from another kind of signer's history, or parsed from a file. It cannot be constructed directly.
@@ -28,13 +28,13 @@ pub use error::{Doubt, ExportRefusal, ImportRefusal, InterchangeError};
 pub struct Interchange {
     chain_id: u64,
     rollup: Address,
-    attesters: BTreeMap<Address, Standing>,
+    attesters: BTreeMap<Address, ExportedAttester>,
     duties: BTreeMap<Duty, SigningRoot>,
 }
 
 /// An attester's status at the time of the export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ExportedAttester {
     /// The attester's mode (native or drop-in) in the exporting cluster, or `None` if the earlier signer was not an Ollin
     /// cluster.
     pub usage: Option<Usage>,
@@ -54,7 +54,7 @@ impl Interchange {
     /// [`ExportRefusal`] if the cluster is not open, or if an attester in `only` was never added to it.
     pub fn of(guard: &Guard, only: Option<&BTreeSet<Address>>) -> Result<Self, ExportRefusal> {
         let phase = guard.phase();
-        let binding = guard.binding().filter(|_| phase == Phase::Open).ok_or(ExportRefusal::NotOpen { phase })?;
+        let binding = guard.binding().filter(|_| phase == SetupPhase::Open).ok_or(ExportRefusal::NotOpen { phase })?;
         let known: BTreeMap<_, _> = guard.attesters().collect();
         if let Some(attester) = only.into_iter().flatten().find(|attester| !known.contains_key(attester)) {
             return Err(ExportRefusal::Unbound { attester: *attester });
@@ -89,7 +89,7 @@ impl Interchange {
         lines: &BTreeMap<Address, Slot>,
         duties: BTreeMap<Duty, SigningRoot>,
     ) -> Result<Self, InterchangeError> {
-        let standing = |stop_line: &Slot| Standing { usage: None, stop_line: *stop_line, released: true, frozen: None };
+        let standing = |stop_line: &Slot| ExportedAttester { usage: None, stop_line: *stop_line, released: true, frozen: None };
         let attesters = lines.iter().map(|(attester, line)| (*attester, standing(line))).collect();
         let handed_over = Self { chain_id, rollup, attesters, duties };
         handed_over.check()?;
@@ -102,7 +102,7 @@ impl Interchange {
     /// # Errors
     /// [`ImportRefusal`] for another chain or rollup, an attester that the cluster does not sign for, an unreleased attester with
     /// a different mode, or a risk that is not listed in `accepted`.
-    pub fn command(&self, binding: &Binding, accepted: &BTreeSet<Doubt>) -> Result<GuardCommand, ImportRefusal> {
+    pub fn command(&self, binding: &Binding, accepted: &BTreeSet<ImportRisk>) -> Result<GuardCommand, ImportRefusal> {
         if (self.chain_id, self.rollup) != (binding.chain_id, binding.rollup) {
             return Err(ImportRefusal::OtherRollup {
                 chain_id: self.chain_id,
@@ -120,10 +120,10 @@ impl Interchange {
             if let Some(exported) = standing.usage.filter(|exported| exported != usage && !standing.released) {
                 return Err(ImportRefusal::OtherUsage { attester: *attester, exported, bound: *usage });
             }
-            if standing.frozen.is_some() && !accepted.contains(&Doubt::Frozen) {
+            if standing.frozen.is_some() && !accepted.contains(&ImportRisk::Frozen) {
                 return Err(ImportRefusal::Frozen { attester: *attester });
             }
-            if !standing.released && !accepted.contains(&Doubt::Unreleased) {
+            if !standing.released && !accepted.contains(&ImportRisk::Unreleased) {
                 return Err(ImportRefusal::Unreleased { attester: *attester });
             }
         }
@@ -155,7 +155,7 @@ impl Interchange {
     }
 
     /// Returns the attesters, each with its status at the time of the export.
-    pub const fn attesters(&self) -> &BTreeMap<Address, Standing> {
+    pub const fn attesters(&self) -> &BTreeMap<Address, ExportedAttester> {
         &self.attesters
     }
 
@@ -177,7 +177,7 @@ impl Interchange {
                 return Err(InterchangeError::BeyondStopLine { duty: *duty, stop_line: standing.stop_line });
             }
         }
-        let misplaced = |(attester, standing): (&Address, &Standing)| {
+        let misplaced = |(attester, standing): (&Address, &ExportedAttester)| {
             let (duty, _) = standing.frozen?;
             (duty.attester != *attester || duty.slot > standing.stop_line).then_some(duty)
         };
@@ -192,7 +192,7 @@ impl Interchange {
 ///
 /// The stop line of a released attester is its last slot. For any other attester it is the higher of the floor and the attester's
 /// latest bound slot. In both cases it is raised to cover slots in which the key signed outside this cluster.
-fn standing(guard: &Guard, attester: &Address, state: &AttesterState) -> Standing {
+fn standing(guard: &Guard, attester: &Address, state: &AttesterState) -> ExportedAttester {
     let own = match state.released {
         Some(last_slot) => Some(last_slot),
         None => {
@@ -203,5 +203,5 @@ fn standing(guard: &Guard, attester: &Address, state: &AttesterState) -> Standin
     let elsewhere = state.frozen.map(|evidence| evidence.duty.slot).max(state.thawed);
     let frozen = state.frozen.map(|evidence| (evidence.duty, evidence.root));
     let (usage, released) = (Some(state.usage), state.released.is_some());
-    Standing { usage, stop_line: own.max(elsewhere).unwrap_or_default(), released, frozen }
+    ExportedAttester { usage, stop_line: own.max(elsewhere).unwrap_or_default(), released, frozen }
 }

@@ -10,7 +10,7 @@
 //! 1. The signing log commits a [`Claim`], which holds one or more [`Duty`] values, a signing root and the payload.
 //! 2. Every replica passes the command to [`Guard::apply`]. A malformed or oversized command is rejected as a whole with a
 //!    [`CommandRejection`] (see [`limit`]).
-//! 3. For each duty, the guard checks its own [`Phase`], the [`AttesterState`], the watermark and the closed slot.
+//! 3. For each duty, the guard checks its own [`SetupPhase`], the [`AttesterState`], the watermark and the closed slot.
 //! 4. The duty is looked up in the `Register`. If it is bound to the same root, it is granted again. If it is bound to another
 //!    root, the [`Refusal`] contains the bound payload. An unbound duty is bound now, unless it is at or below the floor or after
 //!    the attester's release.
@@ -46,13 +46,13 @@ mod rejection;
 mod snapshot;
 mod verdict;
 
-pub use attester::{AttesterState, Evidence, Sighting};
-pub use binding::{Binding, Phase, Usage};
+pub use attester::{AttesterState, ForeignSignature, Sighting};
+pub use binding::{Binding, SetupPhase, Usage};
 pub use command::{Claim, GuardCommand, GuardReply};
 pub use duty::Duty;
 pub use guard::Guard;
 pub use ollin_units::DutyKind;
-pub use register::Bound;
+pub use register::BoundRoot;
 pub use rejection::CommandRejection;
 pub use snapshot::SnapshotError;
 pub use verdict::{Refusal, Verdict};

@@ -22,7 +22,7 @@ pub(crate) struct Register {
 
 /// The signing root and payload that a duty is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bound<'a> {
+pub struct BoundRoot<'a> {
     /// The only root that may ever be signed for the duty.
     pub root: SigningRoot,
     /// The payload from which the root was computed. It is `None` if the duty was imported or the payload has been deleted.
@@ -41,11 +41,11 @@ impl Register {
         Self { records: BTreeMap::new(), payloads: BTreeMap::new() }
     }
 
-    pub(crate) fn bound(&self, duty: &Duty) -> Option<Bound<'_>> {
+    pub(crate) fn bound(&self, duty: &Duty) -> Option<BoundRoot<'_>> {
         self.records.get(duty).map(|root| self.with_payload(duty, root))
     }
 
-    pub(crate) fn bound_in_slot(&self, slot: Slot) -> impl Iterator<Item = (&Duty, Bound<'_>)> {
+    pub(crate) fn bound_in_slot(&self, slot: Slot) -> impl Iterator<Item = (&Duty, BoundRoot<'_>)> {
         self.records
             .range(Duty::first_of(slot)..)
             .take_while(move |(duty, _)| duty.slot == slot)
@@ -114,8 +114,8 @@ impl Register {
         self.payloads.iter().all(|(key, payload)| keys.contains(key) && fits(payload))
     }
 
-    fn with_payload(&self, duty: &Duty, root: &SigningRoot) -> Bound<'_> {
-        Bound { root: *root, payload: self.payloads.get(&PayloadKey::new(duty, root)).map(Vec::as_slice) }
+    fn with_payload(&self, duty: &Duty, root: &SigningRoot) -> BoundRoot<'_> {
+        BoundRoot { root: *root, payload: self.payloads.get(&PayloadKey::new(duty, root)).map(Vec::as_slice) }
     }
 }
 

@@ -4,7 +4,7 @@ use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::{Duty, Phase};
+use crate::{Duty, SetupPhase};
 
 /// The reason that the guard rejected a command. The state is unchanged, and every replica computes the same rejection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -15,7 +15,7 @@ pub enum CommandRejection {
     #[error("command out of order: the signing log is {phase}")]
     OutOfOrder {
         /// The guard's current setup phase.
-        phase: Phase,
+        phase: SetupPhase,
     },
     /// The `Bind` command lists no attester.
     #[error("a binding needs at least one attester")]

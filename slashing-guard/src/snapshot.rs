@@ -2,7 +2,7 @@
 //!
 //! The checksum detects corruption but not forgery. The code that transfers snapshots must authenticate the sender.
 
-use crate::guard::State;
+use crate::guard::GuardState;
 
 /// The only snapshot version that this build reads and writes.
 const VERSION: u8 = 4;
@@ -42,13 +42,13 @@ pub enum SnapshotError {
     },
 }
 
-pub(crate) fn encode(state: &State) -> Vec<u8> {
+pub(crate) fn encode(state: &GuardState) -> Vec<u8> {
     let mut bytes = postcard::to_extend(state, vec![VERSION]).expect("every field has a known length, and a vector grows");
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
     bytes
 }
 
-pub(crate) fn decode(bytes: &[u8]) -> Result<State, SnapshotError> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<GuardState, SnapshotError> {
     let truncated = SnapshotError::Truncated { bytes: bytes.len() };
     let Some((covered, checksum)) = bytes.split_last_chunk::<CHECKSUM_BYTES>() else {
         return Err(truncated);
@@ -63,7 +63,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<State, SnapshotError> {
     if found != computed {
         return Err(SnapshotError::Checksum { found, computed });
     }
-    let state: State = postcard::from_bytes(body)?;
+    let state: GuardState = postcard::from_bytes(body)?;
     state.check()?;
     // Encode again and compare, because postcard accepts duplicate map keys and trailing bytes. Equal states must have equal
     // bytes on every replica.

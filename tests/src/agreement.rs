@@ -10,8 +10,8 @@ use ollin_protocol::hash::poseidon2_hash_with_separator;
 use ollin_protocol::tx::ContractInstance;
 use serde_json::{Value, json};
 
-use crate::official::Official;
-use crate::report::Outcome;
+use crate::official::OfficialNodeProcess;
+use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
@@ -21,15 +21,15 @@ use crate::world::World;
 const BALANCES: (Fr, Fr, u32) = (Fr::from_u64(5), Fr::from_u64(1), 4_015_149_901);
 
 /// A JSON-RPC request, as a method name and its parameters.
-pub type Question = (String, Value);
+pub type RpcQuery = (String, Value);
 
 /// Counts of what the compared chain contained.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Compared {
+pub struct ComparedCounts {
     /// The number of blocks with at least one transaction.
-    pub filled: usize,
+    pub non_empty_blocks: usize,
     /// The number of blocks that are not the first in their checkpoint.
-    pub later: usize,
+    pub later_blocks: usize,
     /// The number of transactions.
     pub transactions: usize,
     /// The number of published contract classes and instances.
@@ -40,10 +40,10 @@ pub struct Compared {
 ///
 /// # Errors
 /// When a call fails or a replica's result differs. The error shows the first difference.
-pub async fn answer(world: &World, official: &Official, method: &str, params: Value) -> Result<Value> {
-    let expected = as_read(method, official.rpc().call(method, params.clone()).await?)?;
+pub async fn agreed_result(world: &World, official: &OfficialNodeProcess, method: &str, params: Value) -> Result<Value> {
+    let expected = normalize(method, official.rpc().call(method, params.clone()).await?)?;
     for replica in world.replicas() {
-        let found = as_read(method, replica.public().patient().call(method, params.clone()).await?)?;
+        let found = normalize(method, replica.public().with_long_timeout().call(method, params.clone()).await?)?;
         ensure!(
             found == expected,
             "{method} {:.150} at replica {}: {}",
@@ -60,8 +60,14 @@ pub async fn answer(world: &World, official: &Official, method: &str, params: Va
 ///
 /// # Errors
 /// When a node does not answer.
-pub async fn all(world: &World, official: &Official, what: &str, questions: &[Question], outcome: &mut Outcome) -> Result<()> {
-    compare(world, official, Batch { what, questions, read: std::convert::identity }, outcome).await
+pub async fn compare_all(
+    world: &World,
+    official: &OfficialNodeProcess,
+    what: &str,
+    questions: &[RpcQuery],
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
+    compare(world, official, QueryBatch { what, questions, read: std::convert::identity }, outcome).await
 }
 
 /// Compares the responses to requests that were recorded from a wallet, like `all`, but ignores their `l1` fields. The requests
@@ -69,35 +75,41 @@ pub async fn all(world: &World, official: &Official, what: &str, questions: &[Qu
 ///
 /// # Errors
 /// When a node does not answer.
-pub async fn recorded(world: &World, official: &Official, questions: &[Question], outcome: &mut Outcome) -> Result<()> {
+pub async fn compare_recorded(
+    world: &World,
+    official: &OfficialNodeProcess,
+    questions: &[RpcQuery],
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
     let read = |mut answer: Value| {
         answer.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut).for_each(|item| drop(item.remove("l1")));
         answer
     };
-    compare(world, official, Batch { what: "recorded requests", questions, read }, outcome).await
+    compare(world, official, QueryBatch { what: "recorded requests", questions, read }, outcome).await
 }
 
-struct Batch<'a> {
+struct QueryBatch<'a> {
     what: &'a str,
-    questions: &'a [Question],
+    questions: &'a [RpcQuery],
     /// A function that reduces a response to the part that is compared.
     read: fn(Value) -> Value,
 }
 
 async fn compare(
     world: &World,
-    official: &Official,
-    Batch { what, questions, read }: Batch<'_>,
-    outcome: &mut Outcome,
+    official: &OfficialNodeProcess,
+    QueryBatch { what, questions, read }: QueryBatch<'_>,
+    outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
     let (start, mut differing, mut refused) = (Instant::now(), BTreeSet::new(), 0);
     for (question @ (method, params), replica) in questions.iter().zip(world.replicas().iter().cycle()) {
         if differing.contains(method) {
             continue;
         }
-        let nodes = (replica.public().patient(), official.rpc());
+        let nodes = (replica.public().with_long_timeout(), official.rpc());
         let both = || async {
-            tokio::try_join!(said(&nodes.0, question), said(&nodes.1, question)).map(|(ours, theirs)| (read(ours), read(theirs)))
+            tokio::try_join!(comparable_response(&nodes.0, question), comparable_response(&nodes.1, question))
+                .map(|(ours, theirs)| (read(ours), read(theirs)))
         };
         // Retry until the responses match, because the chain's tip may advance between the two calls.
         let equal = until(method, world.clock().slots(4), || async { both().await.ok().filter(|(ours, theirs)| ours == theirs) });
@@ -127,18 +139,23 @@ async fn compare(
 ///
 /// # Errors
 /// At the first difference.
-pub async fn chain(world: &World, official: &Official, height: u64, outcome: &mut Outcome) -> Result<Compared> {
-    official.reached(height, world.clock().slots(10)).await?;
+pub async fn compare_chain(
+    world: &World,
+    official: &OfficialNodeProcess,
+    height: u64,
+    outcome: &mut ScenarioOutcome,
+) -> Result<ComparedCounts> {
+    official.wait_for_height(height, world.clock().slots(10)).await?;
     for replica in world.replicas() {
         let look = || async { replica.status().await.filter(|status| status.l2_tips.checkpointed.block.number.get() >= height) };
         until(format!("replica {} at height {height}", replica.id()), world.clock().slots(10), look)
             .await
             .context(replica.log_tail(8))?;
     }
-    let same = async |method: &str, params| answer(world, official, method, params).await;
+    let same = async |method: &str, params| agreed_result(world, official, method, params).await;
     let payer = GenesisSettings::TEST_ACCOUNTS.addresses().next().context("a test account")?;
     let balance = poseidon2_hash_with_separator(&[BALANCES.1, payer], BALANCES.2);
-    let mut compared = Compared::default();
+    let mut compared = ComparedCounts::default();
     same("node_getBlock", json!([0])).await?;
     same("node_getBlocks", json!([1, height.min(3)])).await?;
     for number in 1..=height {
@@ -152,15 +169,15 @@ pub async fn chain(world: &World, official: &Official, height: u64, outcome: &mu
                 same("node_getBlockHeader", json!([receipt["blockHash"]])).await? == block["header"],
                 "another block by its hash"
             );
-            for (method, name) in published(effect) {
+            for (method, name) in contract_queries(effect) {
                 compared.contracts += usize::from(!same(method, json!([name])).await?.is_null());
             }
         }
-        compared.filled += usize::from(!effects.is_empty());
-        compared.later += usize::from(block["indexWithinCheckpoint"] != 0);
+        compared.non_empty_blocks += usize::from(!effects.is_empty());
+        compared.later_blocks += usize::from(block["indexWithinCheckpoint"] != 0);
         compared.transactions += effects.len();
     }
-    let Compared { transactions, contracts, .. } = compared;
+    let ComparedCounts { transactions, contracts, .. } = compared;
     outcome.check(
         format!("an official node agrees on {height} blocks, {transactions} transactions and {contracts} contracts"),
         transactions > 0,
@@ -174,22 +191,22 @@ pub async fn chain(world: &World, official: &Official, height: u64, outcome: &mu
 /// When the replica does not respond.
 pub async fn height(world: &World) -> Result<u64> {
     let first = world.replicas().first().context("no replicas")?;
-    let state: Value = first.public().patient().call("node_getWorldStateSyncStatus", json!([])).await?;
+    let state: Value = first.public().with_long_timeout().call("node_getWorldStateSyncStatus", json!([])).await?;
     state["latestBlockNumber"].as_u64().context("a state without a height")
 }
 
 /// Sends a request and returns its result or its error in a comparable form. Validation and simulation errors are reduced to
 /// their code, because each implementation words them differently.
-async fn said(node: &Rpc, (method, params): &Question) -> Result<Value> {
-    let mut answer = node.answer(method, params).await?;
-    let Some(error) = answer.get("error") else { return as_read(method, answer["result"].take()) };
+async fn comparable_response(node: &Rpc, (method, params): &RpcQuery) -> Result<Value> {
+    let mut answer = node.call_raw(method, params).await?;
+    let Some(error) = answer.get("error") else { return normalize(method, answer["result"].take()) };
     let has_own_words = error["code"] == -32701 || method == "node_simulatePublicCalls";
     Ok(json!({ "refused": error["code"], "words": (!has_own_words).then(|| &error["message"]) }))
 }
 
 /// Normalises a result for comparison. Removes the fields that the official client's schemas ignore, and those that depend on
 /// when the node was started.
-fn as_read(method: &str, result: Value) -> Result<Value> {
+fn normalize(method: &str, result: Value) -> Result<Value> {
     // An official node serialises an empty `_cachedHash` promise in headers that it has hashed. It also writes `0.0` as `0`,
     // because JavaScript has only one number type.
     let text = result.to_string().replace(r#""_cachedHash":{},"#, "").replace(r#""rate":0.0,"#, r#""rate":0,"#);
@@ -209,7 +226,7 @@ fn as_read(method: &str, result: Value) -> Result<Value> {
 }
 
 /// Returns the RPC method and argument that look up each contract class and instance published by a transaction effect.
-fn published(effect: &Value) -> Vec<(&'static str, Value)> {
+fn contract_queries(effect: &Value) -> Vec<(&'static str, Value)> {
     let logs = |kind: &str| effect[kind].as_array().into_iter().flatten();
     let instance =
         |log: &Value| ContractInstance::from_log(&serde_json::from_value::<Vec<Fr>>(log["fields"].clone()).ok()?).ok()?;

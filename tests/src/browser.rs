@@ -10,12 +10,12 @@ use base64::prelude::BASE64_STANDARD;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::child::{Child, Recipe};
+use crate::child::{Child, ProcessSpec};
 use crate::port;
 use crate::wait::until;
 
 /// The time allowed for chromedriver and the browser to start.
-const UP: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A headless browser window with one page. The browser exits when the test harness does.
 #[derive(Debug)]
@@ -32,20 +32,21 @@ impl Browser {
     /// When either program is not installed (Debian: `chromium`, `chromium-driver`) or fails to start.
     pub async fn start(directory: &Path) -> Result<Self> {
         let port = port::free(1)?.remove(0);
-        let recipe = Recipe {
+        let recipe = ProcessSpec {
             name: "chromedriver".into(),
-            program: installed("chromedriver")?,
+            program: find_program("chromedriver")?,
             arguments: vec![format!("--port={port}").into()],
             environment: BTreeMap::new(),
             log: directory.join("chromedriver.log"),
         };
         let driver = Child::start(recipe)?;
-        let client = reqwest::Client::builder().timeout(UP).no_proxy().build().context("HTTP client")?;
+        let client = reqwest::Client::builder().timeout(START_TIMEOUT).no_proxy().build().context("HTTP client")?;
         let url = format!("http://127.0.0.1:{port}");
         let ready = || async { client.get(format!("{url}/status")).send().await.ok() };
-        until("chromedriver", UP, ready).await.with_context(|| driver.tail(5))?;
-        let wanted = capabilities(&installed("chromium")?, &directory.join("chromium"));
-        let made: Value = answer(client.post(format!("{url}/session")).json(&wanted)).await.with_context(|| driver.tail(5))?;
+        until("chromedriver", START_TIMEOUT, ready).await.with_context(|| driver.tail(5))?;
+        let wanted = capabilities(&find_program("chromium")?, &directory.join("chromium"));
+        let made: Value =
+            send_command(client.post(format!("{url}/session")).json(&wanted)).await.with_context(|| driver.tail(5))?;
         let id = made.get("sessionId").and_then(Value::as_str).context("chromedriver named no session")?;
         Ok(Self { session: format!("{url}/session/{id}"), driver, client })
     }
@@ -81,7 +82,7 @@ impl Browser {
     /// # Errors
     /// When the browser is gone.
     pub async fn screenshot(&self) -> Result<Vec<u8>> {
-        let text: String = answer(self.client.get(format!("{}/screenshot", self.session))).await?;
+        let text: String = send_command(self.client.get(format!("{}/screenshot", self.session))).await?;
         BASE64_STANDARD.decode(text).context("the screenshot")
     }
 
@@ -90,18 +91,18 @@ impl Browser {
     /// # Errors
     /// When the driver cannot be ended.
     pub async fn stop(mut self) -> Result<()> {
-        let _: Value = answer(self.client.delete(&self.session)).await?;
+        let _: Value = send_command(self.client.delete(&self.session)).await?;
         self.driver.terminate(Duration::from_secs(5)).await?;
         Ok(())
     }
 
     async fn post<T: DeserializeOwned>(&self, command: &str, body: &Value) -> Result<T> {
-        answer(self.client.post(format!("{}/{command}", self.session)).json(body)).await
+        send_command(self.client.post(format!("{}/{command}", self.session)).json(body)).await
     }
 }
 
 /// Sends a WebDriver request and returns the `value` field of the response. A WebDriver error becomes an `Err` with its message.
-async fn answer<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Result<T> {
+async fn send_command<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Result<T> {
     let mut body: Value = request.send().await.context("chromedriver")?.json().await.context("chromedriver")?;
     let value = body.get_mut("value").map(Value::take).unwrap_or_default();
     if let Some(error) = value.get("error").and_then(Value::as_str) {
@@ -130,7 +131,7 @@ fn capabilities(chromium: &Path, profile: &Path) -> Value {
     } } })
 }
 
-fn installed(program: &str) -> Result<PathBuf> {
+fn find_program(program: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|directory| directory.join(program)).find(|file| file.is_file());
     found.with_context(|| format!("{program} is not on PATH: install Debian's chromium and chromium-driver"))

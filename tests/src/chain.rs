@@ -8,7 +8,7 @@ use alloy::sol;
 use alloy::sol_types::SolEvent;
 use anyhow::{Context, Result, ensure};
 use ollin_chaos::ChainFact;
-use ollin_dev_l1::Description;
+use ollin_dev_l1::DevL1Info;
 use ollin_protocol::attestations::attestations_and_signers_message;
 use ollin_protocol::multicall::decode_aggregate3;
 use ollin_protocol::propose::ProposeCall;
@@ -37,7 +37,7 @@ sol! {
     event PrunedPending(uint256 provenCheckpointNumber, uint256 pendingCheckpointNumber);
 }
 
-/// The L1 account from which scenarios publish invalid checkpoints that no node can sync. [`Chain::landed`] leaves them out.
+/// The L1 account from which scenarios publish invalid checkpoints that no node can sync. [`L1RollupReader::landed`] leaves them out.
 pub const HOSTILE_PUBLISHER: Address = Address::repeat_byte(0xba);
 
 /// A prune on L1, in which the rollup contract dropped the checkpoints that were not proven in time.
@@ -53,7 +53,7 @@ pub struct Prune {
 
 /// A checkpoint that has been published on L1.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Landed {
+pub struct LandedCheckpoint {
     /// The details of the checkpoint that the oracles check.
     pub fact: ChainFact,
     /// The number of committee members that signed the checkpoint. A listed signer counts only if its address is recovered from a
@@ -65,7 +65,7 @@ pub struct Landed {
     pub timestamp: u64,
 }
 
-impl Landed {
+impl LandedCheckpoint {
     /// Returns the checkpoint's slot.
     pub const fn slot(&self) -> u64 {
         self.fact.slot.get()
@@ -84,19 +84,19 @@ impl Landed {
 
 /// A client that reads one rollup's checkpoints and prunes from L1.
 #[derive(Clone, Debug)]
-pub struct Chain {
+pub struct L1RollupReader {
     rpc: Rpc,
     chain_id: u64,
     rollup: Address,
     clock: SlotClock,
 }
 
-impl Chain {
+impl L1RollupReader {
     /// Creates a client for the rollup that `l1` describes.
     ///
     /// # Errors
     /// When no HTTP client can be made.
-    pub fn new(l1: &Description, clock: SlotClock) -> Result<Self> {
+    pub fn new(l1: &DevL1Info, clock: SlotClock) -> Result<Self> {
         Ok(Self { rpc: Rpc::new(l1.rpc_url.as_str())?, chain_id: l1.chain_id, rollup: l1.rollup, clock })
     }
 
@@ -104,7 +104,7 @@ impl Chain {
     ///
     /// # Errors
     /// When L1 does not respond, or two checkpoints have the same slot.
-    pub async fn landed(&self) -> Result<BTreeMap<u64, Landed>> {
+    pub async fn landed(&self) -> Result<BTreeMap<u64, LandedCheckpoint>> {
         self.landed_since(0).await
     }
 
@@ -112,7 +112,7 @@ impl Chain {
     ///
     /// # Errors
     /// When L1 does not respond, or two checkpoints have the same slot.
-    pub async fn landed_since(&self, first: u64) -> Result<BTreeMap<u64, Landed>> {
+    pub async fn landed_since(&self, first: u64) -> Result<BTreeMap<u64, LandedCheckpoint>> {
         let logs = self.logs(first, CheckpointProposed::SIGNATURE_HASH).await?;
         let mut landed = BTreeMap::new();
         for log in logs {
@@ -191,7 +191,7 @@ impl Chain {
         self.rpc.call("eth_getLogs", filter).await
     }
 
-    async fn read(&self, log: &Log) -> Result<Option<Landed>> {
+    async fn read(&self, log: &Log) -> Result<Option<LandedCheckpoint>> {
         let event = CheckpointProposed::decode_log(&log.inner).context("CheckpointProposed log")?;
         let l1_block = log.block_number.context("a log without a block")?;
         let hash = log.transaction_hash.context("a log without a transaction")?;
@@ -210,7 +210,7 @@ impl Chain {
         let slot = Slot::new(self.clock.slot_at(timestamp).context("a checkpoint before genesis")?);
         ensure!(call.args.header.slot == slot, "a header of slot {} in a block of slot {slot}", call.args.header.slot);
         let bundle_digest = keccak256(attestations_and_signers_message(&call.attestations, &call.signers));
-        Ok(Some(Landed {
+        Ok(Some(LandedCheckpoint {
             fact: ChainFact {
                 chain_id: self.chain_id,
                 rollup: self.rollup,

@@ -15,7 +15,7 @@ use crate::wait::until;
 
 /// A description of a child process to start.
 #[derive(Clone, Debug)]
-pub struct Recipe {
+pub struct ProcessSpec {
     /// The name of the process in error messages.
     pub name: String,
     /// The path of the executable.
@@ -31,9 +31,9 @@ pub struct Recipe {
 /// A child process, which is killed when this handle is dropped.
 #[derive(Debug)]
 pub struct Child {
-    recipe: Recipe,
+    recipe: ProcessSpec,
     process: Process,
-    ended: Option<ExitStatus>,
+    exit_status: Option<ExitStatus>,
 }
 
 impl Child {
@@ -42,7 +42,7 @@ impl Child {
     ///
     /// # Errors
     /// When the program or `setpriv` (util-linux) cannot be started.
-    pub fn start(recipe: Recipe) -> Result<Self> {
+    pub fn start(recipe: ProcessSpec) -> Result<Self> {
         if !recipe.program.is_file() {
             bail!("{}: there is no program {}", recipe.name, recipe.program.display());
         }
@@ -53,7 +53,7 @@ impl Child {
         command.env_clear().envs(kept_environment()).envs(&recipe.environment);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let process = command.spawn().with_context(|| format!("starting {} by setpriv (util-linux)", recipe.name))?;
-        Ok(Self { recipe, process, ended: None })
+        Ok(Self { recipe, process, exit_status: None })
     }
 
     /// Returns the process id. This is the program's own id, because `setpriv` replaces itself with the program.
@@ -76,11 +76,11 @@ impl Child {
     }
 
     /// Returns the exit status, or `None` if the process is still running.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
-        if self.ended.is_none() {
-            self.ended = self.process.try_wait().ok().flatten();
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        if self.exit_status.is_none() {
+            self.exit_status = self.process.try_wait().ok().flatten();
         }
-        self.ended
+        self.exit_status
     }
 
     /// Kills the process with SIGKILL and blocks until it has exited.
@@ -88,27 +88,27 @@ impl Child {
     /// # Errors
     /// When the signal cannot be sent.
     pub fn kill(&mut self) -> Result<()> {
-        if self.ended().is_some() {
+        if self.exit_status().is_some() {
             return Ok(());
         }
         self.process.kill().with_context(|| format!("killing {}", self.recipe.name))?;
-        self.ended = Some(self.process.wait()?);
+        self.exit_status = Some(self.process.wait()?);
         Ok(())
     }
 
     /// Blocks until the process has exited. This is meant for `Drop` implementations, after a signal that stops the process at
     /// once.
     pub fn wait(&mut self) {
-        self.ended = self.process.wait().ok();
+        self.exit_status = self.process.wait().ok();
     }
 
     /// Waits for the process to exit by itself, and returns its status.
     ///
     /// # Errors
     /// When the process is still running after `patience`.
-    pub async fn end(&mut self, patience: Duration) -> Result<ExitStatus> {
+    pub async fn wait_for_exit(&mut self, patience: Duration) -> Result<ExitStatus> {
         let name = format!("end of {}", self.recipe.name);
-        let ended = until(name, patience, || std::future::ready(self.ended())).await?;
+        let ended = until(name, patience, || std::future::ready(self.exit_status())).await?;
         Ok(ended)
     }
 
@@ -117,14 +117,14 @@ impl Child {
     /// # Errors
     /// When a signal cannot be sent.
     pub async fn terminate(&mut self, patience: Duration) -> Result<ExitStatus> {
-        if let Some(status) = self.ended() {
+        if let Some(status) = self.exit_status() {
             return Ok(status);
         }
         self.signal(Signal::SIGTERM)?;
-        if self.end(patience).await.is_err() {
+        if self.wait_for_exit(patience).await.is_err() {
             self.kill()?;
         }
-        self.ended.context("a killed process has a status")
+        self.exit_status.context("a killed process has a status")
     }
 
     /// Returns the last `lines` lines of the process's output.
@@ -153,10 +153,10 @@ pub fn tail(path: &Path, lines: usize) -> String {
 ///
 /// # Errors
 /// When the process does not exit within `patience`.
-pub async fn run(recipe: Recipe, patience: Duration) -> Result<(ExitStatus, String)> {
+pub async fn run(recipe: ProcessSpec, patience: Duration) -> Result<(ExitStatus, String)> {
     let log = recipe.log.clone();
     let mut child = Child::start(recipe)?;
-    let status = child.end(patience).await?;
+    let status = child.wait_for_exit(patience).await?;
     Ok((status, std::fs::read_to_string(log)?))
 }
 
@@ -170,8 +170,8 @@ fn kept_environment() -> impl Iterator<Item = (&'static str, OsString)> {
 mod tests {
     use super::*;
 
-    fn shell(directory: &Path, script: &str) -> Recipe {
-        Recipe {
+    fn shell(directory: &Path, script: &str) -> ProcessSpec {
+        ProcessSpec {
             name: "shell".into(),
             program: "/bin/sh".into(),
             arguments: vec!["-c".into(), script.into()],

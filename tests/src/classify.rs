@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_chaos::{Emitted, History};
+use ollin_chaos::{Emitted, OutletHistory};
 
-use crate::chain::Landed;
+use crate::chain::LandedCheckpoint;
 use crate::clock::SlotClock;
 
 /// A period in which the cluster had no active leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct LeaderlessPeriod {
     /// The time at which the leader was killed or paused, in milliseconds since the Unix epoch.
     pub from_ms: u64,
     /// The time at which another replica was first seen as the active leader, in milliseconds since the Unix epoch.
@@ -18,7 +18,7 @@ pub struct Gap {
 
 /// The facts about one slot that the harness can observe from L1, outlet records and failpoints.
 #[derive(Clone, Copy, Debug)]
-pub struct SlotFacts {
+pub struct SlotEvidence {
     /// The slot number.
     pub slot: u64,
     /// The number of the L1 block that contains the slot's checkpoint, if it was published.
@@ -32,14 +32,15 @@ pub struct SlotFacts {
 /// without a leader.
 pub fn verdicts(
     (first, last): (u64, u64),
-    history: &History,
-    landed: &BTreeMap<u64, Landed>,
-    gaps: &[Gap],
+    history: &OutletHistory,
+    landed: &BTreeMap<u64, LandedCheckpoint>,
+    gaps: &[LeaderlessPeriod],
     clock: &SlotClock,
 ) -> Vec<(u64, SlotVerdict)> {
     let claimed: BTreeSet<u64> = history.emissions.iter().map(|one| slot_of(&one.emitted)).collect();
     let judge = |slot| {
-        let facts = SlotFacts { slot, l1_block: landed.get(&slot).map(Landed::l1_block), claimed: claimed.contains(&slot) };
+        let facts =
+            SlotEvidence { slot, l1_block: landed.get(&slot).map(LandedCheckpoint::l1_block), claimed: claimed.contains(&slot) };
         (slot, SlotVerdict::of(facts, gaps, clock))
     };
     (first..=last).map(judge).collect()
@@ -60,24 +61,24 @@ pub enum SlotVerdict {
     Landed(u64),
     /// The slot was missed, but excusably. Nothing was claimed for it, and no leader was active at the deadline for starting its
     /// checkpoint.
-    NotOursToKeep,
+    Excused,
     /// The slot's checkpoint should be on L1 but is not.
     Lost,
 }
 
 impl SlotVerdict {
     /// Classifies one slot. `gaps` lists all periods of the run without an active leader.
-    pub fn of(facts: SlotFacts, gaps: &[Gap], clock: &SlotClock) -> Self {
+    pub fn of(facts: SlotEvidence, gaps: &[LeaderlessPeriod], clock: &SlotClock) -> Self {
         if let Some(l1_block) = facts.l1_block {
             return Self::Landed(l1_block);
         }
         let Some(deadline_ms) = clock.initialize_deadline_ms(facts.slot) else {
-            return Self::NotOursToKeep;
+            return Self::Excused;
         };
         // A gap excuses the slot only if it spans the deadline. A leader that was killed after the deadline had time to claim the
         // slot.
         let leaderless = gaps.iter().any(|gap| gap.from_ms < deadline_ms && gap.until_ms > deadline_ms);
-        if !facts.claimed && leaderless { Self::NotOursToKeep } else { Self::Lost }
+        if !facts.claimed && leaderless { Self::Excused } else { Self::Lost }
     }
 }
 
@@ -85,7 +86,7 @@ impl std::fmt::Display for SlotVerdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Landed(l1_block) => write!(f, "landed in {l1_block}"),
-            Self::NotOursToKeep => f.write_str("not ours to keep"),
+            Self::Excused => f.write_str("not ours to keep"),
             Self::Lost => f.write_str("LOST"),
         }
     }
@@ -99,9 +100,11 @@ mod tests {
 
     fn verdict(l1_block: Option<u64>, claimed: bool, gap: Option<(u64, u64)>) -> SlotVerdict {
         let deadline = CLOCK.initialize_deadline_ms(5).unwrap();
-        let gaps: Vec<Gap> =
-            gap.map(|(before, after)| Gap { from_ms: deadline - before, until_ms: deadline + after }).into_iter().collect();
-        SlotVerdict::of(SlotFacts { slot: 5, l1_block, claimed }, &gaps, &CLOCK)
+        let gaps: Vec<LeaderlessPeriod> = gap
+            .map(|(before, after)| LeaderlessPeriod { from_ms: deadline - before, until_ms: deadline + after })
+            .into_iter()
+            .collect();
+        SlotVerdict::of(SlotEvidence { slot: 5, l1_block, claimed }, &gaps, &CLOCK)
     }
 
     #[test]
@@ -116,7 +119,7 @@ mod tests {
 
     #[test]
     fn an_unclaimed_slot_without_a_leader_at_the_deadline_is_not_ours() {
-        assert_eq!(verdict(None, false, Some((500, 500))), SlotVerdict::NotOursToKeep);
+        assert_eq!(verdict(None, false, Some((500, 500))), SlotVerdict::Excused);
     }
 
     #[test]
@@ -127,8 +130,8 @@ mod tests {
     #[test]
     fn a_leader_back_before_the_deadline_makes_the_slot_ours() {
         let deadline = CLOCK.initialize_deadline_ms(5).unwrap();
-        let gaps = [Gap { from_ms: deadline - 900, until_ms: deadline - 1 }];
-        let facts = SlotFacts { slot: 5, l1_block: None, claimed: false };
+        let gaps = [LeaderlessPeriod { from_ms: deadline - 900, until_ms: deadline - 1 }];
+        let facts = SlotEvidence { slot: 5, l1_block: None, claimed: false };
         assert_eq!(SlotVerdict::of(facts, &gaps, &CLOCK), SlotVerdict::Lost);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ollin_dev_l1::Description;
+use ollin_dev_l1::DevL1Info;
 
 /// Returns the current time in milliseconds since the Unix epoch, the unit that outlet records use.
 pub fn now_ms() -> u64 {
@@ -26,8 +26,8 @@ pub struct SlotClock {
 
 impl SlotClock {
     /// Returns the slot schedule of a development L1.
-    pub const fn of(facts: &Description) -> Self {
-        let Description { genesis_time, slot_duration, ethereum_slot_duration, .. } = *facts;
+    pub const fn of(facts: &DevL1Info) -> Self {
+        let DevL1Info { genesis_time, slot_duration, ethereum_slot_duration, .. } = *facts;
         Self { genesis_time, slot_duration, ethereum_slot_duration }
     }
 

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use clap::Args;
 use ollin_chaos::invariant::one_root;
-use ollin_chaos::{History, SignerKind};
+use ollin_chaos::{OutletHistory, SignerKind};
 use ollin_dev_l1::Options;
 use ollin_protocol::official::Family;
 use rand::SeedableRng;
@@ -24,15 +24,15 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use crate::drill::PROFILE;
-use crate::drop_in::{Cluster, Companion, Setup, Site, attester};
-use crate::network::Network;
-use crate::report::Outcome;
-use fault::{Fault, Hosts};
-use stream::{Pair, Tally};
+use crate::drop_in::{CompanionProcess, DropInCluster, SigningSetup, TestChain, attester};
+use crate::network::VirtualNetwork;
+use crate::report::ScenarioOutcome;
+use fault::{CompanionDrillFault, FaultInjector};
+use stream::{DutyTally, SignerPair};
 
 /// The settings of the companion drill: how often to inject each kind of fault, and which timer profile the replicas use.
 #[derive(Clone, Debug, Args)]
-pub struct Plan {
+pub struct CompanionDrillPlan {
     /// The number of times that a replica is killed with SIGKILL.
     #[arg(long, default_value_t = 200)]
     kills: usize,
@@ -51,8 +51,8 @@ pub struct Plan {
 }
 
 /// One injected fault, with the times at which it began and at which the cluster had recovered.
-struct Round {
-    fault: Fault,
+struct CompanionDrillRound {
+    fault: CompanionDrillFault,
     began: Instant,
     ended: Instant,
 }
@@ -61,34 +61,35 @@ struct Round {
 ///
 /// # Errors
 /// Fails if the cluster or the nodes do not start, or if a replica does not recover from a fault.
-pub async fn play(plan: &Plan, seed: u64, directory: &Path) -> Result<Outcome> {
+pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -> Result<ScenarioOutcome> {
     std::fs::create_dir_all(directory)?;
-    let mut network = Network::start(directory, directory)?;
-    let site = Site::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
+    let mut network = VirtualNetwork::start(directory, directory)?;
+    let site =
+        TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
     let attesters = [attester(0), attester(1)];
-    let mut cluster = Cluster::lay_out_apart(&site, "cluster", &attesters, &mut network).await?;
+    let mut cluster = DropInCluster::prepare_in_namespaces(&site, "cluster", &attesters, &mut network).await?;
     cluster.use_timer_profile(&plan.timers);
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &attesters).await?;
 
     let replicas = [cluster.access("node-1", &[1, 2, 3]), cluster.access("node-2", &[2, 3, 1])];
     let companions = [
-        Companion::start(&replicas[0], &directory.join("companion-1")).await?,
-        Companion::start(&replicas[1], &directory.join("companion-2")).await?,
+        CompanionProcess::start(&replicas[0], &directory.join("companion-1")).await?,
+        CompanionProcess::start(&replicas[1], &directory.join("companion-2")).await?,
     ];
-    let publisher = &site.facts().publisher_keys[0];
-    let behind_companion = |node: usize| Setup::on_companion(&companions[node].access, &attesters[..1], publisher);
-    let direct = |node: usize| Setup::on_ollin(&replicas[node], &attesters[1..], publisher);
+    let publisher = &site.l1_info().publisher_keys[0];
+    let behind_companion = |node: usize| SigningSetup::on_companion(&companions[node].access, &attesters[..1], publisher);
+    let direct = |node: usize| SigningSetup::on_ollin(&replicas[node], &attesters[1..], publisher);
     let (with, without) = tokio::try_join!(
-        Pair::start(&site, "with", &attesters[0], [behind_companion(0)?, behind_companion(1)?]),
-        Pair::start(&site, "without", &attesters[1], [direct(0)?, direct(1)?]),
+        SignerPair::start(&site, "with", &attesters[0], [behind_companion(0)?, behind_companion(1)?]),
+        SignerPair::start(&site, "without", &attesters[1], [direct(0)?, direct(1)?]),
     )?;
-    site.reach(floor + 1).await?;
+    site.wait_for_slot(floor + 1).await?;
 
     let (is_over, steps) = (Cell::new(false), [Cell::new(0), Cell::new(0)]);
-    let mut hosts = Hosts { cluster, network, companions: &companions, steps: &steps[0] };
+    let mut hosts = FaultInjector { cluster, network, companions: &companions, steps: &steps[0] };
     let faults = async {
-        let rounds = play_faults(&mut hosts, &plan.faults(seed)).await;
+        let rounds = inject_faults(&mut hosts, &plan.faults(seed)).await;
         is_over.set(true);
         rounds
     };
@@ -96,34 +97,40 @@ pub async fn play(plan: &Plan, seed: u64, directory: &Path) -> Result<Outcome> {
     judge(plan, &rounds, [&with, &without], &hosts.cluster)
 }
 
-impl Plan {
+impl CompanionDrillPlan {
     /// Returns all faults to inject, shuffled with `seed`.
-    fn faults(&self, seed: u64) -> Vec<Fault> {
+    fn faults(&self, seed: u64) -> Vec<CompanionDrillFault> {
         let counts = [self.kills, self.freezes, self.vanished_hosts, self.rolling_restarts];
-        let mut faults: Vec<Fault> = Fault::ALL.into_iter().zip(counts).flat_map(|(fault, count)| vec![fault; count]).collect();
+        let mut faults: Vec<CompanionDrillFault> =
+            CompanionDrillFault::ALL.into_iter().zip(counts).flat_map(|(fault, count)| vec![fault; count]).collect();
         faults.shuffle(&mut StdRng::seed_from_u64(seed));
         faults
     }
 }
 
-async fn play_faults(hosts: &mut Hosts<'_>, faults: &[Fault]) -> Result<Vec<Round>> {
+async fn inject_faults(hosts: &mut FaultInjector<'_>, faults: &[CompanionDrillFault]) -> Result<Vec<CompanionDrillRound>> {
     let mut rounds = Vec::new();
     for (number, fault) in faults.iter().copied().enumerate() {
-        let (victim, began) = (hosts.victim(number).await?, Instant::now());
-        hosts.suffer(fault, victim).await.with_context(|| format!("round {}, {fault} of replica {victim}", number + 1))?;
+        let (victim, began) = (hosts.choose_victim(number).await?, Instant::now());
+        hosts.inject(fault, victim).await.with_context(|| format!("round {}, {fault} of replica {victim}", number + 1))?;
         println!("  {}/{} {:.1} s  {fault} of replica {victim}", number + 1, faults.len(), began.elapsed().as_secs_f64());
-        rounds.push(Round { fault, began, ended: Instant::now() });
+        rounds.push(CompanionDrillRound { fault, began, ended: Instant::now() });
     }
     Ok(rounds)
 }
 
-fn judge(plan: &Plan, rounds: &[Round], [with, without]: [&Tally; 2], cluster: &Cluster) -> Result<Outcome> {
+fn judge(
+    plan: &CompanionDrillPlan,
+    rounds: &[CompanionDrillRound],
+    [with, without]: [&DutyTally; 2],
+    cluster: &DropInCluster,
+) -> Result<ScenarioOutcome> {
     let heads =
         ["fault", "times", "cost a duty with companions", "without", "slowest duty with companions: median", "99 %", "most"];
-    let mut outcome = Outcome::new(&format!("companion drill, {}", plan.timers), &heads);
-    for fault in Fault::ALL {
-        let rounds: Vec<&Round> = rounds.iter().filter(|round| round.fault == fault).collect();
-        let costly = |tally: &Tally| rounds.iter().filter(|round| tally.lost_between(round.began, round.ended) > 0).count();
+    let mut outcome = ScenarioOutcome::new(&format!("companion drill, {}", plan.timers), &heads);
+    for fault in CompanionDrillFault::ALL {
+        let rounds: Vec<&CompanionDrillRound> = rounds.iter().filter(|round| round.fault == fault).collect();
+        let costly = |tally: &DutyTally| rounds.iter().filter(|round| tally.lost_between(round.began, round.ended) > 0).count();
         let mut delays: Vec<Duration> = rounds.iter().map(|round| with.slowest_between(round.began, round.ended)).collect();
         delays.sort_unstable();
         let percentile = |percent: usize| delays.get((delays.len() * percent).div_ceil(100).saturating_sub(1)).copied();
@@ -133,7 +140,7 @@ fn judge(plan: &Plan, rounds: &[Round], [with, without]: [&Tally; 2], cluster: &
     }
     outcome.check(
         format!("with companions: {with} {:?}", with.errors),
-        with.duties() > 0 && with.lost() == 0 && with.node_ends == 0,
+        with.duties() > 0 && with.lost() == 0 && with.node_exits == 0,
     );
     let limit = Duration::from_millis(if plan.timers == "one-region" { 500 } else { 4000 });
     let prompt = rounds.iter().filter(|round| with.slowest_between(round.began, round.ended) <= limit).count();
@@ -144,7 +151,7 @@ fn judge(plan: &Plan, rounds: &[Round], [with, without]: [&Tally; 2], cluster: &
     outcome.check(format!("without companions the same faults cost duties: {without}"), without.lost() > 0);
     outcome.check("no duty has two roots at the nodes", with.equivocations + without.equivocations == 0);
 
-    let mut history = History::default();
+    let mut history = OutletHistory::default();
     for replica in &cluster.replicas {
         history.add_record(&replica.id().to_string(), &std::fs::read(replica.outlet_path())?)?;
     }

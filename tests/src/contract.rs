@@ -23,14 +23,14 @@ const SILOED_NULLIFIER: u32 = 57_496_191;
 
 /// A published contract instance, together with the class that was published for it.
 #[derive(Clone, Copy, Debug)]
-pub struct Contract {
+pub struct TestContract {
     /// The address of the instance.
     pub address: Fr,
     /// The id of the class that the instance was deployed with.
     pub class_id: Fr,
 }
 
-impl Contract {
+impl TestContract {
     /// Returns the calls with which the contract sets its upgrade delay to `delay` seconds and schedules an upgrade to the class
     /// of `other`.
     pub fn upgrade(self, delay: u64, other: Self) -> Vec<Call> {
@@ -49,7 +49,7 @@ pub fn deposit(payer: Fr, amount: u128) -> Call {
 ///
 /// # Errors
 /// When the code is too long.
-pub fn publication(world: &World, code: &[u8]) -> Result<(Tx, Contract)> {
+pub fn publication(world: &World, code: &[u8]) -> Result<(Tx, TestContract)> {
     let id = ContractClass { id: ONE, artifact_hash: ONE, private_functions_root: ONE, packed_bytecode: code.to_vec() }
         .compute_id()?;
     let mut class = vec![CLASS_TAG.parse()?, id, ONE, ONE, ONE, Fr::from_u64(code.len() as u64)];
@@ -67,7 +67,7 @@ pub fn publication(world: &World, code: &[u8]) -> Result<(Tx, Contract)> {
     let address = ContractInstance::from_log(&fields)?.and_then(|instance| instance.derive_address()).context("no address")?;
     fields[1] = address;
     let length = u32::try_from(class.len())?;
-    let tx = traffic::made(world, |tx| {
+    let tx = traffic::build_tx(world, |tx| {
         tx.contract_class_logs.push(padded(class));
         let hash =
             ContractClassLogHash { value: tx.contract_class_logs[0].hash(), length, contract_address: CONTRACT_CLASS_REGISTRY };
@@ -79,7 +79,7 @@ pub fn publication(world: &World, code: &[u8]) -> Result<(Tx, Contract)> {
             poseidon2_hash_with_separator(&[CONTRACT_CLASS_REGISTRY, id], SILOED_NULLIFIER),
         ]);
     });
-    Ok((tx, Contract { address, class_id: id }))
+    Ok((tx, TestContract { address, class_id: id }))
 }
 
 fn selector(signature: &str) -> Fr {

@@ -19,6 +19,7 @@
 mod at_point;
 mod change;
 mod clock;
+mod context;
 mod directory;
 mod disk;
 mod history;
@@ -28,20 +29,19 @@ mod partition;
 mod report;
 mod run;
 mod snapshot;
-mod stage;
 
-pub use report::{Report, close, kept};
-pub use run::{PROFILE, Request, play};
+pub use report::{DrillReport, load_reports, print_summary};
+pub use run::{DrillRequest, PROFILE, run_drills};
 
 use anyhow::Result;
 use clap::ValueEnum;
 
-use crate::dial::Monotonic;
-use stage::Stage;
+use crate::fake_clock::MonotonicClock;
+use context::DrillContext;
 
 /// The name of a drill. Listings and reports show the drills in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Name {
+pub enum DrillName {
     /// The leader is killed (SIGKILL) at a random moment.
     LeaderKill,
     /// The leader is killed at a failpoint during a slot, or while it syncs its log to disk.
@@ -94,7 +94,7 @@ pub enum Name {
 
 /// The size of a drill run, which sets the number of rounds of each drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub enum DrillSize {
     /// The short run for every push. It takes a few minutes.
     Push,
     /// The medium run that accompanies the long tests.
@@ -103,42 +103,42 @@ pub enum Form {
     Release,
 }
 
-impl Name {
+impl DrillName {
     /// Returns the number of rounds of this drill in a run of size `form`.
-    pub const fn rounds(self, form: Form) -> u32 {
+    pub const fn rounds(self, form: DrillSize) -> u32 {
         match (form, self) {
-            (Form::Push, Self::LeaderKill) => 3,
-            (Form::Push, _) => 1,
-            (Form::Full, Self::LeaderKill) => 30,
-            (Form::Full, Self::KillAtPoint) => 16,
-            (Form::Full, _) => 4,
-            (Form::Release, Self::LeaderKill) => 1_000,
-            (Form::Release, Self::KillAtPoint | Self::StopAtPoint) => 200,
-            (Form::Release, _) => 50,
+            (DrillSize::Push, Self::LeaderKill) => 3,
+            (DrillSize::Push, _) => 1,
+            (DrillSize::Full, Self::LeaderKill) => 30,
+            (DrillSize::Full, Self::KillAtPoint) => 16,
+            (DrillSize::Full, _) => 4,
+            (DrillSize::Release, Self::LeaderKill) => 1_000,
+            (DrillSize::Release, Self::KillAtPoint | Self::StopAtPoint) => 200,
+            (DrillSize::Release, _) => 50,
         }
     }
 
     /// Returns the drill's name on the command line.
-    pub fn word(self) -> String {
+    pub fn cli_name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
     /// Returns the drill's one-line description from the help text.
-    pub fn about(self) -> String {
+    pub fn description(self) -> String {
         let help = self.to_possible_value().and_then(|value| value.get_help().map(ToString::to_string));
         help.unwrap_or_default()
     }
 
-    async fn round(self, stage: &mut Stage<'_>) -> Result<()> {
+    async fn run_round(self, stage: &mut DrillContext<'_>) -> Result<()> {
         match self {
             Self::LeaderKill => kill::leader(stage).await,
             Self::KillAtPoint => kill::at_point(stage).await,
-            Self::StopAtPoint => at_point::stop(stage).await,
+            Self::StopAtPoint => at_point::pause_leader(stage).await,
             Self::PartitionWhole => partition::whole(stage).await,
             Self::PartitionOneWay => partition::one_way(stage).await,
             Self::PartitionBridge => partition::bridge(stage).await,
-            Self::ClockWall => clock::jump(stage, Monotonic::Alone).await,
-            Self::ClockAll => clock::jump(stage, Monotonic::Faked).await,
+            Self::ClockWall => clock::jump(stage, MonotonicClock::Real).await,
+            Self::ClockAll => clock::jump(stage, MonotonicClock::Faked).await,
             Self::DirectoryWiped => directory::wiped(stage).await,
             Self::DirectoryRestored => directory::restored(stage).await,
             Self::DirectoryCloned => directory::cloned(stage).await,
@@ -149,11 +149,11 @@ impl Name {
             Self::Transfer => change::transfer(stage).await,
             Self::RollingRestart => change::rolling_restart(stage).await,
             Self::SnapshotFailover => snapshot::failover(stage).await,
-            Self::L1Down => l1::endpoint(stage, l1::Harm::Down).await,
-            Self::L1Lag => l1::endpoint(stage, l1::Harm::Lag).await,
-            Self::L1Lie => l1::endpoint(stage, l1::Harm::Lie).await,
-            Self::L1Drop => l1::endpoint(stage, l1::Harm::Drop).await,
-            Self::L1Underprice => l1::endpoint(stage, l1::Harm::Underprice).await,
+            Self::L1Down => l1::endpoint(stage, l1::EndpointFault::Down).await,
+            Self::L1Lag => l1::endpoint(stage, l1::EndpointFault::Lag).await,
+            Self::L1Lie => l1::endpoint(stage, l1::EndpointFault::Lie).await,
+            Self::L1Drop => l1::endpoint(stage, l1::EndpointFault::Drop).await,
+            Self::L1Underprice => l1::endpoint(stage, l1::EndpointFault::Underprice).await,
             Self::L1Reorg => l1::reorg(stage).await,
         }
     }

@@ -6,9 +6,9 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
 use serde_json::{Value, json};
 
-use crate::agreement::{self, Question};
-use crate::official::Official;
-use crate::report::Outcome;
+use crate::agreement::{self, RpcQuery};
+use crate::official::OfficialNodeProcess;
+use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until;
@@ -19,17 +19,22 @@ use crate::world::World;
 const UNKNOWN: Fr = Fr::from_u64(987_654_321);
 
 #[derive(Default)]
-struct Questions(Vec<Question>);
+struct QueryList(Vec<RpcQuery>);
 
 /// Compares the replicas' and the official node's responses to all queries about each non-empty block after `start`.
 ///
 /// # Errors
 /// When a node does not answer.
-pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mut Outcome) -> Result<()> {
-    let (node, tip, mut questions) = (official.rpc(), official.height().await?, Questions::default());
+pub async fn compare_block_queries(
+    world: &World,
+    official: &OfficialNodeProcess,
+    start: u64,
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
+    let (node, tip, mut questions) = (official.rpc(), official.height().await?, QueryList::default());
     let epoch_of = |block: &Value| {
         let slot = block["header"]["globalVariables"]["slotNumber"].as_str()?.parse::<Fr>().ok()?.to_u64()?;
-        Some(slot / world.facts().epoch_duration)
+        Some(slot / world.l1_info().epoch_duration)
     };
     let first_epoch = epoch_of(&node.call("node_getBlock", json!([start])).await?);
     // Start at block 2 or later. Some queries refer to the previous block, and an official node treats block 0 as the latest
@@ -51,7 +56,7 @@ pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mu
             questions.logs(number, effect);
         }
     }
-    agreement::all(world, official, "questions about blocks", &questions.0, outcome).await
+    agreement::compare_all(world, official, "questions about blocks", &questions.0, outcome).await
 }
 
 /// Compares the replicas' and the official node's responses to requests that need no transaction on the chain. These cover
@@ -59,8 +64,8 @@ pub async fn blocks(world: &World, official: &Official, start: u64, outcome: &mu
 ///
 /// # Errors
 /// When a node does not answer.
-pub async fn node(world: &World, official: &Official, outcome: &mut Outcome) -> Result<()> {
-    let mut questions = Questions::default();
+pub async fn compare_node_queries(world: &World, official: &OfficialNodeProcess, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let mut questions = QueryList::default();
     for method in
         ["getAllowedPublicSetup", "getCurrentMinFees", "getMaxPriorityFees", "getPendingTxs", "getL2Tips", "getNodeInfo"]
     {
@@ -71,14 +76,14 @@ pub async fn node(world: &World, official: &Official, outcome: &mut Outcome) -> 
         questions.ask("getContract", json!([address]));
         questions.ask("getContractClass", json!([instance["currentContractClassId"]]));
     }
-    for tx in simulated(world) {
+    for tx in simulation_cases(world) {
         [false, true].into_iter().for_each(|skips_fee| questions.ask("simulatePublicCalls", json!([tx, skips_fee])));
     }
     questions.ask("registerContractFunctionSignatures", json!([["transfer(Field)"]]));
     questions.unknown();
     questions.malformed();
-    agreement::all(world, official, "questions about the node", &questions.0, outcome).await?;
-    own_limits(world, &world.replicas()[0].public().patient(), outcome).await
+    agreement::compare_all(world, official, "questions about the node", &questions.0, outcome).await?;
+    check_replica_limits(world, &world.replicas()[0].public().with_long_timeout(), outcome).await
 }
 
 /// Compares the replicas' and the official node's responses about an L1-to-L2 message and about a validator's statistics. First
@@ -86,8 +91,13 @@ pub async fn node(world: &World, official: &Official, outcome: &mut Outcome) -> 
 ///
 /// # Errors
 /// When either wait times out.
-pub async fn l1(world: &World, official: &Official, message: Fr, outcome: &mut Outcome) -> Result<()> {
-    let (node, replica, patience) = (official.rpc(), world.replicas()[0].public().patient(), world.clock().slots(12));
+pub async fn compare_l1_queries(
+    world: &World,
+    official: &OfficialNodeProcess,
+    message: Fr,
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
+    let (node, replica, patience) = (official.rpc(), world.replicas()[0].public().with_long_timeout(), world.clock().slots(12));
     let witness = || async { replica.call("node_getL1ToL2MessageMembershipWitness", json!(["latest", message])).await.ok()? };
     let _: Value = until("a checkpoint with the message", patience, witness).await?;
     let proposal = || async {
@@ -98,15 +108,15 @@ pub async fn l1(world: &World, official: &Official, message: Fr, outcome: &mut O
             .find_map(|(address, own)| Some((address.clone(), own["lastProposal"]["slot"].as_u64()?)))
     };
     let (validator, slot) = until("a proposal in the official stats", patience, proposal).await?;
-    let mut questions = Questions::default();
+    let mut questions = QueryList::default();
     questions.ask("getL1ToL2MessageMembershipWitness", json!(["latest", message]));
     questions.ask("getL1ToL2MessageCheckpoint", json!([message]));
     questions.ask("isL1ToL2MessageSynced", json!([message]));
     questions.ask("findLeavesIndexes", json!(["latest", 3, [message]]));
     questions.ask("getValidatorStats", json!([validator, slot, slot.to_string()]));
     questions.ask("getValidatorStats", json!([validator, 1, 9_999]));
-    questions.ask("getValidatorStats", json!([world.facts().inbox]));
-    agreement::all(world, official, "questions about L1", &questions.0, outcome).await?;
+    questions.ask("getValidatorStats", json!([world.l1_info().inbox]));
+    agreement::compare_all(world, official, "questions about L1", &questions.0, outcome).await?;
     let all: Value = replica.call("node_getValidatorsStats", json!([])).await?;
     let history = all["stats"][&validator]["history"].as_array().context("no stats of the validator")?;
     outcome.check(
@@ -116,7 +126,7 @@ pub async fn l1(world: &World, official: &Official, message: Fr, outcome: &mut O
     Ok(())
 }
 
-impl Questions {
+impl QueryList {
     fn ask(&mut self, method: &str, params: Value) {
         let question = (format!("node_{method}"), params);
         if !self.0.contains(&question) {
@@ -193,20 +203,20 @@ impl Questions {
 }
 
 /// Returns one transaction for each way in which a simulation can succeed or fail.
-fn simulated(world: &World) -> [Tx; 7] {
+fn simulation_cases(world: &World) -> [Tx; 7] {
     let good = [traffic::authorization()];
     let paid_by = |payer| {
-        let mut tx = traffic::made_public(world, &[], &good);
+        let mut tx = traffic::build_public_tx(world, &[], &good);
         tx.data.fee_payer = payer;
         tx
     };
     let unknown_function = [Call { calldata: vec![UNKNOWN], ..traffic::authorization() }];
     [
-        traffic::made(world, |_| ()),
-        traffic::made_public(world, &good, &good),
-        traffic::made_public(world, &good, &unknown_function),
-        traffic::made_public(world, &unknown_function, &[]),
-        traffic::made_public(world, &[], &[call(UNKNOWN, &[])]),
+        traffic::build_tx(world, |_| ()),
+        traffic::build_public_tx(world, &good, &good),
+        traffic::build_public_tx(world, &good, &unknown_function),
+        traffic::build_public_tx(world, &unknown_function, &[]),
+        traffic::build_public_tx(world, &[], &[call(UNKNOWN, &[])]),
         paid_by(Fr::ZERO),
         paid_by(UNKNOWN),
     ]
@@ -214,13 +224,13 @@ fn simulated(world: &World) -> [Tx; 7] {
 
 /// Checks that a replica enforces its limits on simulation gas and on log page numbers. These are not compared with an official
 /// node, which has neither limit.
-async fn own_limits(world: &World, replica: &Rpc, outcome: &mut Outcome) -> Result<()> {
-    let greedy = traffic::made(world, |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 13_080_001);
+async fn check_replica_limits(world: &World, replica: &Rpc, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let greedy = traffic::build_tx(world, |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 13_080_001);
     for (method, params, words) in [
         ("node_simulatePublicCalls", json!([greedy]), "exceeds maximum gas limit 13080000"),
         ("node_getPrivateLogsByTags", json!([[UNKNOWN], u64::MAX]), "Page must be at most 1000"),
     ] {
-        outcome.check(format!("refused: {words}"), replica.answer(method, &params).await?["error"].to_string().contains(words));
+        outcome.check(format!("refused: {words}"), replica.call_raw(method, &params).await?["error"].to_string().contains(words));
     }
     Ok(())
 }

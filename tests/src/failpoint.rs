@@ -10,7 +10,7 @@ use crate::wait::until;
 
 /// A failpoint, which is a place in a replica's code where a test can make it pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Point {
+pub enum Failpoint {
     /// A block has been built, but not yet sent to any other replica.
     BlockBuilt,
     /// Another replica has executed the draft of a block, or of a checkpoint that adds no block. The draft is not yet claimed.
@@ -55,9 +55,9 @@ pub enum Point {
     AttestationSigned,
 }
 
-impl Point {
+impl Failpoint {
     /// The failpoints that matter only when the cluster has p2p peers.
-    pub const OF_GOSSIP: [Self; 6] = [
+    pub const GOSSIP_POINTS: [Self; 6] = [
         Self::BeforeAnnouncing,
         Self::BeforeGossip,
         Self::BlockSent,
@@ -67,13 +67,13 @@ impl Point {
     ];
 
     /// The failpoints of a membership change, in the order in which they are reached.
-    pub const OF_MEMBERS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
+    pub const MEMBERSHIP_POINTS: [Self; 4] = [Self::OrderTaken, Self::IdReserved, Self::JointApplied, Self::MembersChanged];
 
     /// The failpoints that each block passes, in order.
-    pub const OF_BLOCK: [Self; 4] = [Self::BlockBuilt, Self::BlockRehearsed, Self::ClaimCommitted, Self::BlockSigned];
+    pub const BLOCK_POINTS: [Self; 4] = [Self::BlockBuilt, Self::BlockRehearsed, Self::ClaimCommitted, Self::BlockSigned];
 
     /// The main failpoints of a slot, from its first claim to the L1 transaction, in order.
-    pub const ALL: [Self; 7] = [
+    pub const SLOT_POINTS: [Self; 7] = [
         Self::BeforeFirstClaim,
         Self::ClaimCommitted,
         Self::BlockSigned,
@@ -111,7 +111,7 @@ impl Point {
     }
 
     /// Checks whether this is one of the slot's main failpoints that come after a committed claim.
-    pub const fn claimed(self) -> bool {
+    pub const fn follows_claim(self) -> bool {
         matches!(
             self,
             Self::ClaimCommitted
@@ -124,7 +124,7 @@ impl Point {
     }
 }
 
-impl std::fmt::Display for Point {
+impl std::fmt::Display for Failpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(self.name())
     }
@@ -132,7 +132,7 @@ impl std::fmt::Display for Point {
 
 /// The record that a replica writes when it reaches an armed failpoint.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Hit {
+pub struct FailpointHit {
     /// The slot that the replica was working on.
     pub slot: u64,
     /// The time at which the failpoint was reached, in milliseconds since the Unix epoch.
@@ -162,7 +162,7 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn arm(&self, point: Point) -> Result<()> {
+    pub fn arm(&self, point: Failpoint) -> Result<()> {
         std::fs::write(self.file(point, "arm"), b"").with_context(|| format!("arming {point}"))
     }
 
@@ -170,7 +170,7 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn arm_in(&self, point: Point, index: usize) -> Result<()> {
+    pub fn arm_for_block(&self, point: Failpoint, index: usize) -> Result<()> {
         // Write a temporary file and rename it. If the replica saw the file while still empty, it would arm the failpoint for
         // every block.
         let draft = self.file(point, "draft");
@@ -182,7 +182,7 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the file cannot be removed.
-    pub fn disarm(&self, point: Point) -> Result<()> {
+    pub fn disarm(&self, point: Failpoint) -> Result<()> {
         match std::fs::remove_file(self.file(point, "arm")) {
             Err(fault) if fault.kind() != std::io::ErrorKind::NotFound => Err(fault).context(format!("disarming {point}")),
             Ok(()) | Err(_) => Ok(()),
@@ -194,12 +194,12 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn slow(&self, point: Point, each_ms: u64) -> Result<()> {
+    pub fn delay(&self, point: Failpoint, each_ms: u64) -> Result<()> {
         std::fs::write(self.file(point, "slow"), each_ms.to_string()).with_context(|| format!("slowing {point}"))
     }
 
     /// Returns the record that the replica wrote at `point`, or `None` if it has not reached that failpoint.
-    pub fn hit(&self, point: Point) -> Option<Hit> {
+    pub fn hit(&self, point: Failpoint) -> Option<FailpointHit> {
         serde_json::from_slice(&std::fs::read(self.file(point, "hit")).ok()?).ok()
     }
 
@@ -212,7 +212,7 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the failpoint is not reached within `patience`.
-    pub async fn reached(&self, point: Point, patience: Duration) -> Result<Hit> {
+    pub async fn wait_for_hit(&self, point: Failpoint, patience: Duration) -> Result<FailpointHit> {
         Ok(until(format!("failpoint {point}"), patience, || std::future::ready(self.hit(point))).await?)
     }
 
@@ -220,7 +220,7 @@ impl Failpoints {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn release(&self, point: Point) -> Result<()> {
+    pub fn release(&self, point: Failpoint) -> Result<()> {
         std::fs::write(self.file(point, "go"), b"").with_context(|| format!("releasing {point}"))
     }
 
@@ -240,18 +240,18 @@ impl Failpoints {
         Ok(())
     }
 
-    fn file(&self, point: Point, ending: &str) -> PathBuf {
+    fn file(&self, point: Failpoint, ending: &str) -> PathBuf {
         self.0.join(format!("{point}.{ending}"))
     }
 }
 
-fn points() -> impl Iterator<Item = Point> {
-    Point::ALL
+fn points() -> impl Iterator<Item = Failpoint> {
+    Failpoint::SLOT_POINTS
         .into_iter()
-        .chain([Point::LogSync, Point::SnapshotReceived])
-        .chain(Point::OF_MEMBERS)
-        .chain(Point::OF_BLOCK)
-        .chain(Point::OF_GOSSIP)
+        .chain([Failpoint::LogSync, Failpoint::SnapshotReceived])
+        .chain(Failpoint::MEMBERSHIP_POINTS)
+        .chain(Failpoint::BLOCK_POINTS)
+        .chain(Failpoint::GOSSIP_POINTS)
 }
 
 #[cfg(test)]
@@ -262,14 +262,14 @@ mod tests {
     fn a_hit_is_seen_and_forgotten() {
         let directory = tempfile::tempdir().unwrap();
         let points = Failpoints::at(directory.path().join("points")).unwrap();
-        points.arm(Point::BlockSigned).unwrap();
-        assert!(points.hit(Point::BlockSigned).is_none(), "armed is not reached");
+        points.arm(Failpoint::BlockSigned).unwrap();
+        assert!(points.hit(Failpoint::BlockSigned).is_none(), "armed is not reached");
         // Write the hit file in the same way as `ollin_consensus::failpoint`.
         let line = b"{\"point\":\"block-signed\",\"slot\":9,\"time_ms\":5}\n";
         std::fs::write(points.path().join("block-signed.arm"), line).unwrap();
         std::fs::rename(points.path().join("block-signed.arm"), points.path().join("block-signed.hit")).unwrap();
-        assert_eq!(points.hit(Point::BlockSigned).unwrap().slot, 9);
-        points.release(Point::BlockSigned).unwrap();
+        assert_eq!(points.hit(Failpoint::BlockSigned).unwrap().slot, 9);
+        points.release(Failpoint::BlockSigned).unwrap();
         points.clear().unwrap();
         assert_eq!(std::fs::read_dir(points.path()).unwrap().count(), 0);
     }

@@ -3,10 +3,10 @@
 use anyhow::Result;
 use ollin_chaos::invariant::gossip_in_window;
 use ollin_chaos::{ChainFact, SignerKind};
-use ollin_dev_l1::Description;
+use ollin_dev_l1::DevL1Info;
 use ollin_protocol::schedule::Schedule;
 
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 /// Runs the oracles and records a failed check in `outcome` for each violation. A summary check passes only if there is no
@@ -14,7 +14,7 @@ use crate::world::World;
 ///
 /// # Errors
 /// When an outlet record or L1 cannot be read.
-pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
+pub async fn judge(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     // Skip checkpoints at or below the cluster's initial floor, because this cluster did not sign them.
     let first = world.created()["floor"].as_u64().map_or(0, |floor| floor + 1);
     let landed = world.chain().landed().await?.split_off(&first).into_values();
@@ -22,7 +22,7 @@ pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
         landed.filter(|one| !world.other_publishers.contains(&one.publisher)).map(|one| one.fact).collect();
     let history = world.outlets()?;
     let mut judgement = ollin_chaos::judge(&history, &facts, world.wakes(), SignerKind::Deterministic);
-    judgement.violations.extend(gossip_in_window(&history, &schedule_of(world.facts())));
+    judgement.violations.extend(gossip_in_window(&history, &schedule_of(world.l1_info())));
     for violation in &judgement.violations {
         outcome.check(violation.to_string(), false);
     }
@@ -32,7 +32,7 @@ pub async fn judge(world: &World, outcome: &mut Outcome) -> Result<()> {
     Ok(())
 }
 
-const fn schedule_of(l1: &Description) -> Schedule {
-    let Description { genesis_time, slot_duration, epoch_duration, ethereum_slot_duration, .. } = *l1;
+const fn schedule_of(l1: &DevL1Info) -> Schedule {
+    let DevL1Info { genesis_time, slot_duration, epoch_duration, ethereum_slot_duration, .. } = *l1;
     Schedule { genesis_time, slot_duration, epoch_duration, ethereum_slot_duration }
 }

@@ -21,7 +21,7 @@ use crate::rpc::quantity;
 
 /// The fault that the L1 proxy currently simulates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Mode {
+pub enum L1ProxyMode {
     /// The proxy forwards all requests and responses unchanged.
     #[default]
     Honest,
@@ -40,7 +40,7 @@ pub enum Mode {
     /// The proxy reports the newest block as finalized.
     AllFinal,
     /// The proxy reports block timestamps two minutes too late.
-    Future,
+    FutureTimestamps,
     /// The proxy acknowledges submitted transactions but does not forward them.
     DropSends,
     /// The proxy rejects every submitted transaction as an underpriced replacement.
@@ -49,13 +49,13 @@ pub enum Mode {
     AlreadyKnown,
 }
 
-impl Mode {
+impl L1ProxyMode {
     /// The modes in which the proxy returns false data about the chain.
     pub const LIES: [Self; 6] =
-        [Self::NoLogs, Self::NoTransactions, Self::NonceAhead, Self::NonceBehind, Self::AllFinal, Self::Future];
+        [Self::NoLogs, Self::NoTransactions, Self::NonceAhead, Self::NonceBehind, Self::AllFinal, Self::FutureTimestamps];
 
     /// Returns the fake result or error for a request that this mode does not forward to L1.
-    fn instead(self, request: &Value) -> Option<Value> {
+    fn fake_response(self, request: &Value) -> Option<Value> {
         let method = request.get("method").and_then(Value::as_str).unwrap_or_default();
         let raw = || request.pointer("/params/0").and_then(Value::as_str).unwrap_or_default().to_owned();
         let error = |message: &str| json!({"error": {"code": -32000, "message": message}});
@@ -70,7 +70,7 @@ impl Mode {
     }
 
     /// Rewrites the block tags in a request, for the `Lag` and `AllFinal` modes. `head` is the number of L1's newest block.
-    fn bend(self, request: &mut Value, head: u64) {
+    fn rewrite_request(self, request: &mut Value, head: u64) {
         let (tags, shown) = if let Self::Lag(blocks) = self {
             (["latest", "pending"], quantity(head.saturating_sub(blocks)))
         } else if self == Self::AllFinal {
@@ -91,7 +91,7 @@ impl Mode {
     }
 
     /// Falsifies L1's response according to this mode.
-    fn colour(self, method: &str, head: u64, answer: &mut Value) {
+    fn rewrite_response(self, method: &str, head: u64, answer: &mut Value) {
         let Some(result) = answer.get_mut("result") else { return };
         let add = |value: &mut Value, by: u64| {
             if let Ok(number) = parse_quantity(value) {
@@ -112,7 +112,7 @@ impl Mode {
                     *result = quantity(number.saturating_sub(1));
                 }
             }
-            (Self::Future, "eth_getBlockByNumber") => {
+            (Self::FutureTimestamps, "eth_getBlockByNumber") => {
                 if let Some(timestamp) = result.get_mut("timestamp") {
                     add(timestamp, 120);
                 }
@@ -126,15 +126,15 @@ impl Mode {
 #[derive(Debug)]
 pub struct L1Proxy {
     address: SocketAddr,
-    mode: watch::Sender<Mode>,
+    mode: watch::Sender<L1ProxyMode>,
     _task: JoinSet<()>,
 }
 
 #[derive(Clone)]
-struct Shared {
+struct L1ProxyState {
     target: String,
     client: reqwest::Client,
-    mode: watch::Receiver<Mode>,
+    mode: watch::Receiver<L1ProxyMode>,
 }
 
 impl L1Proxy {
@@ -145,10 +145,10 @@ impl L1Proxy {
     pub async fn start(target: &str) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await.context("a port for an L1 endpoint")?;
         let address = listener.local_addr()?;
-        let (mode, seen) = watch::channel(Mode::default());
+        let (mode, seen) = watch::channel(L1ProxyMode::default());
         let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).no_proxy().build()?;
-        let shared = Shared { target: target.to_owned(), client, mode: seen };
-        let router = Router::new().route("/", post(answer)).with_state(shared);
+        let shared = L1ProxyState { target: target.to_owned(), client, mode: seen };
+        let router = Router::new().route("/", post(handle_request)).with_state(shared);
         let mut task = JoinSet::new();
         task.spawn(async move {
             if let Err(fault) = axum::serve(listener, router).await {
@@ -164,14 +164,14 @@ impl L1Proxy {
     }
 
     /// Switches the proxy to `mode` for all later requests.
-    pub fn set(&self, mode: Mode) {
+    pub fn set(&self, mode: L1ProxyMode) {
         self.mode.send_replace(mode);
     }
 }
 
-async fn answer(State(shared): State<Shared>, body: Bytes) -> Response {
+async fn handle_request(State(shared): State<L1ProxyState>, body: Bytes) -> Response {
     let mode = *shared.mode.borrow();
-    if mode == Mode::Down {
+    if mode == L1ProxyMode::Down {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
     let Ok(request) = serde_json::from_slice::<Value>(&body) else { return StatusCode::BAD_REQUEST.into_response() };
@@ -183,8 +183,8 @@ async fn answer(State(shared): State<Shared>, body: Bytes) -> Response {
     answered.map_or_else(|_| StatusCode::BAD_GATEWAY.into_response(), |answer| Json(answer).into_response())
 }
 
-impl Shared {
-    async fn all(&self, mode: Mode, requests: Vec<Value>) -> Result<Vec<Value>> {
+impl L1ProxyState {
+    async fn all(&self, mode: L1ProxyMode, requests: Vec<Value>) -> Result<Vec<Value>> {
         let mut answers = Vec::with_capacity(requests.len());
         for request in requests {
             answers.push(self.one(mode, request).await?);
@@ -192,17 +192,17 @@ impl Shared {
         Ok(answers)
     }
 
-    async fn one(&self, mode: Mode, mut request: Value) -> Result<Value> {
-        if let Some(mut instead) = mode.instead(&request) {
+    async fn one(&self, mode: L1ProxyMode, mut request: Value) -> Result<Value> {
+        if let Some(mut instead) = mode.fake_response(&request) {
             instead["jsonrpc"] = json!("2.0");
             instead["id"] = request.get("id").cloned().unwrap_or_default();
             return Ok(instead);
         }
-        let head = if matches!(mode, Mode::Lag(_)) { self.head().await? } else { 0 };
-        mode.bend(&mut request, head);
+        let head = if matches!(mode, L1ProxyMode::Lag(_)) { self.head().await? } else { 0 };
+        mode.rewrite_request(&mut request, head);
         let method = request.get("method").and_then(Value::as_str).unwrap_or_default().to_owned();
         let mut answer = self.ask(&request).await?;
-        mode.colour(&method, head, &mut answer);
+        mode.rewrite_response(&method, head, &mut answer);
         Ok(answer)
     }
 
@@ -232,48 +232,48 @@ mod tests {
 
     #[test]
     fn a_lagging_endpoint_asks_and_answers_of_an_older_head() {
-        let lag = Mode::Lag(3);
+        let lag = L1ProxyMode::Lag(3);
         let mut request = call("eth_getLogs", json!([{"fromBlock": "0x1", "toBlock": "latest"}]));
-        lag.bend(&mut request, 10);
+        lag.rewrite_request(&mut request, 10);
         assert_eq!(request["params"], json!([{"fromBlock": "0x1", "toBlock": "0x7"}]));
         let mut request = call("eth_call", json!([{"to": "0xab"}, "latest"]));
-        lag.bend(&mut request, 10);
+        lag.rewrite_request(&mut request, 10);
         assert_eq!(request["params"], json!([{"to": "0xab"}, "0x7"]));
         let mut answer = json!({"result": "0xa"});
-        lag.colour("eth_blockNumber", 10, &mut answer);
+        lag.rewrite_response("eth_blockNumber", 10, &mut answer);
         assert_eq!(answer["result"], "0x7");
         let mut answer = json!({"result": {"blockNumber": "0x8"}});
-        lag.colour("eth_getTransactionReceipt", 10, &mut answer);
+        lag.rewrite_response("eth_getTransactionReceipt", 10, &mut answer);
         assert!(answer["result"].is_null(), "not yet mined");
     }
 
     #[test]
     fn each_lie_is_told_of_its_own_matter_only() {
         let asked = call("eth_getTransactionCount", json!(["0xab", "latest"]));
-        for mode in Mode::LIES {
-            assert!(mode.instead(&asked).is_none(), "{mode:?}");
+        for mode in L1ProxyMode::LIES {
+            assert!(mode.fake_response(&asked).is_none(), "{mode:?}");
         }
         let mut answer = json!({"result": "0x5"});
-        Mode::NonceAhead.colour("eth_getTransactionCount", 0, &mut answer);
+        L1ProxyMode::NonceAhead.rewrite_response("eth_getTransactionCount", 0, &mut answer);
         assert_eq!(answer["result"], "0x6");
-        Mode::NonceBehind.colour("eth_getTransactionCount", 0, &mut answer);
+        L1ProxyMode::NonceBehind.rewrite_response("eth_getTransactionCount", 0, &mut answer);
         assert_eq!(answer["result"], "0x5");
-        assert_eq!(Mode::NoLogs.instead(&call("eth_getLogs", json!([]))).unwrap()["result"], json!([]));
+        assert_eq!(L1ProxyMode::NoLogs.fake_response(&call("eth_getLogs", json!([]))).unwrap()["result"], json!([]));
         let mut final_block = call("eth_getBlockByNumber", json!(["finalized", false]));
-        Mode::AllFinal.bend(&mut final_block, 0);
+        L1ProxyMode::AllFinal.rewrite_request(&mut final_block, 0);
         assert_eq!(final_block["params"], json!(["latest", false]));
         let mut block = json!({"result": {"timestamp": "0x10"}});
-        Mode::Future.colour("eth_getBlockByNumber", 0, &mut block);
+        L1ProxyMode::FutureTimestamps.rewrite_response("eth_getBlockByNumber", 0, &mut block);
         assert_eq!(block["result"]["timestamp"], "0x88");
     }
 
     #[test]
     fn a_dropped_transaction_is_answered_with_its_hash_and_others_with_errors() {
         let send = call("eth_sendRawTransaction", json!(["0x02"]));
-        let taken = Mode::DropSends.instead(&send).unwrap();
+        let taken = L1ProxyMode::DropSends.fake_response(&send).unwrap();
         assert_eq!(taken["result"], json!(alloy::primitives::keccak256([2])));
-        let refused = Mode::Underpriced.instead(&send).unwrap();
+        let refused = L1ProxyMode::Underpriced.fake_response(&send).unwrap();
         assert_eq!(refused["error"]["message"], "replacement transaction underpriced");
-        assert!(Mode::Honest.instead(&send).is_none());
+        assert!(L1ProxyMode::Honest.fake_response(&send).is_none());
     }
 }

@@ -4,7 +4,7 @@
 //! A broken link drops packets silently, as a real network does, and resets no connection. The link is broken by a neighbour
 //! (ARP) entry with an unused MAC address, so no packet filter is needed.
 //!
-//! The harness must itself run in a private network namespace (see [`is_own`]). It then neither sees nor changes the machine's
+//! The harness must itself run in a private network namespace (see [`is_private_namespace`]). It then neither sees nor changes the machine's
 //! network, and everything it sets up disappears when its processes exit.
 
 use std::collections::BTreeMap;
@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::child::{Child, Recipe};
+use crate::child::{Child, ProcessSpec};
 use crate::wait::until;
 
 const BRIDGE: &str = "ollin0";
 /// A MAC address that no interface has, so packets sent to it are lost.
-const NOBODY: &str = "02:00:00:00:00:01";
+const UNUSED_MAC: &str = "02:00:00:00:00:01";
 /// The time allowed for a new network namespace to appear.
-const MADE: Duration = Duration::from_secs(10);
+const NAMESPACE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of log entries between snapshots for replicas in their own network namespace. It is the smallest value that a
 /// replica accepts.
@@ -37,28 +37,28 @@ pub const L1: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 253);
 
 /// One replica's network namespace.
 #[derive(Debug)]
-struct Host {
+struct VirtualHost {
     /// A sleeping process that keeps the namespace alive until the harness exits.
     holder: Child,
 }
 
 /// The simulated network of a test cluster, with one network namespace for each replica.
 #[derive(Debug)]
-pub struct Network {
-    hosts: BTreeMap<u64, Host>,
+pub struct VirtualNetwork {
+    hosts: BTreeMap<u64, VirtualHost>,
     logs: PathBuf,
     /// The directory that holds one anchor directory for each replica. It is on an in-memory file system, as anchors require.
     anchors: PathBuf,
 }
 
-impl Network {
+impl VirtualNetwork {
     /// Creates the bridge. The processes that keep the namespaces alive will log to `logs`, and the replicas' anchors will be
     /// stored under `anchors`.
     ///
     /// # Errors
     /// When the harness is not in a private network namespace, or lacks permission to configure it.
     pub fn start(logs: &Path, anchors: &Path) -> Result<Self> {
-        ensure!(is_own()?, "the harness has to be in a network namespace of its own: `unshare --net`");
+        ensure!(is_private_namespace()?, "the harness has to be in a network namespace of its own: `unshare --net`");
         ip(&["link", "set", "lo", "up"])?;
         // Delete any devices left by an earlier test cluster, because the kernel cleans up its namespaces asynchronously.
         for device in std::fs::read_to_string("/proc/net/dev")?.lines().filter_map(|line| line.split_once(':')) {
@@ -87,11 +87,11 @@ impl Network {
     ///
     /// # Errors
     /// When the namespace or its link cannot be made.
-    pub async fn host(&mut self, id: u64) -> Result<()> {
+    pub async fn add_host(&mut self, id: u64) -> Result<()> {
         if self.hosts.contains_key(&id) {
             return Ok(());
         }
-        let holder = Child::start(Recipe {
+        let holder = Child::start(ProcessSpec {
             name: format!("host of replica {id}"),
             program: which("unshare")?,
             arguments: ["--net", "sleep", "infinity"].map(Into::into).to_vec(),
@@ -101,11 +101,11 @@ impl Network {
         let namespace = namespace_of(holder.pid());
         let own = std::fs::read_link("/proc/self/ns/net")?;
         let made = || std::future::ready(std::fs::read_link(&namespace).ok().filter(|link| *link != own));
-        until(format!("the network namespace of replica {id}"), MADE, made).await?;
+        until(format!("the network namespace of replica {id}"), NAMESPACE_TIMEOUT, made).await?;
         let (outer, pid) = (format!("ollin{id}"), holder.pid().to_string());
         ip(&["link", "add", &outer, "type", "veth", "peer", "name", "eth0", "netns", &pid])?;
         ip(&["link", "set", &outer, "master", BRIDGE, "up"])?;
-        let host = Host { holder };
+        let host = VirtualHost { holder };
         host.ip(&["addr", "add", &format!("{}/24", Self::address(id)?), "dev", "eth0"])?;
         host.ip(&["link", "set", "eth0", "up"])?;
         host.ip(&["link", "set", "lo", "up"])?;
@@ -118,7 +118,7 @@ impl Network {
     /// # Errors
     /// When there is no such host.
     pub fn prefix(&self, id: u64) -> Result<Vec<OsString>> {
-        Ok(vec![which("nsenter")?.into(), self.of(id)?.entering(), "--".into()])
+        Ok(vec![which("nsenter")?.into(), self.of(id)?.nsenter_argument(), "--".into()])
     }
 
     /// Returns the directory for a replica's anchor, creating it if needed.
@@ -135,16 +135,16 @@ impl Network {
     ///
     /// # Errors
     /// When there is no such host.
-    pub fn lose(&self, from: u64, to: u64) -> Result<()> {
-        self.lose_to(from, Self::address(to)?)
+    pub fn drop_packets(&self, from: u64, to: u64) -> Result<()> {
+        self.drop_packets_to(from, Self::address(to)?)
     }
 
     /// Drops all packets from replica `from` to L1.
     ///
     /// # Errors
     /// When there is no such host.
-    pub fn lose_l1(&self, from: u64) -> Result<()> {
-        self.lose_to(from, L1)
+    pub fn drop_packets_to_l1(&self, from: u64) -> Result<()> {
+        self.drop_packets_to(from, L1)
     }
 
     /// Drops all packets between two replicas, in both directions.
@@ -152,8 +152,8 @@ impl Network {
     /// # Errors
     /// When there is no such host.
     pub fn cut(&self, one: u64, other: u64) -> Result<()> {
-        self.lose(one, other)?;
-        self.lose(other, one)
+        self.drop_packets(one, other)?;
+        self.drop_packets(other, one)
     }
 
     /// Disconnects a replica's host from the bridge, so that connections to it get neither a response nor a reset.
@@ -176,30 +176,30 @@ impl Network {
     ///
     /// # Errors
     /// When an `ip` command fails.
-    pub fn mend(&self) -> Result<()> {
+    pub fn restore_links(&self) -> Result<()> {
         for host in self.hosts.values() {
             host.ip(&["neigh", "flush", "dev", "eth0", "nud", "permanent"])?;
         }
         Ok(())
     }
 
-    fn lose_to(&self, from: u64, to: Ipv4Addr) -> Result<()> {
+    fn drop_packets_to(&self, from: u64, to: Ipv4Addr) -> Result<()> {
         let to = to.to_string();
-        self.of(from)?.ip(&["neigh", "replace", &to, "lladdr", NOBODY, "dev", "eth0", "nud", "permanent"])
+        self.of(from)?.ip(&["neigh", "replace", &to, "lladdr", UNUSED_MAC, "dev", "eth0", "nud", "permanent"])
     }
 
-    fn of(&self, id: u64) -> Result<&Host> {
+    fn of(&self, id: u64) -> Result<&VirtualHost> {
         self.hosts.get(&id).with_context(|| format!("there is no host of replica {id}"))
     }
 }
 
-impl Host {
-    fn entering(&self) -> OsString {
+impl VirtualHost {
+    fn nsenter_argument(&self) -> OsString {
         format!("--net={}", namespace_of(self.holder.pid()).display()).into()
     }
 
     fn ip(&self, words: &[&str]) -> Result<()> {
-        run(Command::new("nsenter").arg(self.entering()).args(["--", "ip"]).args(words), words)
+        run(Command::new("nsenter").arg(self.nsenter_argument()).args(["--", "ip"]).args(words), words)
     }
 }
 
@@ -212,7 +212,7 @@ fn namespace_of(pid: u32) -> PathBuf {
 ///
 /// # Errors
 /// When the routes cannot be read.
-pub fn is_own() -> Result<bool> {
+pub fn is_private_namespace() -> Result<bool> {
     let routes = std::fs::read_to_string("/proc/net/route")?;
     Ok(routes.lines().skip(1).all(|line| line.starts_with("ollin")))
 }

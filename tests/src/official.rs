@@ -5,23 +5,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use ollin_dev_l1::{Description, Funded};
+use ollin_dev_l1::{DevL1Info, FundedAccounts};
 use serde_json::{Value, json};
 
-use crate::child::{Child, Recipe};
+use crate::child::{Child, ProcessSpec};
 use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
 /// The time allowed for an official node to become ready. It takes 11-20 s on two idle cores.
-const READY: Duration = Duration::from_secs(180);
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// The p2p settings for an official node or replica whose peers are all on the loopback address.
-pub(crate) const ON_LOOPBACK: [(&str, &str); 4] =
+pub(crate) const LOOPBACK_P2P_SETTINGS: [(&str, &str); 4] =
     [("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000"), ("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")];
 
 /// A running official node.
 #[derive(Debug)]
-pub struct Official {
+pub struct OfficialNodeProcess {
     child: Child,
     rpc: Rpc,
     admin: Rpc,
@@ -29,21 +29,21 @@ pub struct Official {
 
 /// The way in which an official node joins the p2p network.
 #[derive(Clone, Copy, Debug)]
-pub enum Peers<'a> {
+pub enum PeerDiscovery<'a> {
     /// The node runs with p2p disabled.
     None,
     /// The node has no bootstrap node, and waits for peers to connect to it.
-    First,
+    Listen,
     /// The node discovers peers through the bootstrap node with this node record (ENR).
-    Through(&'a str),
+    Bootstrap(&'a str),
 }
 
-impl Official {
+impl OfficialNodeProcess {
     /// Starts an official node that only syncs the chain, with its files in `directory`.
     ///
     /// # Errors
     /// When the node cannot be started or is not ready in time.
-    pub async fn follower(facts: &Description, directory: &Path) -> Result<Self> {
+    pub async fn follower(facts: &DevL1Info, directory: &Path) -> Result<Self> {
         Self::start(recipe(facts, directory)?).await
     }
 
@@ -51,7 +51,7 @@ impl Official {
     ///
     /// # Errors
     /// As [`Self::follower`].
-    pub async fn sentinel(facts: &Description, directory: &Path) -> Result<Self> {
+    pub async fn sentinel(facts: &DevL1Info, directory: &Path) -> Result<Self> {
         let mut recipe = recipe(facts, directory)?;
         recipe.environment.insert("SENTINEL_ENABLED".to_owned(), "true".to_owned());
         Self::start(recipe).await
@@ -61,7 +61,7 @@ impl Official {
     ///
     /// # Errors
     /// As [`Self::follower`].
-    pub async fn sequencer(facts: &Description, directory: &Path) -> Result<Self> {
+    pub async fn sequencer(facts: &DevL1Info, directory: &Path) -> Result<Self> {
         let key = facts.validators.first().context("the development L1 names no validator")?.private_key.to_string();
         let mut recipe = recipe(facts, directory)?;
         recipe.arguments.push("--sequencer".into());
@@ -80,7 +80,7 @@ impl Official {
     ///
     /// # Errors
     /// As [`Self::follower`].
-    pub async fn with_keystore(facts: &Description, directory: &Path, keystore: &str) -> Result<Self> {
+    pub async fn with_keystore(facts: &DevL1Info, directory: &Path, keystore: &str) -> Result<Self> {
         let mut recipe = recipe(facts, directory)?;
         recipe.arguments.push("--sequencer".into());
         recipe.environment.insert("KEY_STORE_DIRECTORY".to_owned(), keystore.to_owned());
@@ -93,19 +93,19 @@ impl Official {
     /// # Errors
     /// As [`Self::follower`].
     pub async fn validator(
-        facts: &Description,
+        facts: &DevL1Info,
         directory: &Path,
         signing: BTreeMap<String, String>,
-        peers: Peers<'_>,
+        peers: PeerDiscovery<'_>,
     ) -> Result<Self> {
         let mut recipe = recipe(facts, directory)?;
         recipe.arguments.push("--sequencer".into());
         let mut settings =
             vec![("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true"), ("SEQ_MIN_TX_PER_BLOCK", "0"), ("P2P_MIN_TX_POOL_AGE_MS", "0")];
-        if !matches!(peers, Peers::None) {
-            settings.extend(ON_LOOPBACK);
+        if !matches!(peers, PeerDiscovery::None) {
+            settings.extend(LOOPBACK_P2P_SETTINGS);
         }
-        if let Peers::Through(record) = peers {
+        if let PeerDiscovery::Bootstrap(record) = peers {
             settings.push(("BOOTSTRAP_NODES", record));
         }
         recipe.environment.extend(settings.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).chain(signing));
@@ -117,20 +117,20 @@ impl Official {
     ///
     /// # Errors
     /// As [`Self::follower`].
-    pub async fn peer(facts: &Description, directory: &Path, settings: BTreeMap<String, String>) -> Result<Self> {
+    pub async fn peer(facts: &DevL1Info, directory: &Path, settings: BTreeMap<String, String>) -> Result<Self> {
         if settings.contains_key("VALIDATOR_PRIVATE_KEYS") {
-            return Self::validator(facts, directory, settings, Peers::First).await;
+            return Self::validator(facts, directory, settings, PeerDiscovery::Listen).await;
         }
         let mut recipe = recipe(facts, directory)?;
         recipe
             .environment
-            .extend(ON_LOOPBACK.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().chain(settings));
+            .extend(LOOPBACK_P2P_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().chain(settings));
         Self::start(recipe).await
     }
 
-    async fn start(recipe: Recipe) -> Result<Self> {
+    async fn start(recipe: ProcessSpec) -> Result<Self> {
         let rpc = Rpc::new(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_PORT"]))?;
-        let admin = rpc.at(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_ADMIN_PORT"])).patient();
+        let admin = rpc.at(format!("http://127.0.0.1:{}", recipe.environment["AZTEC_ADMIN_PORT"])).with_long_timeout();
         let mut node = Self { child: Child::start(recipe)?, rpc, admin };
         node.wait_ready().await?;
         Ok(node)
@@ -149,7 +149,7 @@ impl Official {
     ///
     /// # Errors
     /// When the tip does not reach it within `patience`.
-    pub async fn reached(&self, height: u64, patience: Duration) -> Result<()> {
+    pub async fn wait_for_height(&self, height: u64, patience: Duration) -> Result<()> {
         let look = || async { self.height().await.ok().filter(|own| *own >= height).map(|_| ()) };
         let waited = until(format!("the official node at height {height}"), patience, look).await;
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
@@ -168,7 +168,7 @@ impl Official {
 
     /// Returns a client for the node's public JSON-RPC port, with a long timeout.
     pub fn rpc(&self) -> Rpc {
-        self.rpc.patient()
+        self.rpc.with_long_timeout()
     }
 
     /// Returns the path of the node's log file.
@@ -184,7 +184,7 @@ impl Official {
     async fn wait_ready(&mut self) -> Result<()> {
         let Self { child, rpc, .. } = self;
         let look = || {
-            let ended = child.ended();
+            let ended = child.exit_status();
             let rpc = rpc.clone();
             async move {
                 if ended.is_some() {
@@ -193,7 +193,7 @@ impl Official {
                 rpc.call::<bool>("node_isReady", json!([])).await.ok().filter(|ready| *ready)
             }
         };
-        let ready = until("the official node is ready", READY, look).await;
+        let ready = until("the official node is ready", READY_TIMEOUT, look).await;
         match ready {
             Ok(true) => Ok(()),
             Ok(false) => bail!("the official node ended:\n{}", child.tail(20)),
@@ -206,17 +206,17 @@ impl Official {
 ///
 /// # Errors
 /// When the variable is not set. A test that needs an official node then fails instead of being skipped.
-pub fn wrapper() -> Result<PathBuf> {
+pub fn launcher_path() -> Result<PathBuf> {
     let path =
         std::env::var_os("OLLIN_OFFICIAL_NODE").context("OLLIN_OFFICIAL_NODE is not set: see deploy/setup/official-node")?;
     Ok(PathBuf::from(path))
 }
 
-fn recipe(facts: &Description, directory: &Path) -> Result<Recipe> {
+fn recipe(facts: &DevL1Info, directory: &Path) -> Result<ProcessSpec> {
     std::fs::create_dir_all(directory)?;
-    Ok(Recipe {
+    Ok(ProcessSpec {
         name: "official node".into(),
-        program: wrapper()?,
+        program: launcher_path()?,
         arguments: ["start", "--node", "--archiver", "--network", "local"].into_iter().map(Into::into).collect(),
         environment: environment(facts, &port::free(3)?, directory),
         log: directory.join("log"),
@@ -225,7 +225,7 @@ fn recipe(facts: &Description, directory: &Path) -> Result<Recipe> {
 
 /// Returns the environment variables that run an official node on the development L1. They were found by trial. See the official
 /// node's documentation and the `official-node` set-up script.
-fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
+fn environment(facts: &DevL1Info, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
     let pairs = [
         ("ETHEREUM_HOSTS", facts.rpc_url.to_string()),
         ("L1_CHAIN_ID", facts.chain_id.to_string()),
@@ -235,7 +235,7 @@ fn environment(facts: &Description, ports: &[u16], directory: &Path) -> BTreeMap
         ("AZTEC_TARGET_COMMITTEE_SIZE", facts.committee_size.to_string()),
         ("ETHEREUM_SLOT_DURATION", facts.ethereum_slot_duration.to_string()),
         ("PROVER_REAL_PROOFS", "false".to_owned()),
-        ("TEST_ACCOUNTS", (facts.funded == Funded::TestAccounts).to_string()),
+        ("TEST_ACCOUNTS", (facts.funded == FundedAccounts::TestAccounts).to_string()),
         ("P2P_ENABLED", "false".to_owned()),
         ("AZTEC_PORT", ports[0].to_string()),
         ("AZTEC_ADMIN_PORT", ports[1].to_string()),

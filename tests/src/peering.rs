@@ -13,16 +13,16 @@ use alloy::primitives::{Address, B256, Bytes};
 use alloy::sol_types::SolCall;
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
-pub use listener::Listener;
-use ollin_dev_l1::Description;
+pub use listener::HarnessPeer;
+use ollin_dev_l1::DevL1Info;
 use ollin_p2p::{NodeRecord, PeerKey};
 use ollin_protocol::gossip::ProtocolVersion;
 use ollin_schema::view::P2pSection;
 use serde_json::{Value, json};
 
-use crate::official::{ON_LOOPBACK, Official};
+use crate::official::{LOOPBACK_P2P_SETTINGS, OfficialNodeProcess};
 use crate::port;
-use crate::proxy::Proxy;
+use crate::proxy::TcpProxy;
 use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
@@ -31,7 +31,7 @@ use crate::world::World;
 pub const OUR_KEYS: usize = 2;
 /// The time allowed for a replica to connect to its configured peers. It covers the redial interval, with a margin for a busy
 /// machine.
-pub const CONNECTED: Duration = Duration::from_secs(40);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(40);
 /// The timetable settings for both the replicas and the official validators. They divide a 12 s slot into three sub-slots.
 pub const SUB_SLOTS: [(&str, &str); 2] = [("SEQ_BLOCK_DURATION_MS", "2000"), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "3")];
 
@@ -42,7 +42,7 @@ alloy::sol! {
 
 /// The owner of a validator key, and so of the slots in which that key is the proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Side {
+pub enum KeyOwner {
     /// The key belongs to the Ollin cluster.
     Ollin,
     /// The key belongs to an official validator.
@@ -52,21 +52,21 @@ pub enum Side {
 /// The peer key and p2p port of an official node. They are chosen before the node starts, so that other nodes can list it as a
 /// peer.
 #[derive(Clone, Debug)]
-pub struct Identity {
+pub struct P2pIdentity {
     key: PeerKey,
     port: u16,
 }
 
 /// The official validators of a mixed committee, and the proxies through which each replica connects to them.
 #[derive(Debug)]
-pub struct Peering {
+pub struct MixedCommittee {
     /// The official validators, each with its p2p identity.
-    pub validators: Vec<(Official, Identity)>,
+    pub validators: Vec<(OfficialNodeProcess, P2pIdentity)>,
     /// The TCP proxies of each replica, one for each official validator. They block connections until `connect` is called.
-    links: BTreeMap<u64, Vec<Proxy>>,
+    links: BTreeMap<u64, Vec<TcpProxy>>,
 }
 
-impl Identity {
+impl P2pIdentity {
     /// Generates a peer key and picks a free port.
     ///
     /// # Errors
@@ -76,7 +76,7 @@ impl Identity {
     }
 
     /// Returns the node record (ENR) with which peers can reach the node.
-    pub fn record(&self, facts: &Description) -> NodeRecord {
+    pub fn record(&self, facts: &DevL1Info) -> NodeRecord {
         self.record_at(facts, self.port)
     }
 
@@ -85,12 +85,12 @@ impl Identity {
         [("PEER_ID_PRIVATE_KEY".to_owned(), self.key.expose().to_string()), ("P2P_PORT".to_owned(), self.port.to_string())].into()
     }
 
-    fn record_at(&self, facts: &Description, port: u16) -> NodeRecord {
+    fn record_at(&self, facts: &DevL1Info, port: u16) -> NodeRecord {
         self.key.record(&version(facts), SocketAddrV4::new(Ipv4Addr::LOCALHOST, port), 1)
     }
 }
 
-impl Peering {
+impl MixedCommittee {
     /// Starts the replicas of a `World` created by `World::unstarted`, and creates their cluster. Meanwhile starts official
     /// validators with the committee's remaining keys.
     ///
@@ -100,22 +100,22 @@ impl Peering {
     ///
     /// # Errors
     /// When a process fails to start.
-    pub async fn start(world: &mut World, processes: usize, settings: &[(&str, &str)], later: &[Identity]) -> Result<Self> {
-        let (facts, directory) = (world.facts().clone(), world.directory().to_owned());
-        let identities = (0..processes).map(|_| Identity::new()).collect::<Result<Vec<_>>>()?;
+    pub async fn start(world: &mut World, processes: usize, settings: &[(&str, &str)], later: &[P2pIdentity]) -> Result<Self> {
+        let (facts, directory) = (world.l1_info().clone(), world.directory().to_owned());
+        let identities = (0..processes).map(|_| P2pIdentity::new()).collect::<Result<Vec<_>>>()?;
         let (keystore, mut links) = (world.keystore_of(OUR_KEYS)?, BTreeMap::new());
-        for id in world.replicas().iter().map(crate::replica::Replica::id).collect::<Vec<_>>() {
+        for id in world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect::<Vec<_>>() {
             let proxies =
-                try_join_all(identities.iter().map(|identity| Proxy::start(format!("127.0.0.1:{}", identity.port)))).await?;
-            proxies.iter().for_each(Proxy::cut);
+                try_join_all(identities.iter().map(|identity| TcpProxy::start(format!("127.0.0.1:{}", identity.port)))).await?;
+            proxies.iter().for_each(TcpProxy::cut);
             let through_proxies =
                 identities.iter().zip(&proxies).map(|(identity, proxy)| identity.record_at(&facts, proxy.address().port()));
             let listed =
                 through_proxies.chain(later.iter().map(|identity| identity.record(&facts))).map(|record| record.to_string());
             let replica = world.replica_mut(id)?;
-            replica.set("P2P_TRUSTED_PEERS", listed.collect::<Vec<_>>().join(","));
-            replica.set("KEY_STORE_DIRECTORY", &keystore);
-            ON_LOOPBACK.iter().chain(settings).for_each(|(name, value)| replica.set(name, *value));
+            replica.set_env("P2P_TRUSTED_PEERS", listed.collect::<Vec<_>>().join(","));
+            replica.set_env("KEY_STORE_DIRECTORY", &keystore);
+            LOOPBACK_P2P_SETTINGS.iter().chain(settings).for_each(|(name, value)| replica.set_env(name, *value));
             replica.start()?;
             links.insert(id, proxies);
         }
@@ -136,7 +136,7 @@ impl Peering {
                     all.insert("P2P_PREFERRED_PEERS".to_owned(), identities[0].record(&facts).to_string());
                 }
                 let (facts, directory) = (&facts, directory.join(format!("official-{number}")));
-                async move { Official::peer(facts, &directory, all).await }
+                async move { OfficialNodeProcess::peer(facts, &directory, all).await }
             },
         );
         let (validators, ()) = tokio::try_join!(try_join_all(validators), world.create_cluster())?;
@@ -144,7 +144,7 @@ impl Peering {
     }
 
     /// Returns the first official validator.
-    pub fn official(&self) -> &Official {
+    pub fn official(&self) -> &OfficialNodeProcess {
         &self.validators[0].0
     }
 
@@ -157,8 +157,8 @@ impl Peering {
     /// # Errors
     /// When a replica does not connect in time.
     pub async fn connect(&self, world: &World) -> Result<()> {
-        self.links.values().flatten().for_each(Proxy::mend);
-        each_replica(world, "the validators as peers", |p2p| p2p.peers >= Some(self.validators.len())).await
+        self.links.values().flatten().for_each(TcpProxy::restore);
+        wait_for_p2p_status(world, "the validators as peers", |p2p| p2p.peers >= Some(self.validators.len())).await
     }
 
     /// Connects like [`Self::connect`], then waits until every replica has the official validators in its gossipsub mesh for
@@ -169,26 +169,28 @@ impl Peering {
     pub async fn join_mesh(&self, world: &World) -> Result<()> {
         self.connect(world).await?;
         let is_meshed = |p2p: &P2pSection| !p2p.mesh.is_empty() && p2p.mesh.values().all(|peers| *peers >= self.validators.len());
-        each_replica(world, "the validators in its mesh", is_meshed).await
+        wait_for_p2p_status(world, "the validators in its mesh", is_meshed).await
     }
 
     /// Cuts one replica off from the validators, until the next [`Self::connect`].
     pub fn cut(&self, replica: u64) {
-        self.links.get(&replica).into_iter().flatten().for_each(Proxy::cut);
+        self.links.get(&replica).into_iter().flatten().for_each(TcpProxy::cut);
     }
 }
 
 /// Waits until the p2p section of every replica's status satisfies `is_met`.
-async fn each_replica(world: &World, what: &str, is_met: impl Fn(&P2pSection) -> bool) -> Result<()> {
+async fn wait_for_p2p_status(world: &World, what: &str, is_met: impl Fn(&P2pSection) -> bool) -> Result<()> {
     for replica in world.replicas() {
         let look = || async { is_met(&replica.status().await?.p2p).then_some(()) };
-        until(format!("replica {} with {what}", replica.id()), CONNECTED, look).await.with_context(|| world.log_tails(6))?;
+        until(format!("replica {} with {what}", replica.id()), CONNECT_TIMEOUT, look)
+            .await
+            .with_context(|| world.log_tails(6))?;
     }
     Ok(())
 }
 
 /// Returns the p2p protocol version of the development rollup, which its peers must share.
-pub fn version(facts: &Description) -> ProtocolVersion {
+pub fn version(facts: &DevL1Info) -> ProtocolVersion {
     ProtocolVersion::new(facts.chain_id, facts.rollup, facts.rollup_version)
 }
 
@@ -197,14 +199,14 @@ pub fn version(facts: &Description) -> ProtocolVersion {
 ///
 /// # Errors
 /// When the L1 call fails, or the proposer is not one of the test validators.
-pub async fn proposer(world: &World, slot: u64) -> Result<(Side, B256)> {
+pub async fn proposer(world: &World, slot: u64) -> Result<(KeyOwner, B256)> {
     let call = getProposerAtCall { timestamp: world.clock().slot_start(slot).try_into()? };
-    let call = json!([{ "to": world.facts().rollup, "data": Bytes::from(call.abi_encode()) }, "latest"]);
-    let answer: B256 = Rpc::new(world.facts().rpc_url.as_str())?.patient().call("eth_call", call).await?;
-    let validators = &world.facts().validators;
+    let call = json!([{ "to": world.l1_info().rollup, "data": Bytes::from(call.abi_encode()) }, "latest"]);
+    let answer: B256 = Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout().call("eth_call", call).await?;
+    let validators = &world.l1_info().validators;
     let place = validators.iter().position(|account| account.address == Address::from_word(answer));
     let place = place.with_context(|| format!("the proposer of slot {slot} is none of the validators"))?;
-    Ok((if place < OUR_KEYS { Side::Ollin } else { Side::Official }, validators[place].private_key))
+    Ok((if place < OUR_KEYS { KeyOwner::Ollin } else { KeyOwner::Official }, validators[place].private_key))
 }
 
 /// Returns the time at which a slot's bundle was first signed, in milliseconds since the Unix epoch. The bundle was claimed

@@ -14,11 +14,11 @@ use anyhow::{Context, Result, bail};
 ///
 /// All test ports are below the kernel's ephemeral range, which starts at 32768. An outgoing connection could otherwise take a
 /// port before its server listens.
-const FIRST: u16 = 10_112;
+const FIRST_PORT: u16 = 10_112;
 const BLOCKS: u16 = 128;
 const PORTS_IN_BLOCK: u16 = 128;
 
-static PORTS: Mutex<Ports> = Mutex::new(Ports::new());
+static PORTS: Mutex<PortAllocator> = Mutex::new(PortAllocator::new());
 
 /// Returns `count` distinct ports that nothing is listening on. No harness on this machine hands them out again while this
 /// process runs, so a killed server can restart on its port.
@@ -30,14 +30,14 @@ pub fn free(count: usize) -> Result<Vec<u16>> {
 }
 
 /// The blocks of ports that this harness process has reserved.
-struct Ports {
+struct PortAllocator {
     /// One abstract Unix socket for each reserved block, which acts as a lock. Like a port, its name is unique within a network
     /// namespace and is released however the process exits.
     holds: Vec<UnixDatagram>,
     unused: Range<u16>,
 }
 
-impl Ports {
+impl PortAllocator {
     const fn new() -> Self {
         Self { holds: Vec::new(), unused: 0..0 }
     }
@@ -54,7 +54,7 @@ impl Ports {
     }
 
     fn hold_block(&mut self) -> Result<()> {
-        for first in (0..BLOCKS).map(|block| FIRST + block * PORTS_IN_BLOCK) {
+        for first in (0..BLOCKS).map(|block| FIRST_PORT + block * PORTS_IN_BLOCK) {
             match UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("ollin-tests-ports-{first}"))?) {
                 Err(fault) if fault.kind() == ErrorKind::AddrInUse => {}
                 hold => {
@@ -64,7 +64,7 @@ impl Ports {
                 }
             }
         }
-        bail!("no free TCP port on the loopback address from {FIRST} on")
+        bail!("no free TCP port on the loopback address from {FIRST_PORT} on")
     }
 }
 
@@ -75,14 +75,14 @@ mod tests {
 
     #[test]
     fn two_harnesses_never_give_out_the_same_port() {
-        let (mut one, mut other) = (Ports::new(), Ports::new());
+        let (mut one, mut other) = (PortAllocator::new(), PortAllocator::new());
         let ports = [one.take(100), other.take(200), one.take(100)].into_iter().flat_map(Result::unwrap);
         assert_eq!(ports.collect::<BTreeSet<_>>().len(), 400);
     }
 
     #[test]
     fn a_port_that_something_listens_on_is_passed_over() {
-        let mut ports = Ports::new();
+        let mut ports = PortAllocator::new();
         let first = ports.take(1).unwrap()[0];
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).unwrap();
         ports.unused.start = first;

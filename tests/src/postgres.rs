@@ -10,9 +10,9 @@ use nix::sys::signal::Signal;
 use nix::unistd::{User, geteuid};
 use tempfile::TempDir;
 
-use crate::child::{Child, Recipe, run};
-use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, PATIENCE};
+use crate::child::{Child, ProcessSpec, run};
+use crate::drop_in::wire::PgTestClient;
+use crate::drop_in::{NodeAccess, STEP_TIMEOUT};
 use crate::network::which;
 use crate::port;
 use crate::wait::until;
@@ -20,9 +20,9 @@ use crate::wait::until;
 /// A PostgreSQL server on the loopback address that accepts every login without a password. The superuser is `postgres`, and
 /// official nodes use the role `aztec`.
 ///
-/// Methods fail if PostgreSQL is not installed, rejects a command, or does not start within [`PATIENCE`].
+/// Methods fail if PostgreSQL is not installed, rejects a command, or does not start within [`STEP_TIMEOUT`].
 #[derive(Debug)]
-pub struct Postgres {
+pub struct PostgresServer {
     server: Option<Child>,
     port: u16,
     authority: Option<PathBuf>,
@@ -33,7 +33,7 @@ pub struct Postgres {
     durable_in: Option<PathBuf>,
 }
 
-impl Postgres {
+impl PostgresServer {
     /// Starts an empty server that never syncs its disk, which is faster and enough for scenarios.
     pub async fn start() -> Result<Self> {
         Self::start_empty(None).await
@@ -46,9 +46,9 @@ impl Postgres {
 
     async fn start_empty(durable_in: Option<&Path>) -> Result<Self> {
         let mut postgres =
-            Self::made_by("initdb", &["--auth=trust", "--username=postgres", "--encoding=UTF8"], durable_in).await?;
+            Self::init_with("initdb", &["--auth=trust", "--username=postgres", "--encoding=UTF8"], durable_in).await?;
         postgres.serve().await?;
-        postgres.tell("CREATE ROLE aztec LOGIN").await?;
+        postgres.execute("CREATE ROLE aztec LOGIN").await?;
         Ok(postgres)
     }
 
@@ -61,30 +61,30 @@ impl Postgres {
     /// Starts a standby server, and returns it once this server replicates to it synchronously.
     pub async fn add_synchronous_standby(&self) -> Result<Self> {
         let standby = self.start_from_backup(&["--write-recovery-conf"]).await?;
-        self.tell("ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
-        self.tell("SELECT pg_reload_conf()").await?;
+        self.execute("ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
+        self.execute("SELECT pg_reload_conf()").await?;
         let is_synchronous = "DO $$ BEGIN ASSERT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync'); END $$";
-        until("a synchronous standby", PATIENCE, || async { self.tell(is_synchronous).await.ok() }).await?;
+        until("a synchronous standby", STEP_TIMEOUT, || async { self.execute(is_synchronous).await.ok() }).await?;
         Ok(standby)
     }
 
     async fn start_from_backup(&self, options: &[&str]) -> Result<Self> {
         let source = self.superuser().url();
         let arguments = [&["--checkpoint=fast", "--dbname", &source], options].concat();
-        let mut copy = Self::made_by("pg_basebackup", &arguments, self.durable_in.as_deref()).await?;
+        let mut copy = Self::init_with("pg_basebackup", &arguments, self.durable_in.as_deref()).await?;
         copy.serve().await?;
         Ok(copy)
     }
 
     /// Creates an empty database owned by the role `aztec`, and returns its connection settings.
-    pub async fn create_database(&self, name: &str) -> Result<Access> {
-        self.tell(&format!("CREATE DATABASE {name} OWNER aztec")).await?;
+    pub async fn create_database(&self, name: &str) -> Result<NodeAccess> {
+        self.execute(&format!("CREATE DATABASE {name} OWNER aztec")).await?;
         Ok(self.access(name))
     }
 
     /// Returns the settings with which an official node connects to `database`.
-    pub fn access(&self, database: &str) -> Access {
-        Access {
+    pub fn access(&self, database: &str) -> NodeAccess {
+        NodeAccess {
             client_name: "",
             hosts: vec![Ipv4Addr::LOCALHOST],
             database_port: self.port,
@@ -98,14 +98,14 @@ impl Postgres {
 
     /// Restarts the server so that it accepts only TLS. It uses the certificate for a replica's database port, from that
     /// replica's cluster directory `certificates`.
-    pub async fn demand_tls(&mut self, certificates: &Path) -> Result<()> {
+    pub async fn require_tls(&mut self, certificates: &Path) -> Result<()> {
         let data = self.directory.path().join("data");
         for (from, to) in [("ports-cert.pem", "server.crt"), ("ports-key.pem", "server.key")] {
             std::fs::copy(certificates.join(from), data.join(to))?;
-            hand_over(&data.join(to))?;
+            chown_to_server_user(&data.join(to))?;
         }
         std::fs::write(data.join("pg_hba.conf"), "hostssl all all 127.0.0.0/8 trust\n")?;
-        self.tell("ALTER SYSTEM SET ssl = on").await?;
+        self.execute("ALTER SYSTEM SET ssl = on").await?;
         self.stop();
         self.authority = Some(certificates.join("ca.pem"));
         self.serve().await
@@ -117,7 +117,7 @@ impl Postgres {
         let fsync = if self.durable_in.is_some() { "--fsync=on" } else { "--fsync=off" };
         let arguments = ["-p", &port, "-h", "127.0.0.1", "--unix_socket_directories=", fsync];
         let server = Child::start(self.recipe("postgres", &arguments)?)?;
-        let up = until("PostgreSQL", PATIENCE, || async { self.tell("SELECT 1").await.ok() }).await;
+        let up = until("PostgreSQL", STEP_TIMEOUT, || async { self.execute("SELECT 1").await.ok() }).await;
         up.with_context(|| server.tail(10))?;
         self.server = Some(server);
         Ok(())
@@ -126,12 +126,12 @@ impl Postgres {
     /// Stops the server abruptly with SIGQUIT, which simulates a crash. SIGKILL would leave its shared memory and child processes
     /// behind.
     pub fn stop(&mut self) {
-        self.end_by(Signal::SIGQUIT);
+        self.stop_with(Signal::SIGQUIT);
     }
 
     /// Stops the server with `signal` and waits for it to exit, resuming it if it is paused. The signal must be one that makes
     /// PostgreSQL exit at once.
-    pub fn end_by(&mut self, signal: Signal) {
+    pub fn stop_with(&mut self, signal: Signal) {
         if let Some(mut server) = self.server.take()
             && server.signal(signal).and_then(|()| server.signal(Signal::SIGCONT)).is_ok()
         {
@@ -152,25 +152,25 @@ impl Postgres {
         self.serve().await
     }
 
-    async fn tell(&self, statement: &str) -> Result<()> {
-        Connection::open(&self.superuser()).await?.query(statement, &[]).await.map(|_| ())
+    async fn execute(&self, statement: &str) -> Result<()> {
+        PgTestClient::open(&self.superuser()).await?.query(statement, &[]).await.map(|_| ())
     }
 
-    fn superuser(&self) -> Access {
-        Access { user: "postgres".into(), ..self.access("postgres") }
+    fn superuser(&self) -> NodeAccess {
+        NodeAccess { user: "postgres".into(), ..self.access("postgres") }
     }
 
-    async fn made_by(name: &str, arguments: &[&str], durable_in: Option<&Path>) -> Result<Self> {
+    async fn init_with(name: &str, arguments: &[&str], durable_in: Option<&Path>) -> Result<Self> {
         let directory = durable_in.map_or_else(tempfile::tempdir, tempfile::tempdir_in)?;
         let durable_in = durable_in.map(Path::to_owned);
         let postgres = Self { server: None, port: port::free(1)?[0], authority: None, directory, durable_in };
-        hand_over(postgres.directory.path())?;
-        let (status, output) = run(postgres.recipe(name, &[arguments, &["--no-sync"]].concat())?, PATIENCE).await?;
+        chown_to_server_user(postgres.directory.path())?;
+        let (status, output) = run(postgres.recipe(name, &[arguments, &["--no-sync"]].concat())?, STEP_TIMEOUT).await?;
         ensure!(status.success(), "{name}: {output}");
         Ok(postgres)
     }
 
-    fn recipe(&self, name: &str, own: &[&str]) -> Result<Recipe> {
+    fn recipe(&self, name: &str, own: &[&str]) -> Result<ProcessSpec> {
         // Set the parent-death signal again, because switching users clears it. Without it, the server would outlive the harness.
         let mut arguments: Vec<OsString> = vec!["--pdeathsig=QUIT".into()];
         if let Some(User { uid, gid, .. }) = user()? {
@@ -179,11 +179,11 @@ impl Postgres {
         arguments.extend([program(name)?.into(), "-D".into(), self.directory.path().join("data").into()]);
         arguments.extend(own.iter().map(Into::into));
         let log = self.directory.path().join("log");
-        Ok(Recipe { name: name.into(), program: which("setpriv")?, arguments, environment: [].into(), log })
+        Ok(ProcessSpec { name: name.into(), program: which("setpriv")?, arguments, environment: [].into(), log })
     }
 }
 
-impl Drop for Postgres {
+impl Drop for PostgresServer {
     fn drop(&mut self) {
         self.stop();
     }
@@ -205,6 +205,6 @@ fn user() -> Result<Option<User>> {
     geteuid().is_root().then(find).transpose()
 }
 
-fn hand_over(path: &Path) -> Result<()> {
+fn chown_to_server_user(path: &Path) -> Result<()> {
     Ok(user()?.map_or(Ok(()), |user| chown(path, Some(user.uid.as_raw()), Some(user.gid.as_raw())))?)
 }

@@ -14,21 +14,21 @@ use tokio::time::Instant;
 
 /// A TCP proxy that forwards connections from a loopback port to one target, until it is dropped.
 #[derive(Debug)]
-pub struct Proxy {
+pub struct TcpProxy {
     address: SocketAddr,
-    state: watch::Sender<State>,
+    state: watch::Sender<TcpProxyState>,
     /// The forwarding task, which is aborted when the proxy is dropped.
     _task: JoinSet<()>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct State {
+struct TcpProxyState {
     cut: bool,
     /// The delay added to each chunk of data, in both directions.
     delay: Duration,
 }
 
-impl Proxy {
+impl TcpProxy {
     /// Starts a proxy on a free port that forwards to `target`, given as `host:port`.
     ///
     /// # Errors
@@ -44,7 +44,7 @@ impl Proxy {
     pub async fn start_at(port: u16, target: String) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.context("a port for a proxy")?;
         let address = listener.local_addr()?;
-        let (state, seen) = watch::channel(State::default());
+        let (state, seen) = watch::channel(TcpProxyState::default());
         let mut task = JoinSet::new();
         task.spawn(forward(listener, target, seen));
         Ok(Self { address, state, _task: task })
@@ -61,7 +61,7 @@ impl Proxy {
     }
 
     /// Lets connections through again after `cut`.
-    pub fn mend(&self) {
+    pub fn restore(&self) {
         self.state.send_modify(|state| state.cut = false);
     }
 
@@ -71,20 +71,20 @@ impl Proxy {
     }
 }
 
-async fn forward(listener: TcpListener, target: String, state: watch::Receiver<State>) {
+async fn forward(listener: TcpListener, target: String, state: watch::Receiver<TcpProxyState>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => {
                 let Ok((near, _)) = accepted else { continue };
-                connections.spawn(carry(near, target.clone(), state.clone()));
+                connections.spawn(forward_connection(near, target.clone(), state.clone()));
             }
         }
     }
 }
 
-async fn carry(near: TcpStream, target: String, mut state: watch::Receiver<State>) {
+async fn forward_connection(near: TcpStream, target: String, mut state: watch::Receiver<TcpProxyState>) {
     if state.borrow().cut {
         return;
     }
@@ -103,7 +103,7 @@ async fn carry(near: TcpStream, target: String, mut state: watch::Receiver<State
 
 /// Copies data in one direction, sending each chunk the configured delay after it arrived. This preserves the order and spacing
 /// of the chunks.
-async fn pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: watch::Receiver<State>) {
+async fn pipe(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, state: watch::Receiver<TcpProxyState>) {
     let (send, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
     let reading = async {
         let mut buffer = vec![0; 64 << 10];
@@ -143,7 +143,7 @@ mod tests {
                 while stream.read_exact(&mut byte).await.is_ok() && stream.write_all(&byte).await.is_ok() {}
             }
         });
-        let proxy = Proxy::start(target).await.unwrap();
+        let proxy = TcpProxy::start(target).await.unwrap();
         let ask = async |stream: &mut TcpStream| {
             stream.write_all(&[7]).await?;
             stream.read_u8().await
@@ -153,7 +153,7 @@ mod tests {
         proxy.cut();
         assert!(ask(&mut stream).await.is_err());
         assert!(ask(&mut TcpStream::connect(proxy.address()).await.unwrap()).await.is_err());
-        proxy.mend();
+        proxy.restore();
         let mut stream = TcpStream::connect(proxy.address()).await.unwrap();
         assert_eq!(ask(&mut stream).await.unwrap(), 7);
         proxy.delay(Duration::from_millis(40));

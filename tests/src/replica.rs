@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use ollin_schema::view::ClusterStatus;
 
-use crate::child::{Child, Recipe};
+use crate::child::{Child, ProcessSpec};
 use crate::failpoint::Failpoints;
 use crate::rpc::Rpc;
 
 /// The address and ports on which one replica listens.
 #[derive(Clone, Copy, Debug)]
-pub struct Ports {
+pub struct ReplicaPorts {
     /// The IP address at which the harness and the other replicas reach this replica.
     pub host: Ipv4Addr,
     /// The public port, which serves the node's JSON-RPC API and basic status.
@@ -29,10 +29,10 @@ pub struct Ports {
 
 /// One replica of a test cluster, with its configuration and its process if it is running.
 #[derive(Debug)]
-pub struct Replica {
+pub struct ReplicaProcess {
     id: u64,
     directory: PathBuf,
-    ports: Ports,
+    ports: ReplicaPorts,
     environment: BTreeMap<String, String>,
     program: PathBuf,
     arguments: Vec<OsString>,
@@ -45,13 +45,19 @@ pub struct Replica {
     child: Option<Child>,
 }
 
-impl Replica {
+impl ReplicaProcess {
     /// Prepares a replica with all of its files under `directory`, without starting it. `environment` holds the variables that
     /// all replicas share.
     ///
     /// # Errors
     /// When the replica's directories cannot be created.
-    pub fn new(program: &Path, id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Self> {
+    pub fn new(
+        program: &Path,
+        id: u64,
+        directory: &Path,
+        ports: ReplicaPorts,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<Self> {
         let directory = directory.join(format!("replica-{id}"));
         std::fs::create_dir_all(directory.join("data")).with_context(|| format!("making {}", directory.display()))?;
         let failpoints = Failpoints::at(directory.join("failpoints"))?;
@@ -97,7 +103,7 @@ impl Replica {
     }
 
     /// Returns the address and ports on which the replica listens.
-    pub const fn ports(&self) -> Ports {
+    pub const fn ports(&self) -> ReplicaPorts {
         self.ports
     }
 
@@ -137,7 +143,7 @@ impl Replica {
     }
 
     /// Sets an environment variable, which takes effect at the replica's next start.
-    pub fn set(&mut self, name: &str, value: impl Into<String>) {
+    pub fn set_env(&mut self, name: &str, value: impl Into<String>) {
         self.environment.insert(name.to_owned(), value.into());
     }
 
@@ -147,16 +153,16 @@ impl Replica {
     }
 
     /// Removes an environment variable, which takes effect at the replica's next start.
-    pub fn unset(&mut self, name: &str) {
+    pub fn unset_env(&mut self, name: &str) {
         self.environment.remove(name);
     }
 
     /// Returns the description of the replica's `ollin start` process. Its output goes to the file `log` in the replica's
     /// directory.
-    pub fn recipe(&self, log: &str) -> Recipe {
+    pub fn process_spec(&self, log: &str) -> ProcessSpec {
         let program = OsString::from(&self.program);
         let mut words = self.prefix.iter().cloned().chain([program]).chain(self.arguments.clone());
-        Recipe {
+        ProcessSpec {
             name: format!("replica {}", self.id),
             program: words.next().map_or_else(PathBuf::new, PathBuf::from),
             arguments: words.collect(),
@@ -171,7 +177,7 @@ impl Replica {
     /// When the program cannot be started.
     pub fn start(&mut self) -> Result<()> {
         self.failpoints.clear()?;
-        self.child = Some(Child::start(self.recipe("log"))?);
+        self.child = Some(Child::start(self.process_spec("log"))?);
         Ok(())
     }
 
@@ -185,12 +191,12 @@ impl Replica {
 
     /// Checks whether the replica's process is running.
     pub fn alive(&mut self) -> bool {
-        self.child.as_mut().is_some_and(|child| child.ended().is_none())
+        self.child.as_mut().is_some_and(|child| child.exit_status().is_none())
     }
 
     /// Returns the exit code of the replica's latest process, or `None` if that process is still running or was killed.
     pub fn exit_code(&mut self) -> Option<i32> {
-        self.child.as_mut().and_then(Child::ended).and_then(|status| status.code())
+        self.child.as_mut().and_then(Child::exit_status).and_then(|status| status.code())
     }
 
     /// Returns the cluster status from the replica's admin port, or `None` if the replica does not respond.

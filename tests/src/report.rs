@@ -4,12 +4,12 @@ use std::fmt::Write;
 
 /// A plain-text table whose columns are padded to their widest cell.
 #[derive(Clone, Debug, Default)]
-pub struct Table {
+pub struct TextTable {
     heads: Vec<String>,
     rows: Vec<Vec<String>>,
 }
 
-impl Table {
+impl TextTable {
     /// Creates an empty table with these column headings.
     pub fn new(heads: &[&str]) -> Self {
         Self { heads: heads.iter().map(|head| (*head).to_owned()).collect(), rows: Vec::new() }
@@ -26,7 +26,7 @@ impl Table {
     }
 }
 
-impl std::fmt::Display for Table {
+impl std::fmt::Display for TextTable {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         for row in std::iter::once(&self.heads).chain(&self.rows) {
             let mut line = String::new();
@@ -51,7 +51,7 @@ pub struct Check {
 
 /// The results of one scenario, consisting of its checks, measurements and a table of observations.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct ScenarioOutcome {
     /// The name of the scenario.
     pub name: String,
     /// The checks that decide whether the scenario passed.
@@ -61,13 +61,13 @@ pub struct Outcome {
     /// The measurements for the final summary table, as pairs of label and value.
     pub figures: Vec<(String, String)>,
     /// The scenario's detailed observations.
-    pub table: Table,
+    pub table: TextTable,
 }
 
-impl Outcome {
+impl ScenarioOutcome {
     /// Creates an empty result for the scenario `name`, whose table has the column headings `heads`.
     pub fn new(name: &str, heads: &[&str]) -> Self {
-        Self { name: name.to_owned(), checks: Vec::new(), goals: Vec::new(), figures: Vec::new(), table: Table::new(heads) }
+        Self { name: name.to_owned(), checks: Vec::new(), goals: Vec::new(), figures: Vec::new(), table: TextTable::new(heads) }
     }
 
     /// Records a check with the description `what`, and whether it passed.
@@ -76,13 +76,13 @@ impl Outcome {
     }
 
     /// Records an optional check that may fail merely because the machine is busy. It is printed, but cannot fail the scenario
-    /// unless [`Self::require_goals`] is called.
-    pub fn goal(&mut self, what: impl Into<String>, passed: bool) {
+    /// unless [`Self::require_optional_checks`] is called.
+    pub fn optional_check(&mut self, what: impl Into<String>, passed: bool) {
         self.goals.push(Check { what: what.into(), passed });
     }
 
     /// Turns the optional checks recorded with `goal` into required checks.
-    pub fn require_goals(&mut self) {
+    pub fn require_optional_checks(&mut self) {
         self.checks.append(&mut self.goals);
     }
 
@@ -103,7 +103,7 @@ impl Outcome {
     }
 }
 
-impl std::fmt::Display for Outcome {
+impl std::fmt::Display for ScenarioOutcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if !self.table.rows.is_empty() {
             write!(f, "{}", self.table)?;
@@ -123,8 +123,8 @@ impl std::fmt::Display for Outcome {
 
 /// Prints the final summary of all measurements and failed checks, with the totals alone on the last line. Returns true if at
 /// least one scenario ran and all passed.
-pub fn close(outcomes: &[Outcome]) -> bool {
-    let mut table = Table::new(&["scenario", "result", "figure", "value"]);
+pub fn print_summary(outcomes: &[ScenarioOutcome]) -> bool {
+    let mut table = TextTable::new(&["scenario", "result", "figure", "value"]);
     for outcome in outcomes {
         let result = if outcome.passed() { "passed" } else { "FAILED" };
         let mut first = [outcome.name.clone(), result.to_owned()];
@@ -141,9 +141,9 @@ pub fn close(outcomes: &[Outcome]) -> bool {
             println!("FAILED {}: {}", outcome.name, check.what);
         }
     }
-    let (passed, failed) = outcomes.iter().map(Outcome::counts).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+    let (passed, failed) = outcomes.iter().map(ScenarioOutcome::counts).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     println!("\n{passed} passed, {failed} failed");
-    !outcomes.is_empty() && outcomes.iter().all(Outcome::passed)
+    !outcomes.is_empty() && outcomes.iter().all(ScenarioOutcome::passed)
 }
 
 /// Returns the median of `numbers`. For an even count, this is the lower of the two middle values.
@@ -159,13 +159,13 @@ mod tests {
 
     #[test]
     fn a_scenario_without_a_statement_has_not_passed() {
-        assert!(!Outcome::new("empty", &[]).passed());
-        assert!(!close(&[]));
+        assert!(!ScenarioOutcome::new("empty", &[]).passed());
+        assert!(!print_summary(&[]));
     }
 
     #[test]
     fn one_false_statement_fails_the_scenario() {
-        let mut outcome = Outcome::new("slots", &["slot"]);
+        let mut outcome = ScenarioOutcome::new("slots", &["slot"]);
         outcome.check("slot 4 landed", true);
         assert!(outcome.passed());
         outcome.check("slot 5 landed", false);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {
-        let mut table = Table::new(&["a", "b"]);
+        let mut table = TextTable::new(&["a", "b"]);
         table.row(["xyz".to_owned(), "1".to_owned()]);
         assert_eq!(table.to_string(), "  a    b\n  xyz  1\n");
     }

@@ -12,7 +12,7 @@ pub struct Rpc {
     url: String,
     key: Option<String>,
     client: reqwest::Client,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Rpc {
@@ -22,7 +22,7 @@ impl Rpc {
     /// When no TLS provider was installed.
     pub fn new(url: impl Into<String>) -> Result<Self> {
         let client = reqwest::Client::builder().no_proxy().build().context("HTTP client")?;
-        Ok(Self { url: url.into().trim_end_matches('/').to_owned(), key: None, client, patience: Duration::from_secs(2) })
+        Ok(Self { url: url.into().trim_end_matches('/').to_owned(), key: None, client, timeout: Duration::from_secs(2) })
     }
 
     /// Makes the client send this admin key in the `x-api-key` header.
@@ -37,8 +37,8 @@ impl Rpc {
 
     /// Returns a client with a five-minute timeout. Use it for slow requests that must succeed, as opposed to probes of whether a
     /// server is up.
-    pub fn patient(&self) -> Self {
-        Self { patience: Duration::from_secs(300), ..self.clone() }
+    pub fn with_long_timeout(&self) -> Self {
+        Self { timeout: Duration::from_secs(300), ..self.clone() }
     }
 
     /// Returns the endpoint's URL.
@@ -51,7 +51,7 @@ impl Rpc {
     /// # Errors
     /// When the request fails, the server returns an error, or the result does not deserialise as `T`.
     pub async fn call<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T> {
-        let mut answer = self.answer(method, &params).await?;
+        let mut answer = self.call_raw(method, &params).await?;
         if let Some(error) = answer.get("error").filter(|error| !error.is_null()) {
             bail!("{method} at {}: {error}", self.url);
         }
@@ -63,9 +63,9 @@ impl Rpc {
     ///
     /// # Errors
     /// When the HTTP request fails.
-    pub async fn answer(&self, method: &str, params: &Value) -> Result<Value> {
+    pub async fn call_raw(&self, method: &str, params: &Value) -> Result<Value> {
         let request = self.client.post(&self.url).json(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}));
-        Ok(self.keyed(request).send().await.with_context(|| format!("{method} at {}", self.url))?.json().await?)
+        Ok(self.prepare_request(request).send().await.with_context(|| format!("{method} at {}", self.url))?.json().await?)
     }
 
     /// Sends a GET request for `path` and deserialises the JSON body.
@@ -82,12 +82,12 @@ impl Rpc {
     /// # Errors
     /// When the request fails or the status is not 2xx.
     pub async fn text(&self, path: &str) -> Result<String> {
-        let answer = self.keyed(self.client.get(format!("{}{path}", self.url))).send().await?;
+        let answer = self.prepare_request(self.client.get(format!("{}{path}", self.url))).send().await?;
         Ok(answer.error_for_status()?.text().await?)
     }
 
-    fn keyed(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
-        let request = request.timeout(self.patience);
+    fn prepare_request(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
+        let request = request.timeout(self.timeout);
         match &self.key {
             Some(key) => request.header("x-api-key", key),
             None => request,

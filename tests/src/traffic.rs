@@ -9,23 +9,23 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{KernelEnd, SideEffects, Tx, TxHash};
 use serde_json::{Value, json};
 
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::workload::made::{Call, call, transaction};
 use crate::world::World;
 
 /// Builds a new transaction from the test account, applies `change` to it and recomputes its hash.
-pub fn made(world: &World, change: impl FnOnce(&mut Tx)) -> Tx {
-    let mut tx = test_transaction(world.facts().rollup_version, rand::random());
+pub fn build_tx(world: &World, change: impl FnOnce(&mut Tx)) -> Tx {
+    let mut tx = test_transaction(world.l1_info().rollup_version, rand::random());
     change(&mut tx);
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
 /// Builds a new transaction with these public calls in its setup and application phases.
-pub fn made_public(world: &World, setup: &[Call], application: &[Call]) -> Tx {
+pub fn build_public_tx(world: &World, setup: &[Call], application: &[Call]) -> Tx {
     let mut tx = transaction(rand::random(), setup, application, None);
-    tx.data.constants.rollup_version = Fr::from_u64(world.facts().rollup_version);
+    tx.data.constants.rollup_version = Fr::from_u64(world.l1_info().rollup_version);
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
@@ -54,17 +54,17 @@ pub fn side_effects(tx: &mut Tx) -> &mut SideEffects {
 /// # Errors
 /// When the node rejects the transaction.
 pub async fn send(node: &Rpc, tx: &Tx) -> Result<TxHash> {
-    node.patient().call("node_sendTx", json!([tx])).await.map(|()| tx.hash)
+    node.with_long_timeout().call("node_sendTx", json!([tx])).await.map(|()| tx.hash)
 }
 
 /// Sends `count` new transactions, rotating through the running replicas, and returns their hashes.
 ///
 /// # Errors
 /// When a replica rejects a transaction.
-pub async fn send_around(world: &World, count: usize) -> Result<Vec<TxHash>> {
+pub async fn send_round_robin(world: &World, count: usize) -> Result<Vec<TxHash>> {
     let mut sent = Vec::new();
     for replica in world.replicas().iter().filter(|replica| replica.child().is_some()).cycle().take(count) {
-        sent.push(send(replica.public(), &test_transaction(world.facts().rollup_version, rand::random())).await?);
+        sent.push(send(replica.public(), &test_transaction(world.l1_info().rollup_version, rand::random())).await?);
     }
     Ok(sent)
 }
@@ -74,7 +74,7 @@ pub async fn send_around(world: &World, count: usize) -> Result<Vec<TxHash>> {
 ///
 /// # Errors
 /// When a replica does not report such a status within six slots.
-pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Result<Value> {
+pub async fn wait_for_receipts(world: &World, hash: TxHash, statuses: &[&str]) -> Result<Value> {
     let mut receipt = Value::Null;
     for replica in world.replicas().iter().filter(|replica| replica.child().is_some()) {
         let ask = || replica.public().call::<Value>("node_getTxReceipt", json!([hash]));
@@ -92,9 +92,10 @@ pub async fn everywhere(world: &World, hash: TxHash, statuses: &[&str]) -> Resul
 /// # Errors
 /// When a replica does not report this within six slots.
 pub async fn slot_of(world: &World, hash: TxHash) -> Result<u64> {
-    let receipt = everywhere(world, hash, &["checkpointed", "proven", "finalized"]).await?;
+    let receipt = wait_for_receipts(world, hash, &["checkpointed", "proven", "finalized"]).await?;
     let running = world.replicas().iter().find(|replica| replica.child().is_some()).context("no replica runs")?;
-    let mut header: Value = running.public().patient().call("node_getBlockHeader", json!([receipt["blockNumber"]])).await?;
+    let mut header: Value =
+        running.public().with_long_timeout().call("node_getBlockHeader", json!([receipt["blockNumber"]])).await?;
     serde_json::from_value::<Fr>(header["globalVariables"]["slotNumber"].take())?.to_u64().context("a header without a slot")
 }
 
@@ -103,8 +104,8 @@ pub async fn slot_of(world: &World, hash: TxHash) -> Result<u64> {
 ///
 /// # Errors
 /// When L1 does not answer.
-pub async fn on_l1(world: &World, first_slot: u64) -> Result<BTreeMap<u64, Vec<TxHash>>> {
-    let (l1, mut slots) = (Rpc::new(world.facts().rpc_url.as_str())?.patient(), BTreeMap::new());
+pub async fn transactions_on_l1(world: &World, first_slot: u64) -> Result<BTreeMap<u64, Vec<TxHash>>> {
+    let (l1, mut slots) = (Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout(), BTreeMap::new());
     for (slot, landed) in world.chain().landed().await?.range(first_slot..) {
         let blobs: Vec<alloy::primitives::Bytes> =
             l1.call("anvil_getBlobsByTransactionHash", json!([landed.fact.transaction])).await?;
@@ -119,11 +120,11 @@ pub async fn on_l1(world: &World, first_slot: u64) -> Result<BTreeMap<u64, Vec<T
 ///
 /// # Errors
 /// When a transaction is not checkpointed in time.
-pub async fn exactly_once(world: &World, accepted: &[TxHash], outcome: &mut Outcome) -> Result<()> {
+pub async fn check_exactly_once(world: &World, accepted: &[TxHash], outcome: &mut ScenarioOutcome) -> Result<()> {
     for hash in accepted {
-        everywhere(world, *hash, &["checkpointed", "proven", "finalized"]).await?;
+        wait_for_receipts(world, *hash, &["checkpointed", "proven", "finalized"]).await?;
     }
-    let landed: Vec<TxHash> = on_l1(world, 0).await?.into_values().flatten().collect();
+    let landed: Vec<TxHash> = transactions_on_l1(world, 0).await?.into_values().flatten().collect();
     let once = accepted.iter().filter(|hash| landed.iter().filter(|one| one == hash).count() == 1).count();
     outcome.check(
         format!("{once} of {} accepted transactions are on L1 exactly once", accepted.len()),

@@ -4,33 +4,33 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 /// The default interval between two checks of a condition.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An error for a condition that did not become true before its timeout.
 #[derive(Debug)]
-pub struct NotInTime {
+pub struct WaitTimeout {
     what: String,
     waited: Duration,
 }
 
-impl std::fmt::Display for NotInTime {
+impl std::fmt::Display for WaitTimeout {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} did not happen within {:.1} s", self.what, self.waited.as_secs_f64())
     }
 }
 
-impl std::error::Error for NotInTime {}
+impl std::error::Error for WaitTimeout {}
 
 /// Polls `look` until it returns a value.
 ///
 /// # Errors
-/// [`NotInTime`] once the timeout `patience` has passed. Its message describes the condition as `what`.
-pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, look: F) -> Result<T, NotInTime>
+/// [`WaitTimeout`] once the timeout `patience` has passed. Its message describes the condition as `what`.
+pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, look: F) -> Result<T, WaitTimeout>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Option<T>>,
 {
-    until_every(POLL, what, patience, look).await
+    until_every(POLL_INTERVAL, what, patience, look).await
 }
 
 /// Polls like [`until`], but sleeps for `pause` between checks. Use it when each check is expensive for the program under test.
@@ -42,7 +42,7 @@ pub async fn until_every<T, F, Fut>(
     what: impl Into<String>,
     patience: Duration,
     mut look: F,
-) -> Result<T, NotInTime>
+) -> Result<T, WaitTimeout>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Option<T>>,
@@ -53,7 +53,7 @@ where
             return Ok(value);
         }
         if start.elapsed() >= patience {
-            return Err(NotInTime { what: what.into(), waited: start.elapsed() });
+            return Err(WaitTimeout { what: what.into(), waited: start.elapsed() });
         }
         tokio::time::sleep(pause).await;
     }

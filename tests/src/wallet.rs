@@ -8,21 +8,21 @@ use anyhow::{Context, Result};
 use ollin_protocol::tx::TxHash;
 use serde_json::json;
 
-use crate::agreement::Question;
-use crate::child::{Child, Recipe};
-use crate::official::wrapper;
+use crate::agreement::RpcQuery;
+use crate::child::{Child, ProcessSpec};
+use crate::official::launcher_path;
 use crate::port;
 use crate::rpc::Rpc;
 use crate::wait::until;
 
 /// A running process of the official wallet software.
 #[derive(Debug)]
-pub struct Wallet {
+pub struct OfficialWallet {
     child: Child,
     rpc: Rpc,
 }
 
-impl Wallet {
+impl OfficialWallet {
     /// Starts a wallet that queries the first of `nodes` that is up, and submits its transactions to each node in turn.
     ///
     /// # Errors
@@ -34,15 +34,15 @@ impl Wallet {
         let mut arguments = vec!["script".into(), script.into(), port.to_string().into()];
         arguments.extend(nodes.iter().map(|node| node.url().into()));
         let environment = [("LOG_LEVEL".to_owned(), "warn".to_owned())].into();
-        let child = Child::start(Recipe {
+        let child = Child::start(ProcessSpec {
             name: "wallet".into(),
-            program: wrapper()?,
+            program: launcher_path()?,
             arguments,
             environment,
             log: directory.join("log"),
         })?;
-        let wallet = Self { child, rpc: Rpc::new(format!("http://127.0.0.1:{port}"))?.patient() };
-        let up = until("the wallet", Duration::from_secs(180), || async { wallet.order("accepted").await.ok() }).await;
+        let wallet = Self { child, rpc: Rpc::new(format!("http://127.0.0.1:{port}"))?.with_long_timeout() };
+        let up = until("the wallet", Duration::from_secs(180), || async { wallet.call("accepted").await.ok() }).await;
         up.with_context(|| wallet.child.tail(20))?;
         Ok(wallet)
     }
@@ -51,7 +51,7 @@ impl Wallet {
     ///
     /// # Errors
     /// When the wallet throws an exception.
-    pub async fn order(&self, order: &str) -> Result<Vec<TxHash>> {
+    pub async fn call(&self, order: &str) -> Result<Vec<TxHash>> {
         self.rpc.call(order, json!([])).await.with_context(|| self.child.tail(8))
     }
 
@@ -59,7 +59,7 @@ impl Wallet {
     ///
     /// # Errors
     /// When the wallet does not respond.
-    pub async fn recorded(&self) -> Result<Vec<Question>> {
+    pub async fn recorded_requests(&self) -> Result<Vec<RpcQuery>> {
         self.rpc.call("recorded", json!([])).await
     }
 }

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use alloy::hex;
 use anyhow::{Context, Result, ensure};
-use ollin_avm::End;
-use ollin_dev_l1::Funded;
-use ollin_execution::{AllowList, Block, Left, Published, Runtime};
+use ollin_avm::CallEnd;
+use ollin_dev_l1::FundedAccounts;
+use ollin_execution::{AllowList, BlockExecution, ExecutionRuntime, PublishedContracts, SkipReason};
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
@@ -28,7 +28,7 @@ use serde_json::json;
 
 use self::made::{CONDITIONS, deployments};
 pub use self::program::GENERATOR_Y;
-use crate::official::wrapper;
+use crate::official::launcher_path;
 
 /// The L1-to-L2 messages that the test state starts with, as the first leaves of the message tree.
 const MESSAGES: [Fr; 2] = [Fr::from_u64(1), Fr::from_u64(2)];
@@ -38,20 +38,20 @@ const MESSAGES: [Fr; 2] = [Fr::from_u64(1), Fr::from_u64(2)];
 #[derive(Debug, Default)]
 pub struct Workload {
     /// The contracts to deploy first.
-    pub contracts: Published,
+    pub contracts: PublishedContracts,
     /// The transactions to execute, in order.
     pub transactions: Vec<Tx>,
 }
 
 /// The result of executing one transaction, in Ollin or in the official simulator.
 #[derive(Debug)]
-pub struct Run {
+pub struct TxRun {
     /// The effect and gas on which Ollin and the official simulator must agree, or `None` if the transaction failed.
-    pub result: Option<Included>,
+    pub result: Option<IncludedTx>,
     /// The error message, if the transaction failed.
     pub failure: Option<String>,
     /// The way in which each public call ended. This is empty for the official simulator, which does not report it.
-    pub ends: Vec<End>,
+    pub ends: Vec<CallEnd>,
     /// The CPU time used, in microseconds. The official figure includes state tree updates, which cannot be measured separately.
     /// Ollin's figure does not.
     pub processor_us: u64,
@@ -59,16 +59,16 @@ pub struct Run {
 
 /// The effect and gas of a transaction that can be included in a block.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Included {
+pub struct IncludedTx {
     /// The transaction's effect on the state.
     pub effect: TxEffect,
     /// The gas billed, followed by the total gas used.
     pub gas: [Gas; 2],
 }
 
-/// A [`Run`] in the JSON form that `workload.mjs` writes.
+/// A [`TxRun`] in the JSON form that `workload.mjs` writes.
 #[derive(Deserialize)]
-struct Written {
+struct OfficialTxRun {
     result: Option<(String, [Gas; 2])>,
     failure: Option<String>,
     processor_us: u64,
@@ -78,7 +78,7 @@ impl Workload {
     /// Generates `count` transactions that call random programs. They are preceded by fixed transactions that reach and exceed
     /// each per-transaction limit.
     pub fn random(seed: u64, count: u64) -> Self {
-        let (contracts, transactions) = random::draw(seed, count);
+        let (contracts, transactions) = random::generate(seed, count);
         Self { contracts, transactions }
     }
 
@@ -87,18 +87,20 @@ impl Workload {
     ///
     /// # Errors
     /// When the database fails, or a transaction cannot be executed at all.
-    pub fn ours(&self, directory: &Path) -> Result<Vec<Run>> {
+    pub fn run_with_ollin(&self, directory: &Path) -> Result<Vec<TxRun>> {
         std::fs::create_dir_all(directory)?;
         let mut options = Options::default();
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         let db = Arc::new(DB::open_cf_descriptors(&options, directory, column_families(&table_options(32 << 20)))?);
-        let state = WorldState::open(Arc::clone(&db), &Funded::TestAccounts.genesis())?;
-        let (runtime, deployments) = (Runtime::new(self.contracts.clone(), AllowList::default()), deployments(&self.contracts));
+        let state = WorldState::open(Arc::clone(&db), &FundedAccounts::TestAccounts.genesis())?;
+        let (runtime, deployments) =
+            (ExecutionRuntime::new(self.contracts.clone(), AllowList::default()), deployments(&self.contracts));
         let (mut runs, mut fork) = (Vec::new(), state.fork()?);
         fork.begin_checkpoint(&MESSAGES)?;
         for tx in deployments.iter().chain(&self.transactions) {
-            let (run, mut batch) = (run(&Block::new(fork.clone(), CONDITIONS, Arc::clone(&runtime)), tx)?, WriteBatch::default());
+            let (run, mut batch) =
+                (run(&BlockExecution::new(fork.clone(), CONDITIONS, Arc::clone(&runtime)), tx)?, WriteBatch::default());
             run.result.iter().try_for_each(|included| fork.apply(&included.effect))?;
             state.commit(&[fork.seal()?.close(tx.hash.get())?], &mut batch)?;
             db.write(batch)?;
@@ -112,29 +114,29 @@ impl Workload {
     ///
     /// # Errors
     /// When the official software is missing or fails.
-    pub fn official(&self, directory: &Path) -> Result<Vec<Run>> {
+    pub fn run_with_official(&self, directory: &Path) -> Result<Vec<TxRun>> {
         std::fs::create_dir_all(directory)?;
         let [script, input, output] = ["workload.mjs", "input", "runs.json"].map(|name| directory.join(name));
         let deployments = deployments(&self.contracts);
         let transactions = deployments.iter().chain(&self.transactions).map(|tx| hex::encode(tx.to_bytes()));
         std::fs::write(&script, include_str!("workload.mjs"))?;
-        std::fs::write(&input, std::iter::once(self.chain()?).chain(transactions).collect::<Vec<_>>().join("\n"))?;
-        let mut command = Command::new(wrapper()?);
+        std::fs::write(&input, std::iter::once(self.initial_state_json()?).chain(transactions).collect::<Vec<_>>().join("\n"))?;
+        let mut command = Command::new(launcher_path()?);
         let ended =
             command.arg("script").args([&script, &input, &output]).env("LOG_LEVEL", "error").env("TMPDIR", directory).output()?;
         ensure!(ended.status.success(), "the official simulator failed: {}", String::from_utf8_lossy(&ended.stderr));
         std::fs::remove_file(input)?;
-        let written: Vec<Written> = serde_json::from_slice(&std::fs::read(output)?)?;
+        let written: Vec<OfficialTxRun> = serde_json::from_slice(&std::fs::read(output)?)?;
         ensure!(written.len() == deployments.len() + self.transactions.len(), "the official simulator has left some out");
-        written.into_iter().skip(deployments.len()).map(Written::read).collect()
+        written.into_iter().skip(deployments.len()).map(OfficialTxRun::read).collect()
     }
 
     /// Returns the initial state that `workload.mjs` needs, as JSON. It has the block's parameters, the payer's balance, the L1
     /// messages and the contracts.
-    fn chain(&self) -> Result<String> {
+    fn initial_state_json(&self) -> Result<String> {
         let slot = fee_juice_balance_slot(self.transactions.first().context("no transaction")?.data.fee_payer);
         let balance =
-            Funded::TestAccounts.genesis().public_data().iter().find(|leaf| leaf.key == slot).and_then(|leaf| leaf.value);
+            FundedAccounts::TestAccounts.genesis().public_data().iter().find(|leaf| leaf.key == slot).and_then(|leaf| leaf.value);
         let classes: Vec<_> =
             self.contracts.classes.values().map(|class| (class.id, hex::encode(&class.packed_bytecode))).collect();
         let instances = self.contracts.instances.values();
@@ -149,10 +151,10 @@ impl Workload {
     }
 }
 
-impl Written {
-    fn read(self) -> Result<Run> {
-        let included = |(effect, gas)| anyhow::Ok(Included { effect: TxEffect::from_bytes(&hex::decode(effect)?)?, gas });
-        Ok(Run {
+impl OfficialTxRun {
+    fn read(self) -> Result<TxRun> {
+        let included = |(effect, gas)| anyhow::Ok(IncludedTx { effect: TxEffect::from_bytes(&hex::decode(effect)?)?, gas });
+        Ok(TxRun {
             result: self.result.map(included).transpose()?,
             failure: self.failure,
             ends: Vec::new(),
@@ -165,23 +167,23 @@ impl Written {
 ///
 /// # Errors
 /// At the first difference only, because later differences may follow from it.
-pub fn compare(ours: &[Run], official: &[Run]) -> Result<()> {
+pub fn compare(ours: &[TxRun], official: &[TxRun]) -> Result<()> {
     for (index, (ours, official)) in ours.iter().zip(official).enumerate() {
         ensure!(ours.result == official.result, "transaction {index} differs:\nhere {ours:?}\nofficially {official:?}");
     }
     Ok(())
 }
 
-fn run(block: &Block, tx: &Tx) -> Result<Run> {
+fn run(block: &BlockExecution, tx: &Tx) -> Result<TxRun> {
     let processor = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime));
     let (before, executed, after) = (processor()?, block.simulate(tx), processor()?);
-    let mut run = Run { result: None, failure: None, ends: Vec::new(), processor_us: (after - before).as_micros().try_into()? };
+    let mut run = TxRun { result: None, failure: None, ends: Vec::new(), processor_us: (after - before).as_micros().try_into()? };
     match executed {
         Ok(executed) => {
             run.ends = executed.calls.iter().map(|call| call.end).collect();
-            run.result = Some(Included { effect: executed.effect, gas: [executed.billed_gas, executed.total_gas] });
+            run.result = Some(IncludedTx { effect: executed.effect, gas: [executed.billed_gas, executed.total_gas] });
         }
-        Err(Left::Failed(failure)) => run.failure = Some(failure.to_string()),
+        Err(SkipReason::Failed(failure)) => run.failure = Some(failure.to_string()),
         Err(left) => return Err(left.into()),
     }
     Ok(run)

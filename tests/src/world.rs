@@ -12,22 +12,22 @@ use std::time::{Duration, Instant};
 use alloy::primitives::B256;
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use ollin_chaos::{History, Wake};
-use ollin_dev_l1::{Description, DevL1, Funded, Options, Profile, Prover};
+use ollin_chaos::{OutletHistory, Wake};
+use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, Options, Prover, RollupProfile};
 use ollin_schema::view::{ClusterStatus, DutyState};
 
-use crate::chain::{Chain, Landed};
-use crate::child::{Recipe, run};
+use crate::chain::{L1RollupReader, LandedCheckpoint};
+use crate::child::{ProcessSpec, run};
 use crate::clock::{SlotClock, now_ms};
-use crate::network::{self, Network};
+use crate::network::{self, VirtualNetwork};
 use crate::port;
-use crate::replica::{Ports, Replica};
+use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::wait::until;
 
 /// The admin key of every test replica. The replicas are configured with its hash only.
 pub(crate) const ADMIN_KEY: &str = "scenario-admin-key";
 /// The time allowed for a replica to start responding after it is started.
-const REPLICA_UP: Duration = Duration::from_secs(180);
+const REPLICA_START_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The interval between a leader's heartbeats, in milliseconds.
 const HEARTBEAT_MS: &str = "100";
@@ -36,7 +36,7 @@ const ELECTION_TIMEOUT_MS: &str = "300";
 
 /// The kind of a replica that is added to a test cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum TestReplicaKind {
     /// The replica is a full replica, which holds the keys.
     Full,
     /// The replica is a witness, which votes in Raft but holds no keys.
@@ -47,15 +47,15 @@ pub enum Part {
 #[derive(Debug)]
 pub struct World {
     /// The current replicas. This field comes first so that they are dropped, and so killed, before L1 stops.
-    replicas: Vec<Replica>,
+    replicas: Vec<ReplicaProcess>,
     /// The replicas that left the cluster or belonged to another cluster on the same L1. They have been killed, but the oracles
     /// still check their outlet records.
-    former: Vec<Replica>,
+    former: Vec<ReplicaProcess>,
     /// The simulated network, or `None` if all replicas are on the loopback address.
-    network: Option<Network>,
+    network: Option<VirtualNetwork>,
     l1: DevL1,
     clock: SlotClock,
-    chain: Chain,
+    chain: L1RollupReader,
     directory: PathBuf,
     ready_ms: u64,
     wakes: Vec<Wake>,
@@ -69,7 +69,7 @@ impl World {
     ///
     /// # Errors
     /// When a program is missing or does not come up in time.
-    pub async fn start(profile: Profile, prover: Prover, directory: &Path) -> Result<Self> {
+    pub async fn start(profile: RollupProfile, prover: Prover, directory: &Path) -> Result<Self> {
         let mut world = Self::start_following(profile, prover, directory).await?;
         world.create_cluster().await?;
         Ok(world)
@@ -80,8 +80,8 @@ impl World {
     ///
     /// # Errors
     /// As [`World::start`].
-    pub async fn start_following(profile: Profile, prover: Prover, directory: &Path) -> Result<Self> {
-        Self::start_on(None, Options { prover, funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
+    pub async fn start_following(profile: RollupProfile, prover: Prover, directory: &Path) -> Result<Self> {
+        Self::start_on(None, Options { prover, funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
     /// Starts a development L1 and a cluster with each replica in its own network namespace. The replicas share one outlet
@@ -89,9 +89,9 @@ impl World {
     ///
     /// # Errors
     /// When [`World::start`] would fail, or network namespaces are not available.
-    pub async fn start_apart(profile: Profile, directory: &Path, anchors: &Path) -> Result<Self> {
+    pub async fn start_in_namespaces(profile: RollupProfile, directory: &Path, anchors: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
-        let network = Network::start(directory, anchors)?;
+        let network = VirtualNetwork::start(directory, anchors)?;
         let options = Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(profile) };
         let mut world = Self::start_on(Some(network), options, directory).await?;
         world.create_cluster().await?;
@@ -103,8 +103,8 @@ impl World {
     ///
     /// # Errors
     /// As [`World::start`].
-    pub async fn start_with(program: &Path, profile: Profile, directory: &Path) -> Result<Self> {
-        let mut world = Self::laid_out(None, Options::new(profile), directory).await?;
+    pub async fn start_with(program: &Path, profile: RollupProfile, directory: &Path) -> Result<Self> {
+        let mut world = Self::prepare(None, Options::new(profile), directory).await?;
         for replica in &mut world.replicas {
             replica.set_program(program.to_owned());
             replica.start()?;
@@ -118,26 +118,26 @@ impl World {
     ///
     /// # Errors
     /// As [`World::start`].
-    pub async fn unstarted(profile: Profile, directory: &Path) -> Result<Self> {
-        Self::laid_out(None, Options { funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
+    pub async fn unstarted(profile: RollupProfile, directory: &Path) -> Result<Self> {
+        Self::prepare(None, Options { funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
-    async fn start_on(network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
-        let mut world = Self::laid_out(network, options, directory).await?;
+    async fn start_on(network: Option<VirtualNetwork>, options: Options, directory: &Path) -> Result<Self> {
+        let mut world = Self::prepare(network, options, directory).await?;
         for replica in &mut world.replicas {
             replica.start()?;
         }
         Ok(world)
     }
 
-    async fn laid_out(mut network: Option<Network>, options: Options, directory: &Path) -> Result<Self> {
+    async fn prepare(mut network: Option<VirtualNetwork>, options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
         let facts = l1.info();
         let clock = SlotClock::of(facts);
-        let chain = Chain::new(facts, clock)?;
+        let chain = L1RollupReader::new(facts, clock)?;
         let ready_ms = now_ms();
-        let replicas = lay_out(facts, directory, network.as_mut()).await?;
+        let replicas = prepare_replicas(facts, directory, network.as_mut()).await?;
         let directory = directory.to_owned();
         let (former, wakes, created) = (Vec::new(), Vec::new(), serde_json::Value::Null);
         Ok(Self {
@@ -161,7 +161,7 @@ impl World {
     }
 
     /// Returns the development L1's contract addresses, account keys and timing parameters.
-    pub fn facts(&self) -> &Description {
+    pub fn l1_info(&self) -> &DevL1Info {
         self.l1.info()
     }
 
@@ -171,7 +171,7 @@ impl World {
     }
 
     /// Returns the client that reads the rollup's checkpoints from L1.
-    pub const fn chain(&self) -> &Chain {
+    pub const fn chain(&self) -> &L1RollupReader {
         &self.chain
     }
 
@@ -189,12 +189,12 @@ impl World {
     ///
     /// # Errors
     /// When the replicas do not run in their own network namespaces.
-    pub fn network(&self) -> Result<&Network> {
+    pub fn network(&self) -> Result<&VirtualNetwork> {
         self.network.as_ref().context("the replicas of this world are on one host")
     }
 
     /// Returns the cluster's current replicas.
-    pub fn replicas(&self) -> &[Replica] {
+    pub fn replicas(&self) -> &[ReplicaProcess] {
         &self.replicas
     }
 
@@ -202,7 +202,7 @@ impl World {
     ///
     /// # Errors
     /// When there is no such replica.
-    pub fn replica(&self, id: u64) -> Result<&Replica> {
+    pub fn replica(&self, id: u64) -> Result<&ReplicaProcess> {
         self.replicas.iter().find(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))
     }
 
@@ -210,7 +210,7 @@ impl World {
     ///
     /// # Errors
     /// When there is no such replica.
-    pub fn replica_mut(&mut self, id: u64) -> Result<&mut Replica> {
+    pub fn replica_mut(&mut self, id: u64) -> Result<&mut ReplicaProcess> {
         self.replicas.iter_mut().find(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))
     }
 
@@ -218,10 +218,10 @@ impl World {
     ///
     /// # Errors
     /// When `ollin cluster certificates --extend` fails.
-    pub async fn lay_out_replica(&mut self, id: u64, part: Part) -> Result<()> {
+    pub async fn prepare_replica(&mut self, id: u64, part: TestReplicaKind) -> Result<()> {
         let ports = port::free(4)?;
         let host = host_of(id, self.network.as_mut()).await?;
-        let ports = Ports { host, public: ports[0], admin: ports[1], p2p: ports[2], cluster: ports[3] };
+        let ports = ReplicaPorts { host, public: ports[0], admin: ports[1], p2p: ports[2], cluster: ports[3] };
         let cluster = self.directory.join("cluster");
         let arguments = [
             "cluster".to_owned(),
@@ -229,22 +229,22 @@ impl World {
             "--extend".into(),
             "--out".into(),
             cluster.display().to_string(),
-            if part == Part::Witness { "--witness" } else { "--replica" }.into(),
+            if part == TestReplicaKind::Witness { "--witness" } else { "--replica" }.into(),
             format!("{id}={host}:{}", ports.cluster),
         ];
         let log = self.directory.join(format!("certificates-{id}.log"));
         let (status, output) = run(command("cluster certificates", &arguments, log)?, Duration::from_secs(30)).await?;
         ensure!(status.success(), "ollin cluster certificates --extend: {status}\n{output}");
-        let mut environment = shared_environment(self.facts(), &self.directory.join("keystore.json"), self.network.as_ref());
-        if part == Part::Witness {
+        let mut environment = shared_environment(self.l1_info(), &self.directory.join("keystore.json"), self.network.as_ref());
+        if part == TestReplicaKind::Witness {
             // A witness needs neither keys nor access to L1.
             for name in ["KEY_STORE_DIRECTORY", "ETHEREUM_HOSTS", "BLOB_FILE_STORE_URLS", "REGISTRY_CONTRACT_ADDRESS"] {
                 environment.remove(name);
             }
             environment.insert("OLLIN_WITNESS".to_owned(), "true".to_owned());
         }
-        let replica = member(id, &self.directory, ports, &environment)?;
-        self.replicas.push(apart(replica, &self.directory, self.network.as_ref())?);
+        let replica = prepare_member(id, &self.directory, ports, &environment)?;
+        self.replicas.push(in_namespace(replica, &self.directory, self.network.as_ref())?);
         Ok(())
     }
 
@@ -253,7 +253,7 @@ impl World {
     ///
     /// # Errors
     /// When there is no such replica, or it cannot be killed.
-    pub fn dismiss(&mut self, id: u64) -> Result<()> {
+    pub fn remove_replica(&mut self, id: u64) -> Result<()> {
         let at =
             self.replicas.iter().position(|replica| replica.id() == id).with_context(|| format!("there is no replica {id}"))?;
         let mut replica = self.replicas.remove(at);
@@ -310,8 +310,10 @@ impl World {
     ///
     /// # Errors
     /// When there is no such leader within `patience`.
-    pub async fn acting(&self, except: Option<u64>, patience: Duration) -> Result<(u64, u64)> {
-        let id = until("an active leader", patience, || self.active_except(except)).await.map_err(|fault| self.explain(fault))?;
+    pub async fn wait_for_leader(&self, except: Option<u64>, patience: Duration) -> Result<(u64, u64)> {
+        let id = until("an active leader", patience, || self.active_except(except))
+            .await
+            .map_err(|fault| self.with_log_tails(fault))?;
         Ok((id, now_ms()))
     }
 
@@ -320,13 +322,13 @@ impl World {
     ///
     /// # Errors
     /// When a replica has exited, or a wait exceeds `patience`.
-    pub async fn settled(&mut self, patience: Duration) -> Result<u64> {
+    pub async fn wait_until_settled(&mut self, patience: Duration) -> Result<u64> {
         for index in 0..self.replicas.len() {
             self.supervise(self.replicas[index].id())?;
         }
-        let (leader, _) = self.acting(None, patience).await?;
+        let (leader, _) = self.wait_for_leader(None, patience).await?;
         for replica in &self.replicas {
-            self.caught_up(replica.id(), patience).await?;
+            self.wait_until_caught_up(replica.id(), patience).await?;
         }
         Ok(leader)
     }
@@ -335,21 +337,21 @@ impl World {
     ///
     /// # Errors
     /// When the replica does not catch up within `patience`.
-    pub async fn caught_up(&self, id: u64, patience: Duration) -> Result<()> {
+    pub async fn wait_until_caught_up(&self, id: u64, patience: Duration) -> Result<()> {
         let look = || async {
             let own = self.replica(id).ok()?.status().await?;
             let leader = self.replica(own.leader?.get()).ok()?.status().await?;
             let active = leader.replica.duty_state == DutyState::Active;
             (active && own.log.applied? >= leader.log.committed?).then_some(())
         };
-        until(format!("replica {id} caught up"), patience, look).await.map_err(|fault| self.explain(fault))
+        until(format!("replica {id} caught up"), patience, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Waits until replica `id` has halted or exited with a message that contains `words`, and returns that message.
     ///
     /// # Errors
     /// When this does not happen within `patience`.
-    pub async fn refuses(&mut self, id: u64, words: &str, patience: Duration) -> Result<String> {
+    pub async fn wait_for_halt(&mut self, id: u64, words: &str, patience: Duration) -> Result<String> {
         let replica = self.replica_mut(id)?;
         let admin = replica.admin().clone();
         let look = || {
@@ -365,7 +367,7 @@ impl World {
             }
         };
         let said = until(format!("replica {id} to take no part or to end, and to name '{words}'"), patience, look).await;
-        said.map_err(|fault| self.explain(fault))
+        said.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Moves a stopped replica's store aside with `ollin cluster discard`, as the manual describes.
@@ -376,7 +378,8 @@ impl World {
         let directory = self.replica(id)?.directory();
         let data = directory.join("data").display().to_string();
         let words = ["cluster", "discard", "--json", "--data-directory", &data, "--confirm", &id.to_string()].map(Into::into);
-        let (status, said) = run(command("cluster discard", &words, directory.join("discard.log"))?, REPLICA_UP).await?;
+        let (status, said) =
+            run(command("cluster discard", &words, directory.join("discard.log"))?, REPLICA_START_TIMEOUT).await?;
         let done = last_json(&said).is_some_and(|answer| answer.get("aside").is_some());
         ensure!(status.success() && done, "ollin cluster discard: {status}, {said}");
         Ok(())
@@ -398,9 +401,9 @@ impl World {
     /// When the replica does not start or catch up in time.
     pub async fn restart(&mut self, id: u64) -> Result<()> {
         self.replica_mut(id)?.start()?;
-        let deadline = Instant::now() + REPLICA_UP;
+        let deadline = Instant::now() + REPLICA_START_TIMEOUT;
         loop {
-            match self.caught_up(id, Duration::from_secs(2)).await {
+            match self.wait_until_caught_up(id, Duration::from_secs(2)).await {
                 Err(_) if Instant::now() < deadline => self.supervise(id)?,
                 waited => return waited,
             }
@@ -454,7 +457,7 @@ impl World {
     ///
     /// # Errors
     /// When L1 stops producing blocks.
-    pub async fn slot_over(&self, slot: u64) -> Result<()> {
+    pub async fn wait_for_slot_end(&self, slot: u64) -> Result<()> {
         let end = self.clock.slot_end(slot);
         let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let look = || async { self.chain.head_timestamp().await.ok().filter(|now| *now >= end).map(|_| ()) };
@@ -465,7 +468,7 @@ impl World {
     ///
     /// # Errors
     /// When L1 stops producing blocks.
-    pub async fn landed_or_over(&self, slot: u64) -> Result<Option<Landed>> {
+    pub async fn wait_for_slot_result(&self, slot: u64) -> Result<Option<LandedCheckpoint>> {
         let end = self.clock.slot_end(slot);
         let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let searched_head = AtomicU64::new(0);
@@ -485,18 +488,18 @@ impl World {
     ///
     /// # Errors
     /// When no checkpoint is published within about six slots.
-    pub async fn first_landed(&self) -> Result<Landed> {
+    pub async fn wait_for_first_checkpoint(&self) -> Result<LandedCheckpoint> {
         let look = || async { self.chain.landed().await.ok()?.into_values().next() };
         let patience = self.clock.slots(6) + Duration::from_secs(20);
-        until("the first checkpoint on L1", patience, look).await.map_err(|fault| self.explain(fault))
+        until("the first checkpoint on L1", patience, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Reads the outlet records of all current and former replicas into one history.
     ///
     /// # Errors
     /// When a file cannot be read or contains a malformed line.
-    pub fn outlets(&self) -> Result<History> {
-        let mut history = History::default();
+    pub fn outlets(&self) -> Result<OutletHistory> {
+        let mut history = OutletHistory::default();
         for path in self.outlet_paths() {
             match std::fs::read(&path) {
                 Ok(bytes) => history.add_record(&path.display().to_string(), &bytes)?,
@@ -509,7 +512,7 @@ impl World {
 
     /// Returns the paths of the outlet records of all current and former replicas.
     pub fn outlet_paths(&self) -> BTreeSet<PathBuf> {
-        self.former.iter().chain(&self.replicas).map(Replica::outlet_path).collect()
+        self.former.iter().chain(&self.replicas).map(ReplicaProcess::outlet_path).collect()
     }
 
     /// Prepares three more replicas in the subdirectory `name`, without starting them. They are for a second cluster with the
@@ -517,10 +520,10 @@ impl World {
     ///
     /// # Errors
     /// When their directories, certificates or keystore cannot be written.
-    pub async fn another_cluster(&mut self, name: &str) -> Result<Vec<Replica>> {
+    pub async fn prepare_another_cluster(&mut self, name: &str) -> Result<Vec<ReplicaProcess>> {
         let directory = self.directory.join(name);
         std::fs::create_dir_all(&directory)?;
-        let replicas = lay_out(self.l1.info(), &directory, None).await?;
+        let replicas = prepare_replicas(self.l1.info(), &directory, None).await?;
         Ok(replicas)
     }
 
@@ -535,7 +538,7 @@ impl World {
     }
 
     /// Returns the replicas that left the cluster or belonged to another cluster on the same L1.
-    pub fn former(&self) -> &[Replica] {
+    pub fn former(&self) -> &[ReplicaProcess] {
         &self.former
     }
 
@@ -543,7 +546,7 @@ impl World {
     ///
     /// # Errors
     /// When a replica cannot be killed.
-    pub fn follow_with(&mut self, replicas: Vec<Replica>) -> Result<()> {
+    pub fn replace_cluster(&mut self, replicas: Vec<ReplicaProcess>) -> Result<()> {
         for replica in &mut self.replicas {
             replica.kill()?;
         }
@@ -556,7 +559,7 @@ impl World {
     ///
     /// # Errors
     /// When a replica cannot be killed.
-    pub fn lay_aside(&mut self, mut replicas: Vec<Replica>) -> Result<()> {
+    pub fn retire_replicas(&mut self, mut replicas: Vec<ReplicaProcess>) -> Result<()> {
         for replica in &mut replicas {
             replica.kill()?;
         }
@@ -569,17 +572,17 @@ impl World {
     ///
     /// # Errors
     /// When the command does not finish in time.
-    pub async fn ollin(&self, replica: &Replica, name: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
+    pub async fn ollin(&self, replica: &ReplicaProcess, name: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", replica.admin().url(), "--api-key-file", &key_file];
         let arguments: Vec<String> = arguments.iter().chain(&at).map(|word| (*word).to_owned()).collect();
         let log = self.directory.join(format!("{name}.log"));
-        let (status, output) = run(command(name, &arguments, log)?, REPLICA_UP).await?;
+        let (status, output) = run(command(name, &arguments, log)?, REPLICA_START_TIMEOUT).await?;
         Ok((status.code(), output))
     }
 
     /// Records for the oracles that a paused replica was resumed.
-    pub fn woke(&mut self, wake: Wake) {
+    pub fn record_wake(&mut self, wake: Wake) {
         self.wakes.push(wake);
     }
 
@@ -611,7 +614,7 @@ impl World {
         Ok(())
     }
 
-    fn explain(&self, fault: crate::wait::NotInTime) -> anyhow::Error {
+    fn with_log_tails(&self, fault: crate::wait::WaitTimeout) -> anyhow::Error {
         anyhow::Error::new(fault).context(self.log_tails(6))
     }
 
@@ -628,7 +631,7 @@ impl World {
             }
             Some(())
         };
-        until("every replica's admin port", REPLICA_UP, up).await.map_err(|fault| self.explain(fault))?;
+        until("every replica's admin port", REPLICA_START_TIMEOUT, up).await.map_err(|fault| self.with_log_tails(fault))?;
         let key_file = self.directory.join("admin-key");
         std::fs::write(&key_file, ADMIN_KEY)?;
         let arguments = [
@@ -641,7 +644,7 @@ impl World {
             key_file.display().to_string(),
         ];
         let log = self.directory.join("create.log");
-        let (status, output) = run(command("cluster create", &arguments, log)?, REPLICA_UP).await?;
+        let (status, output) = run(command("cluster create", &arguments, log)?, REPLICA_START_TIMEOUT).await?;
         ensure!(status.success(), "ollin cluster create: {status}\n{output}\n{}", self.log_tails(10));
         let start = output.find('{').with_context(|| format!("ollin cluster create --json printed {output:?}"))?;
         self.created = serde_json::from_str(&output[start..]).context("what ollin cluster create printed")?;
@@ -671,8 +674,8 @@ pub fn last_json(output: &str) -> Option<serde_json::Value> {
 ///
 /// # Errors
 /// When `ollin` was not built.
-pub fn command(name: &str, arguments: &[String], log: PathBuf) -> Result<Recipe> {
-    Ok(Recipe {
+pub fn command(name: &str, arguments: &[String], log: PathBuf) -> Result<ProcessSpec> {
+    Ok(ProcessSpec {
         name: format!("ollin {name}"),
         program: program("ollin")?,
         arguments: arguments.iter().map(Into::into).collect(),
@@ -682,12 +685,16 @@ pub fn command(name: &str, arguments: &[String], log: PathBuf) -> Result<Recipe>
 }
 
 /// Writes the certificates, keystore and directories for three replicas, without starting them.
-async fn lay_out(facts: &Description, directory: &Path, mut network: Option<&mut Network>) -> Result<Vec<Replica>> {
+async fn prepare_replicas(
+    facts: &DevL1Info,
+    directory: &Path,
+    mut network: Option<&mut VirtualNetwork>,
+) -> Result<Vec<ReplicaProcess>> {
     let free = port::free(12)?;
     let mut ports = Vec::new();
     for (id, chunk) in (1..).zip(free.chunks_exact(4)) {
         let host = host_of(id, network.as_deref_mut()).await?;
-        ports.push(Ports { host, public: chunk[0], admin: chunk[1], p2p: chunk[2], cluster: chunk[3] });
+        ports.push(ReplicaPorts { host, public: chunk[0], admin: chunk[1], p2p: chunk[2], cluster: chunk[3] });
     }
     let cluster = directory.join("cluster");
     let mut arguments = vec!["cluster".to_owned(), "certificates".into(), "--out".into(), cluster.display().to_string()];
@@ -702,36 +709,47 @@ async fn lay_out(facts: &Description, directory: &Path, mut network: Option<&mut
     write_keystore(facts, facts.validators.len(), &keystore)?;
     let network = network.as_deref();
     let environment = shared_environment(facts, &keystore, network);
-    let members = (1..).zip(&ports).map(|(id, ports)| apart(member(id, directory, *ports, &environment)?, directory, network));
+    let members = (1..)
+        .zip(&ports)
+        .map(|(id, ports)| in_namespace(prepare_member(id, directory, *ports, &environment)?, directory, network));
     members.collect()
 }
 
 /// Returns a replica's IP address. With a simulated network, first creates the replica's namespace if needed.
-async fn host_of(id: u64, network: Option<&mut Network>) -> Result<Ipv4Addr> {
+async fn host_of(id: u64, network: Option<&mut VirtualNetwork>) -> Result<Ipv4Addr> {
     let Some(network) = network else { return Ok(Ipv4Addr::LOCALHOST) };
-    network.host(id).await?;
-    Network::address(id)
+    network.add_host(id).await?;
+    VirtualNetwork::address(id)
 }
 
 /// Configures a replica to run in its own network namespace. Without a simulated network, returns the replica unchanged.
-fn apart(mut replica: Replica, directory: &Path, network: Option<&Network>) -> Result<Replica> {
+fn in_namespace(mut replica: ReplicaProcess, directory: &Path, network: Option<&VirtualNetwork>) -> Result<ReplicaProcess> {
     let Some(network) = network else { return Ok(replica) };
-    replica.set("OLLIN_OUTLET_RECORD", directory.join("outlets.jsonl").display().to_string());
-    replica.set("OLLIN_SNAPSHOT_EVERY", network::SNAPSHOT_EVERY.to_string());
-    replica.set("OLLIN_ANCHOR_DIRECTORY", network.anchors(replica.id())?.display().to_string());
+    replica.set_env("OLLIN_OUTLET_RECORD", directory.join("outlets.jsonl").display().to_string());
+    replica.set_env("OLLIN_SNAPSHOT_EVERY", network::SNAPSHOT_EVERY.to_string());
+    replica.set_env("OLLIN_ANCHOR_DIRECTORY", network.anchors(replica.id())?.display().to_string());
     let prefix = network.prefix(replica.id())?;
     Ok(replica.with_prefix(prefix))
 }
 
 /// Prepares a replica that uses the certificates in the `cluster` subdirectory of `directory`.
-pub(crate) fn member(id: u64, directory: &Path, ports: Ports, environment: &BTreeMap<String, String>) -> Result<Replica> {
-    let mut replica = Replica::new(&program("ollin")?, id, directory, ports, environment)?.with_admin_key(ADMIN_KEY);
-    replica.set("OLLIN_CLUSTER_DIRECTORY", directory.join("cluster").join(format!("replica-{id}")).display().to_string());
+pub(crate) fn prepare_member(
+    id: u64,
+    directory: &Path,
+    ports: ReplicaPorts,
+    environment: &BTreeMap<String, String>,
+) -> Result<ReplicaProcess> {
+    let mut replica = ReplicaProcess::new(&program("ollin")?, id, directory, ports, environment)?.with_admin_key(ADMIN_KEY);
+    replica.set_env("OLLIN_CLUSTER_DIRECTORY", directory.join("cluster").join(format!("replica-{id}")).display().to_string());
     Ok(replica)
 }
 
 /// Returns the environment variables that all replicas share.
-pub(crate) fn shared_environment(facts: &Description, keystore: &Path, network: Option<&Network>) -> BTreeMap<String, String> {
+pub(crate) fn shared_environment(
+    facts: &DevL1Info,
+    keystore: &Path,
+    network: Option<&VirtualNetwork>,
+) -> BTreeMap<String, String> {
     // The development L1 reports loopback URLs. A replica in its own network namespace must use L1's address on the bridge
     // instead.
     let seen = |url: &dyn std::fmt::Display| match network {
@@ -749,7 +767,7 @@ pub(crate) fn shared_environment(facts: &Description, keystore: &Path, network: 
         ("BLOB_FILE_STORE_URLS", seen(&facts.blob_url)),
         ("SEQ_BUILD_CHECKPOINT_IF_EMPTY", "true".to_owned()),
         ("SEQ_MIN_TX_PER_BLOCK", "0".to_owned()),
-        ("TEST_ACCOUNTS", (facts.funded == Funded::TestAccounts).to_string()),
+        ("TEST_ACCOUNTS", (facts.funded == FundedAccounts::TestAccounts).to_string()),
         ("P2P_MIN_TX_POOL_AGE_MS", "0".to_owned()),
         ("AZTEC_ADMIN_API_KEY_HASH", admin_key_hash()),
         ("RUST_BACKTRACE", "1".to_owned()),
@@ -767,13 +785,13 @@ fn admin_key_hash() -> String {
     alloy::hex::encode(Sha256::digest(ADMIN_KEY))
 }
 
-fn write_keystore(facts: &Description, count: usize, path: &Path) -> Result<()> {
+fn write_keystore(facts: &DevL1Info, count: usize, path: &Path) -> Result<()> {
     std::fs::write(path, keystore_json(facts, count)?)?;
     Ok(std::fs::set_permissions(path, Permissions::from_mode(0o600))?)
 }
 
 /// Returns a keystore as JSON, with the first `count` attesters of the development L1 and a separate publisher account.
-fn keystore_json(facts: &Description, count: usize) -> Result<String> {
+fn keystore_json(facts: &DevL1Info, count: usize) -> Result<String> {
     let publisher = facts.publisher_keys.first().context("the development L1 names no publisher account")?;
     let attesters: Vec<B256> = facts.validators.iter().take(count).map(|account| account.private_key).collect();
     let coinbase = facts.validators.first().context("the development L1 names no validator")?.address;

@@ -22,24 +22,24 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use self::messages::{StatusResponse, TxnRequest, TxnResponse};
-use super::Server;
+use super::ServerProcess;
 use crate::fleet::free_ports;
-use crate::order::{Load, Timed};
-use crate::proxy::Proxy;
+use crate::proxy::DelayProxy;
+use crate::request::{CallLatencies, Load};
 
 const NODES: usize = 3;
-const UP: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running etcd cluster of three nodes, with a client connection to its leader.
 pub(crate) struct Etcd {
-    _nodes: Vec<Server>,
-    _proxies: Vec<Proxy>,
+    _nodes: Vec<ServerProcess>,
+    _proxies: Vec<DelayProxy>,
     runtime: Runtime,
-    client: Client,
+    client: EtcdClient,
 }
 
 #[derive(Clone)]
-struct Client {
+struct EtcdClient {
     send: SendRequest<Full<Bytes>>,
     authority: String,
     next: Arc<AtomicU64>,
@@ -60,7 +60,7 @@ impl Etcd {
             if round_trip.is_zero() {
                 peers.push(format!("http://{behind}"));
             } else {
-                let proxy = Proxy::start(0, behind, round_trip / 2)?;
+                let proxy = DelayProxy::start(0, behind, round_trip / 2)?;
                 peers.push(format!("http://{}", proxy.address()));
                 proxies.push(proxy);
             }
@@ -79,15 +79,15 @@ impl Etcd {
                 .args(["--initial-cluster-state", "new", "--logger", "zap", "--log-level", "error"])
                 .args(["--heartbeat-interval", "100", "--election-timeout", "1000"]);
             let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
-            nodes.push(Server { child: child.context("etcd: install etcd-server")? });
+            nodes.push(ServerProcess { child: child.context("etcd: install etcd-server")? });
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-        let client = runtime.block_on(leader(client_ports, value_bytes))?;
+        let client = runtime.block_on(connect_to_leader(client_ports, value_bytes))?;
         Ok(Self { _nodes: nodes, _proxies: proxies, runtime, client })
     }
 
     /// Runs a load test against etcd. All callers share one connection, as they do in etcd's own client.
-    pub(crate) fn load(&self, load: Load) -> Result<Timed> {
+    pub(crate) fn load(&self, load: Load) -> Result<CallLatencies> {
         self.runtime.block_on(async {
             let started = Instant::now();
             let until = started + Duration::from_millis(load.millis);
@@ -96,7 +96,7 @@ impl Etcd {
                 let client = self.client.clone();
                 callers.spawn(async move { client.claim_until(until).await });
             }
-            let mut timed = Timed::default();
+            let mut timed = CallLatencies::default();
             while let Some(caller) = callers.join_next().await {
                 timed.claim_us.extend(caller??);
             }
@@ -108,21 +108,21 @@ impl Etcd {
 }
 
 /// Polls the nodes until one of them is the leader, and returns a client connected to that node.
-async fn leader(ports: &[u16], value_bytes: usize) -> Result<Client> {
-    let until = Instant::now() + UP;
+async fn connect_to_leader(ports: &[u16], value_bytes: usize) -> Result<EtcdClient> {
+    let until = Instant::now() + ELECTION_TIMEOUT;
     while Instant::now() < until {
         for port in ports {
-            let Ok(client) = Client::connect(*port, value_bytes).await else { continue };
+            let Ok(client) = EtcdClient::connect(*port, value_bytes).await else { continue };
             if client.leads().await.unwrap_or(false) {
                 return Ok(client);
             }
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    bail!("etcd has no leader after {} s", UP.as_secs())
+    bail!("etcd has no leader after {} s", ELECTION_TIMEOUT.as_secs())
 }
 
-impl Client {
+impl EtcdClient {
     async fn connect(port: u16, value_bytes: usize) -> Result<Self> {
         let authority = format!("127.0.0.1:{port}");
         let stream = TcpStream::connect(&authority).await?;

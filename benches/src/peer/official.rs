@@ -11,32 +11,32 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Server;
-use crate::order::{Load, Timed};
+use super::ServerProcess;
+use crate::request::{CallLatencies, Load};
 
 /// The database, and with it the instance of the official signer, that a load test uses.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Database {
+pub(crate) enum SignerInstance {
     Alone,
     WithStandby,
-    /// The signer that [`Official::add`] created with this index.
+    /// The signer that [`OfficialSignerProcess::add`] created with this index.
     Added(usize),
 }
 
 /// The Node.js process that runs one official signer for each database.
-pub(crate) struct Official {
-    _process: Server,
-    orders: ChildStdin,
-    answers: BufReader<ChildStdout>,
+pub(crate) struct OfficialSignerProcess {
+    _process: ServerProcess,
+    requests: ChildStdin,
+    responses: BufReader<ChildStdout>,
 }
 
 #[derive(Deserialize)]
-struct Spent {
+struct SignerLatencies {
     spent_us: Vec<u32>,
     elapsed_us: u64,
 }
 
-impl Official {
+impl OfficialSignerProcess {
     /// Starts the process, which creates the signer's tables and a signer for each of the two databases in `urls`. `modules` is
     /// the `node_modules` directory that the `official-node` setup script installed.
     pub(crate) fn start(directory: &Path, driver: &Path, modules: &Path, urls: [String; 2]) -> Result<Self> {
@@ -48,7 +48,7 @@ impl Official {
         let mut child = spawned.with_context(|| format!("{}: run deploy/setup/official-node", node.display()))?;
         let orders = child.stdin.take().context("its standard input")?;
         let answers = BufReader::new(child.stdout.take().context("its standard output")?);
-        let mut this = Self { _process: Server { child }, orders, answers };
+        let mut this = Self { _process: ServerProcess { child }, requests: orders, responses: answers };
         let ready = this.line()?;
         ensure!(ready.trim() == "ready", "the official signer began with {ready:?}");
         Ok(this)
@@ -56,40 +56,41 @@ impl Official {
 
     fn line(&mut self) -> Result<String> {
         let mut line = String::new();
-        self.answers.read_line(&mut line)?;
+        self.responses.read_line(&mut line)?;
         ensure!(!line.is_empty(), "the official signer has ended: see official.log");
         Ok(line)
     }
 
     /// Makes every later duty a block proposal in the current slot of `chain`, which an Ollin cluster requires.
     pub(crate) fn use_chain(&mut self, chain: &Value) -> Result<()> {
-        writeln!(self.orders, "{}", json!({ "chain": chain }))?;
+        writeln!(self.requests, "{}", json!({ "chain": chain }))?;
         self.line().map(drop)
     }
 
     /// Creates another signer with the given official `settings`. If they include a `signerUrl`, every signature comes from that
     /// remote signer.
-    pub(crate) fn add(&mut self, settings: &Value) -> Result<Database> {
-        writeln!(self.orders, "{}", json!({ "settings": settings }))?;
-        Ok(Database::Added(self.line()?.trim().parse()?))
+    pub(crate) fn add(&mut self, settings: &Value) -> Result<SignerInstance> {
+        writeln!(self.requests, "{}", json!({ "settings": settings }))?;
+        Ok(SignerInstance::Added(self.line()?.trim().parse()?))
     }
 
     /// Runs a load test of `signWithProtection`. All callers are in one process, as they are in the official node.
-    pub(crate) fn load(&mut self, database: Database, load: Load) -> Result<Timed> {
+    pub(crate) fn load(&mut self, database: SignerInstance, load: Load) -> Result<CallLatencies> {
         self.load_with_pauses(database, load, Duration::ZERO)
     }
 
     /// Runs a load test in which each caller waits for `pause` after every duty. The pause does not count towards the duty's
     /// latency.
-    pub(crate) fn load_with_pauses(&mut self, database: Database, load: Load, pause: Duration) -> Result<Timed> {
+    pub(crate) fn load_with_pauses(&mut self, database: SignerInstance, load: Load, pause: Duration) -> Result<CallLatencies> {
         let at = match database {
-            Database::Alone => 0,
-            Database::WithStandby => 1,
-            Database::Added(at) => at,
+            SignerInstance::Alone => 0,
+            SignerInstance::WithStandby => 1,
+            SignerInstance::Added(at) => at,
         };
         let order = json!({ "database": at, "callers": load.callers, "millis": load.millis, "pause": pause.as_millis() });
-        writeln!(self.orders, "{order}")?;
-        let Spent { spent_us, elapsed_us } = serde_json::from_str(&self.line()?).context("the official signer's answer")?;
-        Ok(Timed { total_us: spent_us.clone(), claim_us: spent_us, elapsed_us })
+        writeln!(self.requests, "{order}")?;
+        let SignerLatencies { spent_us, elapsed_us } =
+            serde_json::from_str(&self.line()?).context("the official signer's answer")?;
+        Ok(CallLatencies { total_us: spent_us.clone(), claim_us: spent_us, elapsed_us })
     }
 }

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use ollin_tests::postgres::Postgres;
+use ollin_tests::postgres::PostgresServer;
 
-use crate::proxy::Proxy;
+use crate::proxy::DelayProxy;
 
 /// A PostgreSQL primary, optionally with a synchronous standby that must flush each commit before the commit returns.
 pub(crate) struct SignerDatabase {
-    primary: Postgres,
-    _standby: Option<Postgres>,
+    primary: PostgresServer,
+    _standby: Option<PostgresServer>,
 }
 
 impl SignerDatabase {
@@ -20,7 +20,7 @@ impl SignerDatabase {
     pub(crate) fn start(directory: &Path, with_standby: bool) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-            let primary = Postgres::start_durable(directory).await?;
+            let primary = PostgresServer::start_durable(directory).await?;
             let standby = if with_standby { Some(primary.add_synchronous_standby().await?) } else { None };
             Ok(Self { primary, _standby: standby })
         })
@@ -30,7 +30,7 @@ impl SignerDatabase {
     pub(crate) fn url(&self, round_trip: Duration) -> Result<String> {
         let mut port = self.primary.access("postgres").database_port;
         if !round_trip.is_zero() {
-            port = Proxy::start(0, (Ipv4Addr::LOCALHOST, port).into(), round_trip / 2)?.address().port();
+            port = DelayProxy::start(0, (Ipv4Addr::LOCALHOST, port).into(), round_trip / 2)?.address().port();
         }
         Ok(format!("postgresql://postgres@127.0.0.1:{port}/postgres"))
     }

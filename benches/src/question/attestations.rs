@@ -10,19 +10,19 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
-use ollin_dev_l1::{Description, Profile};
+use ollin_dev_l1::{DevL1Info, RollupProfile};
 use ollin_protocol::gossip::{ConsensusMessage, SigningDomain, unwrap_message};
 use ollin_protocol::signature::recover;
-use ollin_tests::failpoint::Point;
-use ollin_tests::peering::{Listener, OUR_KEYS, Peering, Side, bundle_signed_ms, proposer};
+use ollin_tests::failpoint::Failpoint;
+use ollin_tests::peering::{HarnessPeer, KeyOwner, MixedCommittee, OUR_KEYS, bundle_signed_ms, proposer};
 use ollin_tests::traffic;
 use ollin_tests::world::World;
 use serde_json::json;
 
 use crate::process::memory;
-use crate::report::{Section, ms, ratio};
+use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The number of transactions in a full block.
 const FULL_BLOCK: usize = 32;
@@ -30,10 +30,10 @@ const FULL_BLOCK: usize = 32;
 const SLOTS: u64 = 5;
 const KILLS: u64 = 3;
 /// The time allowed for the replicas to elect a leader and catch up.
-const SETTLED: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The delays of one slot's attestations, in microseconds after its checkpoint proposal.
-struct Round {
+struct SlotDelays {
     slot: u64,
     /// The number of transactions in the slot's only block.
     transactions: usize,
@@ -42,8 +42,8 @@ struct Round {
     delays_us: Option<(u64, u64)>,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut section = Section::new("attestations");
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut section = ReportSection::new("attestations");
     if setting.peers.is_none() {
         section.line("Nothing is measured without official validators.");
         return Ok(section);
@@ -54,18 +54,18 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-async fn measure(setting: &Setting, section: &mut Section) -> Result<()> {
-    let mut world = World::unstarted(Profile::Committee, &setting.at("attestations")).await?;
-    let peering = Peering::start(&mut world, 2, &[], &[]).await?;
-    world.settled(SETTLED).await?;
+async fn measure(setting: &BenchSettings, section: &mut ReportSection) -> Result<()> {
+    let mut world = World::unstarted(RollupProfile::Committee, &setting.path("attestations")).await?;
+    let peering = MixedCommittee::start(&mut world, 2, &[], &[]).await?;
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
     peering.join_mesh(&world).await?;
     let mut listener = listen_to_all(&world, &peering).await?;
 
-    section.line(format!("Medians of {} slots.", setting.times(SLOTS)));
+    section.line(format!("Medians of {} slots.", setting.repetitions(SLOTS)));
     section.head(["from the proposal to the attestation, median ms", "Ollin", "official validator", "times faster"]);
     for (name, size) in [("an empty block", 0), ("32 transfers", FULL_BLOCK)] {
         let (ours, theirs): (Vec<u64>, Vec<u64>) =
-            delays(&world, &mut listener, size, setting.times(SLOTS)).await?.into_iter().unzip();
+            delays(&world, &mut listener, size, setting.repetitions(SLOTS)).await?.into_iter().unzip();
         let (ours, theirs) = median(ours).zip(median(theirs)).context("no slot was measured")?;
         section.row([name.to_owned(), ms(ours), ms(theirs), ratio(theirs, ours)]);
     }
@@ -75,7 +75,7 @@ async fn measure(setting: &Setting, section: &mut Section) -> Result<()> {
     let theirs = largest_peak_mib(peering.validators.iter().map(|(official, _)| official.pid()))?;
     section.line(format!("\nPeak resident memory: {ours} MiB for a replica, {theirs} MiB for an official validator."));
     let mut recoveries = Vec::new();
-    for _ in 0..setting.times(KILLS) {
+    for _ in 0..setting.repetitions(KILLS) {
         recoveries.push(kill_while_collecting(&mut world, &peering).await?.to_string());
     }
     section.line(format!(
@@ -90,28 +90,28 @@ async fn measure(setting: &Setting, section: &mut Section) -> Result<()> {
     world.stop().await
 }
 
-async fn listen_to_all(world: &World, peering: &Peering) -> Result<Listener> {
-    let mut records: Vec<_> = peering.validators.iter().map(|(_, identity)| identity.record(world.facts())).collect();
+async fn listen_to_all(world: &World, peering: &MixedCommittee) -> Result<HarnessPeer> {
+    let mut records: Vec<_> = peering.validators.iter().map(|(_, identity)| identity.record(world.l1_info())).collect();
     for replica in world.replicas() {
         records.push(replica.public().call::<String>("node_getEncodedEnr", json!([])).await?.parse()?);
     }
-    Listener::join(world.facts(), records).await
+    HarnessPeer::join(world.l1_info(), records).await
 }
 
 /// Returns the attestation delays of `count` slots in which an official validator proposed a block of `size` transactions. The
 /// first such slot is a warm-up and is discarded.
-async fn delays(world: &World, listener: &mut Listener, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
+async fn delays(world: &World, listener: &mut HarnessPeer, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
     let mut measured = Vec::new();
     for _ in 0..8 * count {
-        let round = tokio::time::timeout(world.clock().slots(8), next_round(world.facts(), listener)).await;
+        let round = tokio::time::timeout(world.clock().slots(8), next_round(world.l1_info(), listener)).await;
         let round = round.with_context(|| format!("no slot got its four attestations\n{}", world.log_tails(8)))??;
         println!("slot {}: {} transactions, microseconds {:?}", round.slot, round.transactions, round.delays_us);
         measured.extend(round.delays_us.filter(|_| round.transactions == size));
         if u64::try_from(measured.len())? > count {
             return Ok(measured.split_off(1));
         }
-        if proposer(world, round.slot + 1).await?.0 == Side::Official {
-            let txs: Vec<_> = (0..size).map(|_| traffic::made(world, |_| ())).collect();
+        if proposer(world, round.slot + 1).await?.0 == KeyOwner::Official {
+            let txs: Vec<_> = (0..size).map(|_| traffic::build_tx(world, |_| ())).collect();
             try_join_all(
                 txs.iter().zip(world.replicas().iter().cycle()).map(|(tx, replica)| traffic::send(replica.public(), tx)),
             )
@@ -122,8 +122,8 @@ async fn delays(world: &World, listener: &mut Listener, size: usize, count: u64)
 }
 
 /// Waits until the proposal and all four attestations of one slot have arrived, and returns the attestations' delays.
-async fn next_round(facts: &Description, listener: &mut Listener) -> Result<Round> {
-    let domain = SigningDomain::of_version_4(facts.chain_id, facts.rollup);
+async fn next_round(facts: &DevL1Info, listener: &mut HarnessPeer) -> Result<SlotDelays> {
+    let domain = SigningDomain::v4(facts.chain_id, facts.rollup);
     let is_ours = |attester: &Address| facts.validators[..OUR_KEYS].iter().any(|account| account.address == *attester);
     let mut proposals = BTreeMap::new();
     let mut attestations: BTreeMap<u64, BTreeMap<Address, Instant>> = BTreeMap::new();
@@ -153,20 +153,20 @@ async fn next_round(facts: &Description, listener: &mut Listener) -> Result<Roun
                 u64::try_from(times.map(|(_, at)| at.saturating_duration_since(proposed_at)).max()?.as_micros()).ok()
             };
             let delays_us = delay_us(true).zip(delay_us(false)).filter(|_| !is_ours(&proposer));
-            return Ok(Round { slot, transactions, delays_us });
+            return Ok(SlotDelays { slot, transactions, delays_us });
         }
     }
 }
 
 /// Kills the leader while it waits for attestations, and returns the milliseconds until its successor has signed the bundle.
-async fn kill_while_collecting(world: &mut World, peering: &Peering) -> Result<u64> {
+async fn kill_while_collecting(world: &mut World, peering: &MixedCommittee) -> Result<u64> {
     peering.connect(world).await?;
-    let leader = world.settled(SETTLED).await?;
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let failpoints = world.replica(leader)?.failpoints().clone();
-    failpoints.arm(Point::Collecting)?;
-    let slot = failpoints.reached(Point::Collecting, world.clock().slots(24)).await?.slot;
+    failpoints.arm(Failpoint::Collecting)?;
+    let slot = failpoints.wait_for_hit(Failpoint::Collecting, world.clock().slots(24)).await?.slot;
     let killed_ms = world.kill(leader)?;
-    ensure!(world.landed_or_over(slot).await?.is_some(), "slot {slot} was lost with its leader\n{}", world.log_tails(8));
+    ensure!(world.wait_for_slot_result(slot).await?.is_some(), "slot {slot} was lost with its leader\n{}", world.log_tails(8));
     failpoints.clear()?;
     world.restart(leader).await?;
     Ok(bundle_signed_ms(world, slot)?.saturating_sub(killed_ms))

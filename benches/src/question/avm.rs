@@ -3,23 +3,23 @@
 
 use alloy_primitives::{U256, hex};
 use anyhow::{Context, Result, ensure};
-use ollin_avm::{Assembler, End, Halt, Opcode, Tag};
+use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag};
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_pair;
 use ollin_tests::workload::made::{Call, call, deploy, deploy_at, endless, returning, transaction};
-use ollin_tests::workload::{GENERATOR_Y, Run, Workload, compare};
+use ollin_tests::workload::{GENERATOR_Y, TxRun, Workload, compare};
 use serde_json::Value;
 
-use crate::report::{Section, ms, ratio};
+use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The shortest time of the official simulator that is reported, in microseconds. The time of an empty call is subtracted from
 /// each measurement, and a smaller remainder is only noise.
-const MEASURABLE_US: u64 = 1_000;
+const MIN_MEASURABLE_US: u64 = 1_000;
 
 /// The names of compiled hash functions that spend nearly all their time executing opcodes.
-const HEAVY: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
+const HASH_FUNCTIONS: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
 
 /// The first of the AVM memory addresses that [`operands`] initialises. Each constant below with a plural name is the start of 25
 /// consecutive cells.
@@ -39,48 +39,53 @@ const LANES: u16 = 75;
 const INTEGERS: u16 = 100;
 const OUT: u16 = 200;
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut workload = Workload::default();
     let empty = deploy(&mut workload.contracts, &returning(|code| code));
     let token = include_str!("../../../node/protocol/fixtures/avm-token.json");
-    let [constructor, mint, transfer] = recorded(&mut workload, token, ["constructor", "mint_to_public", "transfer_in_public"])?;
+    let [constructor, mint, transfer] =
+        deploy_recorded(&mut workload, token, ["constructor", "mint_to_public", "transfer_in_public"])?;
     let mut calls = vec![call(empty, &[]), mint, transfer];
     let names = ["nothing", "a token's mint", "a token's transfer"];
-    calls.extend(recorded(&mut workload, include_str!("../../../node/protocol/fixtures/avm-gadgets.json"), HEAVY)?);
+    calls.extend(deploy_recorded(
+        &mut workload,
+        include_str!("../../../node/protocol/fixtures/avm-gadgets.json"),
+        HASH_FUNCTIONS,
+    )?);
     let compiled = calls.len();
-    calls.extend(Opcode::all().map(|opcode| call(repeating(&mut workload, opcode, empty), &[])));
+    calls.extend(Opcode::all().map(|opcode| call(deploy_repeating(&mut workload, opcode, empty), &[])));
     let rounds = std::iter::repeat_n(&calls, setting.rounds()).flatten();
     let all = (0..).zip(std::iter::once(&constructor).chain(rounds));
     workload.transactions = all.map(|(seed, call)| transaction(seed, &[], std::slice::from_ref(call), None)).collect();
 
-    let ours = workload.ours(&setting.at("ours"))?;
+    let ours = workload.run_with_ollin(&setting.path("ours"))?;
     for (index, run) in ours.iter().take(1 + calls.len()).enumerate() {
-        let expected = if index <= compiled { End::Returned } else { End::Halted(Halt::OutOfGas) };
+        let expected = if index <= compiled { CallEnd::Returned } else { CallEnd::Halted(ExceptionalHalt::OutOfGas) };
         ensure!(run.ends == [expected], "call {index} does not measure what it should: {run:?}");
     }
-    let official = setting.peers.as_ref().map(|_| workload.official(&setting.at("official"))).transpose()?;
+    let official = setting.peers.as_ref().map(|_| workload.run_with_official(&setting.path("official"))).transpose()?;
     official.iter().try_for_each(|official| compare(&ours, official))?;
-    let spent = |runs: &[Run], row: usize| {
+    let spent = |runs: &[TxRun], row: usize| {
         median(runs[1 + row..].iter().step_by(calls.len()).map(|run| run.processor_us).collect()).unwrap_or(0)
     };
 
-    let mut section = Section::new("avm");
+    let mut section = ReportSection::new("avm");
     section.head(["a transaction of", "Ollin, ms", "official with its tree work, ms"]);
     for (row, name) in names.into_iter().enumerate() {
         let (own, theirs) = (spent(&ours, row), official.as_ref().map_or_else(|| "-".to_owned(), |runs| ms(spent(runs, row))));
         section.row([name.to_owned(), ms(own), theirs]);
     }
-    let net = |runs: &[Run], row| spent(runs, row).saturating_sub(spent(runs, 0));
+    let net = |runs: &[TxRun], row| spent(runs, row).saturating_sub(spent(runs, 0));
     let compared = |name: String, row: usize| {
         let (own, theirs) = (net(&ours, row), official.as_deref().map(|runs| net(runs, row)));
         let beside = |show: &dyn Fn(u64) -> String| theirs.map_or_else(|| "-".to_owned(), show);
-        if theirs.is_some_and(|theirs| theirs < MEASURABLE_US) {
+        if theirs.is_some_and(|theirs| theirs < MIN_MEASURABLE_US) {
             return [name, ms(own), "not measurable".to_owned(), "-".to_owned()];
         }
         [name, ms(own), beside(&ms), beside(&|theirs| ratio(theirs, own))]
     };
     section.head(["a call of", "Ollin, ms", "official, ms", "times faster"]);
-    for (row, name) in (names.len()..).zip(HEAVY) {
+    for (row, name) in (names.len()..).zip(HASH_FUNCTIONS) {
         section.row(compared(name.to_owned(), row));
     }
     section.line("\n<details><summary>Each opcode</summary>");
@@ -93,7 +98,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
 }
 
 /// Deploys the first contract of the test vector file `vectors`, and returns the calls of `functions` that the file records.
-fn recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
+fn deploy_recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
     let vectors: Value = serde_json::from_str(vectors)?;
     let code: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-bytecode.json"))?;
     let field = |value: &Value| anyhow::Ok(Fr::from_u256(serde_json::from_value(value.clone())?)?);
@@ -114,7 +119,7 @@ fn recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [
 
 /// Deploys a contract that repeats `opcode` on large operands, and returns its address. An opcode that ends the call, or whose
 /// uses per transaction are limited, is repeated in nested calls.
-fn repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
+fn deploy_repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
     let limits = [
         (Opcode::EmitNoteHash, 64),
         (Opcode::EmitNullifier, 63),
@@ -129,7 +134,7 @@ fn repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
     let mut inner = operands(callee);
     (0..times).fold(&mut inner, |code, _| instruction(code, opcode)).op(Opcode::Revert, &[ZERO, OUT]);
     let inner = deploy(&mut workload.contracts, &inner.bytecode);
-    repeating(workload, Opcode::Call, inner)
+    deploy_repeating(workload, Opcode::Call, inner)
 }
 
 fn operands(callee: Fr) -> Assembler {

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::fleet::{Fleet, Shape};
-use crate::order::Order;
-use crate::process::written;
+use crate::fleet::{Fleet, FleetConfig};
+use crate::process::bytes_written;
 use crate::replica::payload_bytes;
-use crate::report::Section;
+use crate::report::ReportSection;
+use crate::request::BenchRequest;
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The number of slots claimed in each round.
 const SLOTS: u64 = 50;
@@ -18,20 +18,20 @@ const ATTESTERS: u64 = 500;
 
 /// The bytes that a cluster has sent between replicas and written to disk up to the time `at`.
 #[derive(Clone, Copy)]
-struct Totals {
+struct ByteTotals {
     at: Instant,
     carried: u64,
     written: u64,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut fleet = Fleet::start(&setting.at("bytes"), Shape { counted: true, ..Shape::default() })?;
-    let leader = fleet.settled()?;
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut fleet = Fleet::start(&setting.path("bytes"), FleetConfig { counts_bytes: true, ..FleetConfig::default() })?;
+    let leader = fleet.wait_until_settled()?;
     // // Measure the heartbeat traffic of an idle cluster first, so that it can be subtracted.
     let before = totals(&mut fleet)?;
-    std::thread::sleep(Duration::from_secs(setting.times(5)));
+    std::thread::sleep(Duration::from_secs(setting.repetitions(5)));
     let idle = totals(&mut fleet)?;
-    let mut section = Section::new("bytes");
+    let mut section = ReportSection::new("bytes");
     section
         .line(format!("The payload of an attestation: {} bytes. Signs of life without a duty are taken off.", payload_bytes()));
     section.head(["", "on the wire, a duty", "written by each replica, a duty"]);
@@ -42,12 +42,12 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
             let duties = if one_by_one {
                 u64::try_from(fleet.load(leader, setting.load(1))?.claim_us.len())?
             } else {
-                let slots = setting.times(SLOTS);
-                fleet.ask(leader, &Order::History { slots, keep: false })?;
+                let slots = setting.repetitions(SLOTS);
+                fleet.request(leader, &BenchRequest::History { slots, keep: false })?;
                 slots * ATTESTERS
             };
             let to = totals(&mut fleet)?;
-            let wire = (to.carried - from.carried).saturating_sub(share(
+            let wire = (to.carried - from.carried).saturating_sub(idle_bytes_during(
                 idle.carried - before.carried,
                 idle.at - before.at,
                 to.at - from.at,
@@ -70,15 +70,15 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
 }
 
 /// Returns the bytes that an idle cluster sends during `span`, given that it sent `idle` bytes during `measured`.
-fn share(idle: u64, measured: Duration, span: Duration) -> u64 {
+fn idle_bytes_during(idle: u64, measured: Duration, span: Duration) -> u64 {
     let parts = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     idle.saturating_mul(parts(span)).checked_div(parts(measured)).unwrap_or(0)
 }
 
-fn totals(fleet: &mut Fleet) -> Result<Totals> {
+fn totals(fleet: &mut Fleet) -> Result<ByteTotals> {
     let mut all = 0;
     for id in fleet.ids() {
-        all += written(fleet.pid(id)?)?;
+        all += bytes_written(fleet.pid(id)?)?;
     }
-    Ok(Totals { at: Instant::now(), carried: fleet.carried(), written: all })
+    Ok(ByteTotals { at: Instant::now(), carried: fleet.bytes_forwarded(), written: all })
 }

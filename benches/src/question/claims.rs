@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::fleet::{Fleet, Shape};
-use crate::floor::Floor;
-use crate::order::Load;
-use crate::peer::Database;
-use crate::report::{Section, ms};
+use crate::fleet::{Fleet, FleetConfig};
+use crate::lower_bound::LatencyLowerBound;
+use crate::peer::SignerInstance;
+use crate::report::{ReportSection, ms};
+use crate::request::Load;
 use crate::rounds::{Rounds, load};
-use crate::setting::{CALLERS, Setting};
+use crate::setting::{BenchSettings, CALLERS};
 
 const OURS: &str = "ollin, 3 replicas";
 const UNSIGNED: &str = "ollin, 3 replicas (no signature)";
@@ -20,14 +20,14 @@ const ETCD: &str = "etcd, 3 nodes (no signature)";
 const OFFICIAL: &str = "official signer, PostgreSQL alone";
 const STANDBY: &str = "official signer, one synchronous standby";
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut rounds = Rounds::default();
     {
-        let mut fleet = Fleet::start(&setting.at("three"), Shape::default())?;
+        let mut fleet = Fleet::start(&setting.path("three"), FleetConfig::default())?;
         let etcd = setting.etcd("etcd", Duration::ZERO)?;
         let mut official = setting.official("postgres", Duration::ZERO)?;
         for _ in 0..setting.rounds() {
-            rounds.floor(Floor::measure(&setting.directory, Duration::ZERO, Duration::ZERO)?);
+            rounds.floor(LatencyLowerBound::measure(&setting.directory, Duration::ZERO, Duration::ZERO)?);
             for callers in CALLERS {
                 let asked = setting.load(callers);
                 rounds.add(OURS, callers, &load(&mut fleet, asked)?)?;
@@ -36,13 +36,13 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
                     rounds.add(ETCD, callers, &etcd.load(asked)?)?;
                 }
                 if let Some(official) = &mut official {
-                    rounds.add(OFFICIAL, callers, &official.signer.load(Database::Alone, asked)?)?;
-                    rounds.add(STANDBY, callers, &official.signer.load(Database::WithStandby, asked)?)?;
+                    rounds.add(OFFICIAL, callers, &official.signer.load(SignerInstance::Alone, asked)?)?;
+                    rounds.add(STANDBY, callers, &official.signer.load(SignerInstance::WithStandby, asked)?)?;
                 }
             }
         }
     }
-    let mut five = Fleet::start(&setting.at("five"), Shape { replicas: 5, ..Shape::default() })?;
+    let mut five = Fleet::start(&setting.path("five"), FleetConfig { replicas: 5, ..FleetConfig::default() })?;
     for _ in 0..setting.rounds() {
         for callers in CALLERS {
             rounds.add(FIVE, callers, &load(&mut five, setting.load(callers))?)?;
@@ -52,8 +52,8 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     section(&rounds)
 }
 
-fn section(rounds: &Rounds) -> Result<Section> {
-    let mut section = Section::new("claims");
+fn section(rounds: &Rounds) -> Result<ReportSection> {
+    let mut section = ReportSection::new("claims");
     let floor = rounds.median_floor()?;
     section.line(format!(
         "Floor: one fdatasync {} ms + one round trip {} ms = {} ms.",

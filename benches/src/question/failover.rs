@@ -9,50 +9,50 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 
-use crate::fleet::{Fleet, Shape};
-use crate::order::{Answer, Order};
-use crate::plot::{Labels, Line, svg};
-use crate::report::{Section, ms};
+use crate::fleet::{Fleet, FleetConfig};
+use crate::plot::{ChartLine, Labels, svg};
+use crate::report::{ReportSection, ms};
+use crate::request::{BenchRequest, BenchResponse};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 const TIMES: u64 = 100;
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut fleet = Fleet::start(&setting.at("failover"), Shape { attesters: 4, ..Shape::default() })?;
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut fleet = Fleet::start(&setting.path("failover"), FleetConfig { attesters: 4, ..FleetConfig::default() })?;
     let (mut killed, mut silent) = (Vec::new(), Vec::new());
-    for turn in 0..setting.times(TIMES) {
-        killed.push(strike(&mut fleet, Signal::SIGKILL, turn)?);
-        silent.push(strike(&mut fleet, Signal::SIGSTOP, turn)?);
+    for turn in 0..setting.repetitions(TIMES) {
+        killed.push(measure_failover(&mut fleet, Signal::SIGKILL, turn)?);
+        silent.push(measure_failover(&mut fleet, Signal::SIGSTOP, turn)?);
     }
     section(killed, silent)
 }
 
 /// Sends `signal` to the leader, and returns the microseconds until the next grant. Restarts the old leader afterwards.
-fn strike(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64> {
-    let old = fleet.settled()?;
+fn measure_failover(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64> {
+    let old = fleet.wait_until_settled()?;
     let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != old).collect();
     for id in &others {
-        fleet.tell(*id, &Order::Succeed { old })?;
+        fleet.send(*id, &BenchRequest::Succeed { old })?;
     }
     // // Vary the moment of the failure over two heartbeat intervals, in steps that do not line up with the heartbeats.
     std::thread::sleep(Duration::from_micros(turn * 7_919 % 60_000));
     let struck = Instant::now();
     fleet.signal(old, signal)?;
     let mut took = None;
-    for (id, answered, answer) in fleet.answers(&others)? {
-        let Answer::Succeed { leads } = answer else { bail!("replica {id} answered {answer:?}") };
+    for (id, answered, answer) in fleet.receive_from_all(&others)? {
+        let BenchResponse::Succeed { leads } = answer else { bail!("replica {id} answered {answer:?}") };
         if leads {
             took = Some(answered.duration_since(struck));
         }
     }
-    fleet.bury(old)?;
-    fleet.revive(old)?;
+    fleet.kill(old)?;
+    fleet.restart(old)?;
     Ok(u64::try_from(took.context("nobody took over")?.as_micros())?)
 }
 
-fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<Section> {
-    let mut section = Section::new("failover");
+fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<ReportSection> {
+    let mut section = ReportSection::new("failover");
     killed.sort_unstable();
     silent.sort_unstable();
     section.head(["leader", "median, ms", "p90", "longest", "of"]);
@@ -64,7 +64,7 @@ fn section(mut killed: Vec<u64>, mut silent: Vec<u64>) -> Result<Section> {
     }
     let labels = Labels { title: "From a leader's death to the next grant", x: "ms", y: "% of the deaths" };
     let lines = [("killed", &killed), ("silent", &silent)];
-    let lines = lines.map(|(name, times)| Line { name: name.to_owned(), points: distribution(times) });
+    let lines = lines.map(|(name, times)| ChartLine { name: name.to_owned(), points: distribution(times) });
     section.plot("benchmarks-failover.svg", svg(&labels, &lines)?);
     Ok(section)
 }

@@ -4,21 +4,21 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::fleet::{Fleet, Shape};
-use crate::process::{memory, processor};
-use crate::report::Section;
+use crate::fleet::{Fleet, FleetConfig};
+use crate::process::{cpu_time, memory};
+use crate::report::ReportSection;
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The length of each round, in seconds.
 const SECONDS: u64 = 3;
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut fleet = Fleet::start(&setting.at("footprint"), Shape::default())?;
-    let leader = fleet.settled()?;
-    let mut section = Section::new("footprint");
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut fleet = Fleet::start(&setting.path("footprint"), FleetConfig::default())?;
+    let leader = fleet.wait_until_settled()?;
+    let mut section = ReportSection::new("footprint");
     section.head(["", "replica", "resident, MiB", "at most, MiB", "of a core"]);
-    let seconds = setting.times(SECONDS);
+    let seconds = setting.repetitions(SECONDS);
     let rounds = setting.rounds();
     observe(&mut fleet, (leader, rounds), "idle", &mut section, |_| {
         std::thread::sleep(Duration::from_secs(seconds));
@@ -27,7 +27,7 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     observe(&mut fleet, (leader, rounds), "500 attesters, one slot a second", &mut section, |fleet| {
         let started = Instant::now();
         for second in 1..=seconds {
-            fleet.slot(leader, 500)?;
+            fleet.sign_slot(leader, 500)?;
             std::thread::sleep((started + Duration::from_secs(second)).saturating_duration_since(Instant::now()));
         }
         Ok(())
@@ -43,19 +43,19 @@ fn observe(
     fleet: &mut Fleet,
     (leader, rounds): (u64, usize),
     what: &str,
-    section: &mut Section,
+    section: &mut ReportSection,
     work: impl Fn(&mut Fleet) -> Result<()>,
 ) -> Result<()> {
     let ids = fleet.ids();
     let pids = ids.iter().map(|id| fleet.pid(*id)).collect::<Result<Vec<_>>>()?;
     let mut per_mille: Vec<Vec<u64>> = vec![Vec::new(); ids.len()];
     for _ in 0..rounds {
-        let before = pids.iter().map(|pid| processor(*pid)).collect::<Result<Vec<_>>>()?;
+        let before = pids.iter().map(|pid| cpu_time(*pid)).collect::<Result<Vec<_>>>()?;
         let started = Instant::now();
         work(fleet)?;
         let span = started.elapsed().as_millis();
         for ((pid, before), per_mille) in pids.iter().zip(before).zip(&mut per_mille) {
-            let worked = processor(*pid)?.saturating_sub(before).as_millis();
+            let worked = cpu_time(*pid)?.saturating_sub(before).as_millis();
             per_mille.push(u64::try_from(worked.saturating_mul(1000).checked_div(span).unwrap_or(0))?);
         }
     }

@@ -4,28 +4,29 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::fleet::{Fleet, Shape};
-use crate::floor::Floor;
-use crate::report::{Section, ms, ratio};
+use crate::fleet::{Fleet, FleetConfig};
+use crate::lower_bound::LatencyLowerBound;
+use crate::report::{ReportSection, ms, ratio};
 use crate::rounds::{Rounds, load};
-use crate::setting::{CALLERS, Setting};
+use crate::setting::{BenchSettings, CALLERS};
 
 const ADDED: Duration = Duration::from_millis(1);
 const OURS: &str = "ollin, 3 replicas";
 const FIVE: &str = "ollin, 5 replicas";
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut section = Section::new("fsync");
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut section = ReportSection::new("fsync");
     let mut rounds = Rounds::default();
-    let mut fleet = Fleet::start(&setting.at("slow"), Shape { sync_delay: ADDED, ..Shape::default() })?;
+    let mut fleet = Fleet::start(&setting.path("slow"), FleetConfig { sync_delay: ADDED, ..FleetConfig::default() })?;
     for _ in 0..setting.rounds() {
-        rounds.floor(Floor::measure(&setting.directory, Duration::ZERO, ADDED)?);
+        rounds.floor(LatencyLowerBound::measure(&setting.directory, Duration::ZERO, ADDED)?);
         for callers in CALLERS {
             rounds.add(OURS, callers, &load(&mut fleet, setting.load(callers))?)?;
         }
     }
     drop(fleet);
-    let mut five = Fleet::start(&setting.at("slow-five"), Shape { replicas: 5, sync_delay: ADDED, ..Shape::default() })?;
+    let mut five =
+        Fleet::start(&setting.path("slow-five"), FleetConfig { replicas: 5, sync_delay: ADDED, ..FleetConfig::default() })?;
     for _ in 0..setting.rounds() {
         for callers in CALLERS {
             rounds.add(FIVE, callers, &load(&mut five, setting.load(callers))?)?;

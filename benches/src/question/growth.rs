@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt, stream};
-use ollin_dev_l1::{Profile, test_transaction};
+use ollin_dev_l1::{RollupProfile, test_transaction};
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_pair;
 use ollin_protocol::tx::{Padded, Tx};
-use ollin_tests::replica::Replica;
+use ollin_tests::replica::ReplicaProcess;
 use ollin_tests::wait::until_every;
 use ollin_tests::world::World;
 use ollin_tests::{contract, traffic};
 use serde_json::{Value, json};
 
 use crate::process::memory;
-use crate::report::{Section, ms, ratio};
+use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The archive's size in megabytes and the number of pending transactions, for the small run and for the large run.
 const SIZES: [(u64, u64); 2] = [(500, 1_000), (5_000, 10_000)];
@@ -35,22 +35,22 @@ const ADMISSIONS: u64 = 200;
 const WITNESSES: u64 = 1_000;
 /// The fee payer of all transfers. A single payer for the whole pool is the worst case for the pool's balance check.
 const PAYER: Fr = Fr::from_u64(1_000);
-const SETTLED: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Measured {
+struct GrowthResults {
     /// The median microseconds to admit a transaction, to build a block, and to answer a Merkle witness query.
     times_us: [u64; 3],
     peak_mib: u64,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let sizes = SIZES.map(|(megabytes, pending)| (setting.times(megabytes), setting.times(pending)));
+    let sizes = SIZES.map(|(megabytes, pending)| (setting.repetitions(megabytes), setting.repetitions(pending)));
     let (small, large) = (runtime.block_on(measure(setting, sizes[0]))?, runtime.block_on(measure(setting, sizes[1]))?);
 
-    let mut section = Section::new("growth");
+    let mut section = ReportSection::new("growth");
     let [small_head, large_head] = sizes.map(|(megabytes, pending)| format!("{megabytes} MB, {pending} pending"));
     section.head(["", &small_head, &large_head, "times as much"]);
     let names = ["admitting a transfer, ms".to_owned(), format!("building a block of {BLOCK}, ms"), "a witness, ms".to_owned()];
@@ -67,19 +67,19 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<Measured> {
-    let place = setting.at("growth");
-    let mut world = World::unstarted(Profile::Demo, &place).await?;
+async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> Result<GrowthResults> {
+    let place = setting.path("growth");
+    let mut world = World::unstarted(RollupProfile::Demo, &place).await?;
     start_with_archive(&mut world, megabytes).await?;
-    let leader = world.acting(None, SETTLED).await?.0;
-    let deposit = traffic::made_public(&world, &[], &[contract::deposit(PAYER, u128::MAX >> 1)]);
+    let leader = world.wait_for_leader(None, SETTLE_TIMEOUT).await?.0;
+    let deposit = traffic::build_public_tx(&world, &[], &[contract::deposit(PAYER, u128::MAX >> 1)]);
     traffic::slot_of(&world, traffic::send(world.replica(leader)?.public(), &deposit).await?).await?;
 
-    let (leader, template) = (world.replica(leader)?, test_transaction(world.facts().rollup_version, 0));
+    let (leader, template) = (world.replica(leader)?, test_transaction(world.l1_info().rollup_version, 0));
     let mut transfers = (1..).map(|number| transfer(&template, number));
     // // New blocks keep removing transfers from the pool, so send more until the pool has reached its target size.
     while let Some(lacking) = pending
-        .checked_sub(leader.public().patient().call("node_getPendingTxCount", json!([])).await?)
+        .checked_sub(leader.public().with_long_timeout().call("node_getPendingTxCount", json!([])).await?)
         .filter(|lacking| *lacking > 0)
     {
         println!("{megabytes} MB: sending {lacking} transfers");
@@ -89,19 +89,19 @@ async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<
     }
 
     let (mut admissions, mut witnesses) = (Vec::new(), Vec::new());
-    for tx in transfers.take(usize::try_from(setting.times(ADMISSIONS))?) {
+    for tx in transfers.take(usize::try_from(setting.repetitions(ADMISSIONS))?) {
         admissions.push(timed(traffic::send(leader.public(), &tx)).await?);
     }
-    for number in 0..setting.times(WITNESSES) {
+    for number in 0..setting.repetitions(WITNESSES) {
         let absent = json!(["latest", sha256_pair(Fr::ZERO, Fr::from_u64(number))]);
         witnesses.push(timed(leader.public().call::<Value>("node_getLowNullifierMembershipWitness", absent)).await?);
     }
     let blocks = next_blocks_us(&world, leader, if setting.smoke { 0 } else { usize::try_from(BLOCKS)? }).await?;
-    let peaks = world.replicas().iter().filter_map(Replica::child).map(|child| Ok(memory(child.pid())?.peak_kib / 1024));
+    let peaks = world.replicas().iter().filter_map(ReplicaProcess::child).map(|child| Ok(memory(child.pid())?.peak_kib / 1024));
     let peak_mib = peaks.collect::<Result<Vec<u64>>>()?.into_iter().max().context("no replica runs")?;
     world.stop().await?;
     std::fs::remove_dir_all(place)?;
-    Ok(Measured { times_us: [admissions, blocks, witnesses].map(|times| median(times).unwrap_or(0)), peak_mib })
+    Ok(GrowthResults { times_us: [admissions, blocks, witnesses].map(|times| median(times).unwrap_or(0)), peak_mib })
 }
 
 /// Creates the cluster, stops it before any transaction, adds `megabytes` of synthetic rows to the archives, and restarts the
@@ -109,12 +109,12 @@ async fn measure(setting: &Setting, (megabytes, pending): (u64, u64)) -> Result<
 async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     for id in 1..=3 {
         let replica = world.replica_mut(id)?;
-        replica.set("P2P_MAX_PENDING_TX_COUNT", "16384");
-        replica.set("SEQ_MAX_TX_PER_BLOCK", BLOCK.to_string());
+        replica.set_env("P2P_MAX_PENDING_TX_COUNT", "16384");
+        replica.set_env("SEQ_MAX_TX_PER_BLOCK", BLOCK.to_string());
         replica.start()?;
     }
     world.create_cluster().await?;
-    world.first_landed().await?;
+    world.wait_for_first_checkpoint().await?;
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
     let tables = made_up::write_tables(&world.directory().join("tables"), megabytes)?;
     for id in RUNNING {
@@ -140,7 +140,7 @@ fn transfer(template: &Tx, number: u64) -> Tx {
 
 /// Waits for `count` more blocks, and returns each block's build time in microseconds, from reading the pool to hashing the
 /// trees.
-async fn next_blocks_us(world: &World, leader: &Replica, count: usize) -> Result<Vec<u64>> {
+async fn next_blocks_us(world: &World, leader: &ReplicaProcess, count: usize) -> Result<Vec<u64>> {
     let all = || -> Vec<u64> {
         let log = std::fs::read_to_string(leader.log_path()).unwrap_or_default();
         let took_ms = |line: &str| line.split_once("took_ms=")?.1.split_whitespace().next()?.parse::<u64>().ok();

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use alloy_primitives::B256;
 use anyhow::{Context, Result};
-use ollin_dev_l1::Profile;
+use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
-use ollin_tests::drop_in::{Access, Cluster, Companion, Site, attester};
+use ollin_tests::drop_in::{CompanionProcess, DropInCluster, NodeAccess, TestChain, attester};
 use serde_json::json;
 
-use crate::order::Load;
-use crate::peer::{Database, Official};
-use crate::report::{Section, ms, ratio};
+use crate::peer::{OfficialSignerProcess, SignerInstance};
+use crate::report::{ReportSection, ms, ratio};
+use crate::request::Load;
 use crate::rounds::Rounds;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The pause between two duties of one caller. A real node's duties are at least this far apart, so with an idle timeout of 1 ms
 /// the node closes its connection after each duty.
@@ -32,7 +32,7 @@ const COMPANION: &str = "companion";
 struct Subject {
     keys: Keys,
     connection: &'static str,
-    database: Database,
+    database: SignerInstance,
 }
 
 /// The location of the attesters' keys: on the official node, or behind the replicas' signer port.
@@ -42,29 +42,29 @@ enum Keys {
     SignerPort,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
 }
 
-async fn measure(setting: &Setting) -> Result<Section> {
-    let mut section = Section::new("official-nodes");
+async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut section = ReportSection::new("official-nodes");
     let Some(mut official) = setting.official("postgres", Duration::ZERO)? else {
         section.line("Not measured: it needs the official signer.");
         return Ok(section);
     };
-    let site = Site::start(Profile::Failover, &setting.at("ours")).await?;
+    let site = TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?;
     let attesters: Vec<_> = (0..500).map(attester).collect();
-    let mut cluster = Cluster::lay_out(&site, "cluster", &attesters).await?;
+    let mut cluster = DropInCluster::prepare(&site, "cluster", &attesters).await?;
     for replica in &mut cluster.replicas {
-        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset(name));
+        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
     }
     cluster.start().await?;
-    site.reach(cluster.create(Family::V4, &attesters).await? + 1).await?;
+    site.wait_for_slot(cluster.create(Family::V4, &attesters).await? + 1).await?;
 
-    let direct = cluster.access("node-1", &Cluster::order(cluster.leader().await?));
-    let companion = Companion::start(&direct, &setting.at("companion")).await?;
+    let direct = cluster.access("node-1", &DropInCluster::ids_starting_with(cluster.leader().await?));
+    let companion = CompanionProcess::start(&direct, &setting.path("companion")).await?;
     let keys: Vec<B256> = attesters.iter().map(|account| account.private_key).collect();
     let (genesis, seconds) = (site.clock.genesis_time, site.clock.slot_duration);
     let chain = json!({"rollup": site.rollup.address, "genesis": genesis, "seconds": seconds, "keys": keys, "authority": direct.authority});
@@ -90,10 +90,10 @@ async fn measure(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-fn subjects(official: &mut Official, direct: &Access, companion: &Access) -> Result<Vec<Subject>> {
+fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion: &NodeAccess) -> Result<Vec<Subject>> {
     let mut subjects = vec![
-        Subject { keys: Keys::Node, connection: POSTGRES, database: Database::Alone },
-        Subject { keys: Keys::Node, connection: "PostgreSQL, one synchronous standby", database: Database::WithStandby },
+        Subject { keys: Keys::Node, connection: POSTGRES, database: SignerInstance::Alone },
+        Subject { keys: Keys::Node, connection: "PostgreSQL, one synchronous standby", database: SignerInstance::WithStandby },
     ];
     for keys in [Keys::Node, Keys::SignerPort] {
         for (connection, access, idle_timeout_ms) in [(KEPT, direct, 600_000), (IDLE, direct, 1), (COMPANION, companion, 10_000)]
@@ -112,7 +112,7 @@ fn subjects(official: &mut Official, direct: &Access, companion: &Access) -> Res
     Ok(subjects)
 }
 
-fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut Section) -> Result<()> {
+fn tables(subjects: &[Subject], rounds: &Rounds, section: &mut ReportSection) -> Result<()> {
     let figures = |keys: Keys, connection, callers| {
         let name = keys.with(connection);
         rounds.median(&name, callers).with_context(|| format!("{name} was not measured"))

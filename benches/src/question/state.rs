@@ -12,53 +12,53 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::hash::sha256_pair;
 use ollin_protocol::units::CheckpointNumber;
-use ollin_world_state::{Sealed, WorldState, column_families, table_options};
+use ollin_world_state::{SealedBlock, WorldState, column_families, table_options};
 use rocksdb::{DB, Options, WriteBatch};
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 
-use crate::report::{Section, ms, ratio};
+use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The number of transactions in each block.
 const BLOCK: u64 = 22;
 
 /// The number of notes and nullifiers in one kind of test transaction.
-struct Shape {
+struct TransactionKind {
     name: &'static str,
     notes: usize,
     nullifiers: usize,
 }
 
-const SHAPES: [Shape; 2] = [
-    Shape { name: "2 notes, 3 nullifiers, 3 writes", notes: 2, nullifiers: 3 },
-    Shape { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64 },
+const SHAPES: [TransactionKind; 2] = [
+    TransactionKind { name: "2 notes, 3 nullifiers, 3 writes", notes: 2, nullifiers: 3 },
+    TransactionKind { name: "64 notes, 64 nullifiers, 3 writes", notes: 64, nullifiers: 64 },
 ];
 
 /// The build time and the sync time of each block, and the final archive root.
 #[derive(Deserialize)]
-struct Measured {
-    blocks: Vec<[Spent; 2]>,
+struct StateResults {
+    blocks: Vec<[WallAndCpuTime; 2]>,
     archive: Fr,
 }
 
 #[derive(Clone, Copy, Default, Deserialize)]
-struct Spent {
+struct WallAndCpuTime {
     wall_us: u64,
     processor_us: u64,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
-    let mut section = Section::new("state");
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
+    let mut section = ReportSection::new("state");
     section.head(["a transaction of", "work", "Ollin, ms", "official, ms", "times faster", "in processor time"]);
     for shape in &SHAPES {
-        let blocks = blocks(shape, setting.times(40));
+        let blocks = blocks(shape, setting.repetitions(40));
         let (ours, official) = (ours(setting, shape, &blocks)?, official(setting, &blocks)?);
         ensure!(official.as_ref().is_none_or(|official| official.archive == ours.archive), "the two have built different chains");
         for (index, work) in ["building", "syncing"].into_iter().enumerate() {
             let (own, theirs) = (ours.median(index), official.as_ref().map(|official| official.median(index)));
-            let beside = |show: &dyn Fn(Spent) -> String| theirs.map_or_else(|| "-".to_owned(), show);
+            let beside = |show: &dyn Fn(WallAndCpuTime) -> String| theirs.map_or_else(|| "-".to_owned(), show);
             section.row([
                 shape.name.to_owned(),
                 work.to_owned(),
@@ -72,16 +72,17 @@ pub(super) fn answer(setting: &Setting) -> Result<Section> {
     Ok(section)
 }
 
-impl Measured {
+impl StateResults {
     /// Returns the median time per transaction. `work` is 0 for building and 1 for syncing.
-    fn median(&self, work: usize) -> Spent {
-        let of =
-            |part: fn(Spent) -> u64| median(self.blocks.iter().map(|block| part(block[work])).collect()).unwrap_or(0) / BLOCK;
-        Spent { wall_us: of(|spent| spent.wall_us), processor_us: of(|spent| spent.processor_us) }
+    fn median(&self, work: usize) -> WallAndCpuTime {
+        let of = |part: fn(WallAndCpuTime) -> u64| {
+            median(self.blocks.iter().map(|block| part(block[work])).collect()).unwrap_or(0) / BLOCK
+        };
+        WallAndCpuTime { wall_us: of(|spent| spent.wall_us), processor_us: of(|spent| spent.processor_us) }
     }
 }
 
-fn blocks(shape: &Shape, count: u64) -> Vec<Vec<TxEffect>> {
+fn blocks(shape: &TransactionKind, count: u64) -> Vec<Vec<TxEffect>> {
     let mut fields = (0..).map(|index| sha256_pair(Fr::ZERO, Fr::from_u64(index)));
     let mut effect = || TxEffect {
         note_hashes: fields.by_ref().take(shape.notes).collect(),
@@ -92,11 +93,11 @@ fn blocks(shape: &Shape, count: u64) -> Vec<Vec<TxEffect>> {
     (0..count).map(|_| (0..BLOCK).map(|_| effect()).collect()).collect()
 }
 
-fn ours(setting: &Setting, shape: &Shape, blocks: &[Vec<TxEffect>]) -> Result<Measured> {
+fn ours(setting: &BenchSettings, shape: &TransactionKind, blocks: &[Vec<TxEffect>]) -> Result<StateResults> {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    let db = Arc::new(DB::open_cf_descriptors(&options, setting.at(shape.name), column_families(&table_options(32 << 20)))?);
+    let db = Arc::new(DB::open_cf_descriptors(&options, setting.path(shape.name), column_families(&table_options(32 << 20)))?);
     let state = WorldState::open(Arc::clone(&db), &Genesis::default())?;
     let (mut chain, mut spent) = (ChainState::genesis(), Vec::new());
     for (number, effects) in (1..).zip(blocks) {
@@ -118,38 +119,38 @@ fn ours(setting: &Setting, shape: &Shape, blocks: &[Vec<TxEffect>]) -> Result<Me
         chain = builder.finish()?.state;
         spent.push([building, syncing]);
     }
-    Ok(Measured { blocks: spent, archive: state.tip()?.state().archive.root })
+    Ok(StateResults { blocks: spent, archive: state.tip()?.state().archive.root })
 }
 
-fn sealed(state: &WorldState, effects: &[TxEffect]) -> Result<Sealed> {
+fn sealed(state: &WorldState, effects: &[TxEffect]) -> Result<SealedBlock> {
     let mut fork = state.fork()?;
     fork.begin_checkpoint(&[])?;
     effects.iter().try_for_each(|effect| fork.apply(effect))?;
     Ok(fork.seal()?)
 }
 
-fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, Spent)> {
+fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(T, WallAndCpuTime)> {
     let processor = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
     let (started, before) = (Instant::now(), processor()?);
     let done = work()?;
     Ok((
         done,
-        Spent {
+        WallAndCpuTime {
             wall_us: started.elapsed().as_micros().try_into()?,
             processor_us: (processor()? - before).as_micros().try_into()?,
         },
     ))
 }
 
-fn official(setting: &Setting, blocks: &[Vec<TxEffect>]) -> Result<Option<Measured>> {
+fn official(setting: &BenchSettings, blocks: &[Vec<TxEffect>]) -> Result<Option<StateResults>> {
     if setting.peers.is_none() {
         return Ok(None);
     }
-    let [script, input, output] = ["state.mjs", "effects.json", "measured.json"].map(|name| setting.at(name));
+    let [script, input, output] = ["state.mjs", "effects.json", "measured.json"].map(|name| setting.path(name));
     let bytes: Vec<Vec<_>> = blocks.iter().map(|block| block.iter().map(TxEffect::to_bytes).collect()).collect();
     std::fs::write(&script, include_str!("state.mjs"))?;
     std::fs::write(&input, serde_json::to_vec(&bytes)?)?;
-    let mut command = Command::new(ollin_tests::official::wrapper()?);
+    let mut command = Command::new(ollin_tests::official::launcher_path()?);
     command.arg("script").args([&script, &input, &output]).env("LOG_LEVEL", "error").env("TMPDIR", &setting.directory);
     ensure!(command.status()?.success(), "the official world state failed (above)");
     serde_json::from_slice(&std::fs::read(output)?).context("what the official world state measured")

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt, stream};
-use ollin_dev_l1::{Profile, test_transaction};
+use ollin_dev_l1::{RollupProfile, test_transaction};
 use ollin_protocol::tx::{Tx, TxHash};
-use ollin_tests::official::{Official, Peers};
+use ollin_tests::official::{OfficialNodeProcess, PeerDiscovery};
 use ollin_tests::peering::SUB_SLOTS;
 use ollin_tests::rpc::Rpc;
 use ollin_tests::traffic;
@@ -16,10 +16,10 @@ use ollin_tests::wait::until_every;
 use ollin_tests::world::World;
 use serde_json::{Value, json};
 
-use crate::process::processor_with_children;
-use crate::report::{Section, ms, ratio};
+use crate::process::cpu_time_with_children;
+use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
-use crate::setting::Setting;
+use crate::setting::BenchSettings;
 
 /// The number of transfers sent in the throughput test. A pool of the default size holds them all.
 const TRANSFERS: u64 = 900;
@@ -30,17 +30,17 @@ const SENDERS: usize = 6;
 /// The sequencer settings of the benchmark. They leave the protocol's gas limit and the timetable as the only limits on a block.
 const LIMITS: [(&str, &str); 3] = [SUB_SLOTS[0], SUB_SLOTS[1], ("SEQ_MAX_TX_PER_BLOCK", "1000")];
 /// The time allowed for all transfers to reach L1. The benchmark fails after that.
-const PATIENCE: Duration = Duration::from_secs(900);
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(900);
 /// The mana limit of one checkpoint on the development rollup.
 const MANA_LIMIT: u64 = 200_000_000;
 
 /// A replica or an official node to which the benchmark sends transactions.
-struct Node {
+struct MeasuredNode {
     rpc: Rpc,
     pid: u32,
 }
 
-struct Measured {
+struct ThroughputResults {
     to_proposed_us: u64,
     admitting_us: u64,
     /// The time from the first `sendTx` until the last transfer is on L1.
@@ -50,28 +50,29 @@ struct Measured {
     processor_us: Vec<u64>,
 }
 
-pub(super) fn answer(setting: &Setting) -> Result<Section> {
+pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(compare(setting))
 }
 
-async fn compare(setting: &Setting) -> Result<Section> {
-    let (count, mut world) = (setting.times(TRANSFERS), World::unstarted(Profile::Failover, &setting.at("cluster")).await?);
-    let slot_s = world.facts().slot_duration;
+async fn compare(setting: &BenchSettings) -> Result<ReportSection> {
+    let (count, mut world) =
+        (setting.repetitions(TRANSFERS), World::unstarted(RollupProfile::Failover, &setting.path("cluster")).await?);
+    let slot_s = world.l1_info().slot_duration;
     let nodes = start_cluster(&mut world).await?;
     let ours = measure(&world, &nodes, setting).await?;
     world.stop().await?;
     let theirs = if setting.peers.is_some() { Some(measure_official(setting).await?) } else { None };
 
     let most = MANA_LIMIT / u64::from(test_transaction(0, 0).data.gas_used.l2_gas);
-    let mut section = Section::new("throughput");
+    let mut section = ReportSection::new("throughput");
     section.line(format!(
         "{count} transfers. The mana limit allows {most} in a checkpoint, which is {} a second.",
         ratio(most, slot_s)
     ));
     section.head(["", "Ollin", "official sequencer"]);
-    let mut row = |name: &str, figure: &dyn Fn(&Measured) -> String| {
+    let mut row = |name: &str, figure: &dyn Fn(&ThroughputResults) -> String| {
         section.row([name.to_owned(), figure(&ours), theirs.as_ref().map_or_else(|| "-".to_owned(), figure)]);
     };
     row("admitted, a second", &|side| ratio(count * 1_000_000, side.admitting_us));
@@ -88,52 +89,59 @@ async fn compare(setting: &Setting) -> Result<Section> {
 }
 
 /// Starts the replicas, and returns them with the leader first.
-async fn start_cluster(world: &mut World) -> Result<Vec<Node>> {
+async fn start_cluster(world: &mut World) -> Result<Vec<MeasuredNode>> {
     for id in 1..=3 {
         let replica = world.replica_mut(id)?;
-        LIMITS.iter().for_each(|(name, value)| replica.set(name, *value));
+        LIMITS.iter().for_each(|(name, value)| replica.set_env(name, *value));
         replica.start()?;
     }
     world.create_cluster().await?;
-    let leader = world.settled(Duration::from_secs(60)).await?;
+    let leader = world.wait_until_settled(Duration::from_secs(60)).await?;
     let mut replicas: Vec<_> = world.replicas().iter().collect();
     replicas.sort_by_key(|replica| replica.id() != leader);
-    let nodes = replicas.into_iter().map(|replica| Some(Node { rpc: replica.public().patient(), pid: replica.child()?.pid() }));
+    let nodes = replicas
+        .into_iter()
+        .map(|replica| Some(MeasuredNode { rpc: replica.public().with_long_timeout(), pid: replica.child()?.pid() }));
     nodes.collect::<Option<_>>().context("a replica has ended")
 }
 
-async fn measure_official(setting: &Setting) -> Result<Measured> {
-    let world = World::unstarted(Profile::Failover, &setting.at("official")).await?;
-    let key = world.facts().validators.first().context("no validator")?.private_key.to_string();
+async fn measure_official(setting: &BenchSettings) -> Result<ThroughputResults> {
+    let world = World::unstarted(RollupProfile::Failover, &setting.path("official")).await?;
+    let key = world.l1_info().validators.first().context("no validator")?.private_key.to_string();
     let settings = LIMITS.into_iter().chain([("VALIDATOR_PRIVATE_KEYS", key.as_str())]);
     let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let official = Official::validator(world.facts(), &world.directory().join("node"), settings, Peers::None).await?;
-    let measured = measure(&world, &[Node { rpc: official.rpc(), pid: official.pid() }], setting).await?;
+    let official =
+        OfficialNodeProcess::validator(world.l1_info(), &world.directory().join("node"), settings, PeerDiscovery::None).await?;
+    let measured = measure(&world, &[MeasuredNode { rpc: official.rpc(), pid: official.pid() }], setting).await?;
     drop(official);
     world.stop().await.map(|()| measured)
 }
 
-async fn measure(world: &World, nodes: &[Node], setting: &Setting) -> Result<Measured> {
-    let count = setting.times(TRANSFERS);
-    let transfers: Vec<Tx> = (0..count).map(|seed| test_transaction(world.facts().rollup_version, seed)).collect();
-    world.first_landed().await?;
+async fn measure(world: &World, nodes: &[MeasuredNode], setting: &BenchSettings) -> Result<ThroughputResults> {
+    let count = setting.repetitions(TRANSFERS);
+    let transfers: Vec<Tx> = (0..count).map(|seed| test_transaction(world.l1_info().rollup_version, seed)).collect();
+    world.wait_for_first_checkpoint().await?;
     let mut probes = Vec::new();
-    for (_, node) in (0..setting.times(PROBES)).zip(nodes.iter().cycle()) {
-        probes.push(time_to_proposed(&node.rpc, &traffic::made(world, |_| ())).await?);
+    for (_, node) in (0..setting.repetitions(PROBES)).zip(nodes.iter().cycle()) {
+        probes.push(time_to_proposed(&node.rpc, &traffic::build_tx(world, |_| ())).await?);
     }
     // // Wait for the start of a slot, so that Ollin and the official sequencer are measured alike.
     let first_slot = world.clock().slot_now() + 1;
-    world.slot_over(first_slot - 1).await?;
+    world.wait_for_slot_end(first_slot - 1).await?;
 
-    let processor = || nodes.iter().map(|node| processor_with_children(node.pid)).collect::<Result<Vec<_>>>();
+    let processor = || nodes.iter().map(|node| cpu_time_with_children(node.pid)).collect::<Result<Vec<_>>>();
     let (before, started) = (processor()?, Instant::now());
     let sends = stream::iter(transfers.iter().zip(nodes.iter().cycle())).map(|(tx, node)| traffic::send(&node.rpc, tx));
     let mut waiting: BTreeSet<TxHash> = sends.buffer_unordered(SENDERS).try_collect().await?;
     let (admitting, mut fullest) = (started.elapsed(), 0);
     for slot in first_slot.. {
-        anyhow::ensure!(started.elapsed() < PATIENCE, "{} transfers are not on L1 after {PATIENCE:?}", waiting.len());
-        if world.landed_or_over(slot).await?.is_some() {
-            let landed = traffic::on_l1(world, slot).await?.remove(&slot).unwrap_or_default();
+        anyhow::ensure!(
+            started.elapsed() < PUBLISH_TIMEOUT,
+            "{} transfers are not on L1 after {PUBLISH_TIMEOUT:?}",
+            waiting.len()
+        );
+        if world.wait_for_slot_result(slot).await?.is_some() {
+            let landed = traffic::transactions_on_l1(world, slot).await?.remove(&slot).unwrap_or_default();
             println!("slot {slot}: {} transactions", landed.len());
             fullest = landed.iter().filter(|hash| waiting.remove(hash)).count().max(fullest);
         }
@@ -142,7 +150,7 @@ async fn measure(world: &World, nodes: &[Node], setting: &Setting) -> Result<Mea
         }
     }
     let (landing, after) = (started.elapsed(), processor()?);
-    Ok(Measured {
+    Ok(ThroughputResults {
         to_proposed_us: median(probes).context("no probe")?,
         admitting_us: micros(admitting),
         landing_us: micros(landing),

@@ -7,13 +7,13 @@ use std::ffi::{CStr, c_char, c_int, c_long, c_void};
 
 use libc::{iovec, mode_t, off_t, size_t, ssize_t};
 
-use crate::fault::Effect;
-use crate::journal::Record;
-use crate::layer::{Layer, OpenFile};
+use crate::fault::DiskFaultEffect;
+use crate::journal::JournalRecord;
+use crate::layer::{Interposer, OpenFile};
 
 /// A call that changes a directory entry (`rename`, `unlink` or `mkdir`). A path is `None` if it is outside the watched
 /// directories.
-struct Change {
+struct DirectoryChange {
     operation: &'static str,
     path: Option<String>,
     target: Option<String>,
@@ -25,11 +25,11 @@ fn fail(error: c_int) -> c_int {
     -1
 }
 
-fn int(result: c_long) -> c_int {
+fn to_c_int(result: c_long) -> c_int {
     c_int::try_from(result).unwrap_or(-1)
 }
 
-fn size(result: c_long) -> ssize_t {
+fn to_ssize(result: c_long) -> ssize_t {
     ssize_t::try_from(result).unwrap_or(-1)
 }
 
@@ -37,36 +37,40 @@ fn size(result: c_long) -> ssize_t {
 ///
 /// # Safety
 /// `path` must be null or a valid C string.
-unsafe fn watched(path: *const c_char) -> Option<String> {
+unsafe fn watched_path(path: *const c_char) -> Option<String> {
     if path.is_null() {
         return None;
     }
     // SAFETY: the caller guarantees that a non-null `path` is a valid C string.
     let path = unsafe { CStr::from_ptr(path) };
-    Layer::get()?.watched(path.to_str().ok()?)
+    Interposer::get()?.watched_path(path.to_str().ok()?)
 }
 
 /// Runs `call`, which changes a directory entry, and records it in the journal. If the injected fault selects this call, returns
 /// its error instead. `after` runs only on success.
-fn change(change: Change, call: impl FnOnce() -> c_long, after: impl FnOnce(&mut crate::layer::State, &str)) -> c_int {
-    let Change { operation, path, target } = change;
-    let (Some(layer), Some(path)) = (Layer::get(), path) else { return int(call()) };
+fn change_directory_entry(
+    change: DirectoryChange,
+    call: impl FnOnce() -> c_long,
+    after: impl FnOnce(&mut crate::layer::InterposerState, &str),
+) -> c_int {
+    let DirectoryChange { operation, path, target } = change;
+    let (Some(layer), Some(path)) = (Interposer::get(), path) else { return to_c_int(call()) };
     let mut state = layer.lock();
     let effect = layer.effect(&mut state, operation, &path);
     let result = match effect {
-        Some(Effect::Fail(error) | Effect::Torn(error)) => c_long::from(fail(error)),
-        Some(Effect::Short) | None => call(),
+        Some(DiskFaultEffect::Fail(error) | DiskFaultEffect::Torn(error)) => c_long::from(fail(error)),
+        Some(DiskFaultEffect::Short) | None => call(),
     };
     // A call that failed without an injected fault, such as `mkdir` on an existing directory, changed nothing and is not
     // recorded.
     if result >= 0 || effect.is_some() {
         let target = target.as_deref();
-        layer.write_down(&Record { done: result >= 0, operation, path: &path, number: 0, bytes: &[], target });
+        layer.append_to_journal(&JournalRecord { succeeded: result >= 0, operation, path: &path, number: 0, bytes: &[], target });
     }
     if result >= 0 {
         after(&mut state, &path);
     }
-    int(result)
+    to_c_int(result)
 }
 
 /// Opens a file. For a watched file, also tracks the descriptor and records any creation or truncation.
@@ -77,7 +81,7 @@ unsafe fn open_file(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     // SAFETY: the caller's arguments are passed to the kernel unchanged.
     let call = || unsafe { libc::syscall(libc::SYS_openat, libc::AT_FDCWD, path, flags, mode) };
     // SAFETY: the caller guarantees that `path` is a valid C string.
-    let (Some(layer), Some(name)) = (Layer::get(), unsafe { watched(path) }) else { return int(call()) };
+    let (Some(layer), Some(name)) = (Interposer::get(), unsafe { watched_path(path) }) else { return to_c_int(call()) };
     let mut state = layer.lock();
     // SAFETY: the caller guarantees that `path` is a valid C string.
     let existed = unsafe { libc::syscall(libc::SYS_faccessat, libc::AT_FDCWD, path, libc::F_OK) } == 0;
@@ -88,11 +92,18 @@ unsafe fn open_file(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     };
     let effect = operation.and_then(|operation| layer.effect(&mut state, operation, &name));
     let fd = match effect {
-        Some(Effect::Fail(error) | Effect::Torn(error)) => fail(error),
-        Some(Effect::Short) | None => int(call()),
+        Some(DiskFaultEffect::Fail(error) | DiskFaultEffect::Torn(error)) => fail(error),
+        Some(DiskFaultEffect::Short) | None => to_c_int(call()),
     };
     if let Some(operation) = operation.filter(|_| fd >= 0 || effect.is_some()) {
-        layer.write_down(&Record { done: fd >= 0, operation, path: &name, number: 0, bytes: &[], target: None });
+        layer.append_to_journal(&JournalRecord {
+            succeeded: fd >= 0,
+            operation,
+            path: &name,
+            number: 0,
+            bytes: &[],
+            target: None,
+        });
     }
     if fd >= 0 {
         state.opened(fd, OpenFile { path: name, appends: flags & libc::O_APPEND != 0 });
@@ -111,11 +122,11 @@ unsafe fn write_file(
     place: Option<off_t>,
     call: impl FnOnce(size_t) -> c_long,
 ) -> ssize_t {
-    let Some(layer) = Layer::get() else { return size(call(count)) };
+    let Some(layer) = Interposer::get() else { return to_ssize(call(count)) };
     let mut state = layer.lock();
     let Some(file) = state.file(fd) else {
         drop(state);
-        return size(call(count));
+        return to_ssize(call(count));
     };
     let offset = match place {
         Some(offset) => offset,
@@ -128,47 +139,60 @@ unsafe fn write_file(
     let effect = layer.effect(&mut state, "write", &file.path);
     let (length, error) = match effect {
         None => (count, None),
-        Some(Effect::Fail(error)) => (0, Some(error)),
-        Some(Effect::Torn(error)) => (count / 2, Some(error)),
-        Some(Effect::Short) => (count.div_ceil(2), None),
+        Some(DiskFaultEffect::Fail(error)) => (0, Some(error)),
+        Some(DiskFaultEffect::Torn(error)) => (count / 2, Some(error)),
+        Some(DiskFaultEffect::Short) => (count.div_ceil(2), None),
     };
     let written = if length > 0 { call(length) } else { 0 };
     let done = usize::try_from(written).unwrap_or(0);
     // SAFETY: `buffer` holds `count` bytes, and `done` is at most `count`.
     let bytes = if done == 0 { &[] } else { unsafe { std::slice::from_raw_parts(buffer.cast::<u8>(), done) } };
     let number = u64::try_from(offset).unwrap_or(0);
-    let record =
-        Record { done: error.is_none() && written >= 0, operation: "write", path: &file.path, number, bytes, target: None };
+    let record = JournalRecord {
+        succeeded: error.is_none() && written >= 0,
+        operation: "write",
+        path: &file.path,
+        number,
+        bytes,
+        target: None,
+    };
     if count > 0 {
-        layer.write_down(&record);
+        layer.append_to_journal(&record);
     }
     match error {
-        Some(error) => size(c_long::from(fail(error))),
-        None => size(written),
+        Some(error) => to_ssize(c_long::from(fail(error))),
+        None => to_ssize(written),
     }
 }
 
 fn sync_file(fd: c_int, call: c_long) -> c_int {
     // SAFETY: the system call takes only a file descriptor, no pointers.
-    of_file(fd, "sync", 0, || unsafe { libc::syscall(call, fd) })
+    run_file_operation(fd, "sync", 0, || unsafe { libc::syscall(call, fd) })
 }
 
 /// Runs a call that applies to a whole open file (sync, truncate or allocate). For a watched file, also applies any injected
 /// fault and records the call.
-fn of_file(fd: c_int, operation: &'static str, number: off_t, call: impl FnOnce() -> c_long) -> c_int {
-    let Some(layer) = Layer::get() else { return int(call()) };
+fn run_file_operation(fd: c_int, operation: &'static str, number: off_t, call: impl FnOnce() -> c_long) -> c_int {
+    let Some(layer) = Interposer::get() else { return to_c_int(call()) };
     let mut state = layer.lock();
     let Some(file) = state.file(fd) else {
         drop(state);
-        return int(call());
+        return to_c_int(call());
     };
     let effect = layer.effect(&mut state, operation, &file.path);
     let result = match effect {
-        Some(Effect::Fail(error) | Effect::Torn(error)) => fail(error),
-        Some(Effect::Short) | None => int(call()),
+        Some(DiskFaultEffect::Fail(error) | DiskFaultEffect::Torn(error)) => fail(error),
+        Some(DiskFaultEffect::Short) | None => to_c_int(call()),
     };
     let number = u64::try_from(number).unwrap_or(0);
-    layer.write_down(&Record { done: result >= 0, operation, path: &file.path, number, bytes: &[], target: None });
+    layer.append_to_journal(&JournalRecord {
+        succeeded: result >= 0,
+        operation,
+        path: &file.path,
+        number,
+        bytes: &[],
+        target: None,
+    });
     result
 }
 
@@ -196,11 +220,11 @@ pub(crate) unsafe extern "C" fn open64(path: *const c_char, flags: c_int, mode: 
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn close(fd: c_int) -> c_int {
     // Stop tracking the descriptor before closing it, because the kernel may then reuse its number for another file.
-    if let Some(layer) = Layer::get() {
+    if let Some(layer) = Interposer::get() {
         layer.lock().closed(fd);
     }
     // SAFETY: `close` takes only a file descriptor, no pointers.
-    int(unsafe { libc::syscall(libc::SYS_close, fd) })
+    to_c_int(unsafe { libc::syscall(libc::SYS_close, fd) })
 }
 
 /// Replaces `write(2)`.
@@ -219,11 +243,11 @@ pub(crate) unsafe extern "C" fn write(fd: c_int, buffer: *const c_void, count: s
 /// The arguments must be valid for the C function.
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn writev(fd: c_int, parts: *const iovec, count: c_int) -> ssize_t {
-    let is_watched = Layer::get().is_some_and(|layer| layer.lock().file(fd).is_some());
+    let is_watched = Interposer::get().is_some_and(|layer| layer.lock().file(fd).is_some());
     let count_parts = usize::try_from(count).unwrap_or(0);
     if !is_watched || count_parts == 0 {
         // SAFETY: the caller guarantees that the arguments are valid for `writev(2)`.
-        return size(unsafe { libc::syscall(libc::SYS_writev, fd, parts, count) });
+        return to_ssize(unsafe { libc::syscall(libc::SYS_writev, fd, parts, count) });
     }
     // SAFETY: the caller guarantees that `parts` points to `count` entries.
     let parts = unsafe { std::slice::from_raw_parts(parts, count_parts) };
@@ -279,7 +303,7 @@ pub(crate) extern "C" fn fdatasync(fd: c_int) -> c_int {
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn ftruncate(fd: c_int, length: off_t) -> c_int {
     // SAFETY: `ftruncate` takes only integers, no pointers.
-    of_file(fd, "truncate", length, || unsafe { libc::syscall(libc::SYS_ftruncate, fd, length) })
+    run_file_operation(fd, "truncate", length, || unsafe { libc::syscall(libc::SYS_ftruncate, fd, length) })
 }
 
 /// Replaces `ftruncate64`, the large-file name of `ftruncate(2)`.
@@ -293,7 +317,7 @@ pub(crate) extern "C" fn ftruncate64(fd: c_int, length: off_t) -> c_int {
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fallocate(fd: c_int, mode: c_int, offset: off_t, length: off_t) -> c_int {
     // SAFETY: `fallocate` takes only integers, no pointers.
-    of_file(fd, "allocate", length, || unsafe { libc::syscall(libc::SYS_fallocate, fd, mode, offset, length) })
+    run_file_operation(fd, "allocate", length, || unsafe { libc::syscall(libc::SYS_fallocate, fd, mode, offset, length) })
 }
 
 /// Replaces `fallocate64`, the large-file name of `fallocate(2)`.
@@ -309,11 +333,13 @@ pub(crate) extern "C" fn fallocate64(fd: c_int, mode: c_int, offset: off_t, leng
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn rename(from: *const c_char, to: *const c_char) -> c_int {
     // SAFETY: the caller guarantees that both paths are valid C strings.
-    let (path, target) = unsafe { (watched(from), watched(to)) };
+    let (path, target) = unsafe { (watched_path(from), watched_path(to)) };
     let new_name = target.clone().unwrap_or_default();
     // SAFETY: the caller guarantees that both paths are valid C strings.
     let call = || unsafe { libc::syscall(libc::SYS_renameat, libc::AT_FDCWD, from, libc::AT_FDCWD, to) };
-    change(Change { operation: "rename", path, target }, call, |state, path| state.renamed(path, &new_name))
+    change_directory_entry(DirectoryChange { operation: "rename", path, target }, call, |state, path| {
+        state.renamed(path, &new_name)
+    })
 }
 
 /// Replaces `unlink(2)`.
@@ -325,8 +351,8 @@ pub(crate) unsafe extern "C" fn unlink(path: *const c_char) -> c_int {
     // SAFETY: the caller guarantees that `path` is a valid C string.
     let call = || unsafe { libc::syscall(libc::SYS_unlinkat, libc::AT_FDCWD, path, 0) };
     // SAFETY: the caller guarantees that `path` is a valid C string.
-    let path = unsafe { watched(path) };
-    change(Change { operation: "unlink", path, target: None }, call, |state, path| state.unlinked(path))
+    let path = unsafe { watched_path(path) };
+    change_directory_entry(DirectoryChange { operation: "unlink", path, target: None }, call, |state, path| state.unlinked(path))
 }
 
 /// Replaces `mkdir(2)`.
@@ -338,8 +364,8 @@ pub(crate) unsafe extern "C" fn mkdir(path: *const c_char, mode: mode_t) -> c_in
     // SAFETY: the caller guarantees that `path` is a valid C string.
     let call = || unsafe { libc::syscall(libc::SYS_mkdirat, libc::AT_FDCWD, path, mode) };
     // SAFETY: the caller guarantees that `path` is a valid C string.
-    let path = unsafe { watched(path) };
-    change(Change { operation: "mkdir", path, target: None }, call, |_, _| {})
+    let path = unsafe { watched_path(path) };
+    change_directory_entry(DirectoryChange { operation: "mkdir", path, target: None }, call, |_, _| {})
 }
 
 /// Replaces `link(2)`, and fails with `EPERM` if either path is watched. The programs under test create no hard links, and the
@@ -350,9 +376,9 @@ pub(crate) unsafe extern "C" fn mkdir(path: *const c_char, mode: mode_t) -> c_in
 #[unsafe(no_mangle)]
 pub(crate) unsafe extern "C" fn link(from: *const c_char, to: *const c_char) -> c_int {
     // SAFETY: the caller guarantees that both paths are valid C strings.
-    if unsafe { watched(from).is_some() || watched(to).is_some() } {
+    if unsafe { watched_path(from).is_some() || watched_path(to).is_some() } {
         return fail(libc::EPERM);
     }
     // SAFETY: the caller guarantees that both paths are valid C strings.
-    int(unsafe { libc::syscall(libc::SYS_linkat, libc::AT_FDCWD, from, libc::AT_FDCWD, to, 0) })
+    to_c_int(unsafe { libc::syscall(libc::SYS_linkat, libc::AT_FDCWD, from, libc::AT_FDCWD, to, 0) })
 }

@@ -4,7 +4,7 @@ use crate::kind::kind;
 
 /// The way in which the selected file operation fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum DiskFaultEffect {
     /// The call does nothing and fails with this `errno`.
     Fail(i32),
     /// The call writes half of its bytes and then fails with this `errno`.
@@ -16,32 +16,32 @@ pub(crate) enum Effect {
 /// The fault to inject. It selects one call by path prefix, operation, kind of file and sequence number, and defines how that
 /// call fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct InjectedDiskFault {
     prefix: String,
     operation: String,
     kind: String,
     number: u64,
-    pub(crate) effect: Effect,
+    pub(crate) effect: DiskFaultEffect,
 }
 
-impl Fault {
+impl InjectedDiskFault {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split(':').map(str::to_owned);
         let (prefix, operation, kind) = (parts.next()?, parts.next()?, parts.next()?);
         let number = parts.next()?.parse().ok()?;
         let effect = match parts.next()?.as_str() {
-            "eio" => Effect::Fail(libc::EIO),
-            "enospc" => Effect::Fail(libc::ENOSPC),
-            "torn" => Effect::Torn(libc::EIO),
-            "full" => Effect::Torn(libc::ENOSPC),
-            "short" => Effect::Short,
+            "eio" => DiskFaultEffect::Fail(libc::EIO),
+            "enospc" => DiskFaultEffect::Fail(libc::ENOSPC),
+            "torn" => DiskFaultEffect::Torn(libc::EIO),
+            "full" => DiskFaultEffect::Torn(libc::ENOSPC),
+            "short" => DiskFaultEffect::Short,
             _ => return None,
         };
         parts.next().is_none().then_some(Self { prefix, operation, kind, number, effect })
     }
 
     /// Checks whether a call matches this fault's operation, kind of file and path prefix.
-    pub(crate) fn concerns(&self, operation: &str, path: &str) -> bool {
+    pub(crate) fn matches(&self, operation: &str, path: &str) -> bool {
         self.operation == operation && self.kind == kind(path) && path.starts_with(&self.prefix)
     }
 
@@ -56,15 +56,15 @@ mod tests {
 
     #[test]
     fn a_fault_names_one_call_and_its_effect() {
-        let fault = Fault::parse("data/1/:write:wal:7:full").unwrap();
-        assert_eq!(fault.effect, Effect::Torn(libc::ENOSPC));
-        assert!(fault.concerns("write", "data/1/raft/000004.log") && fault.is_at(7) && !fault.is_at(8));
+        let fault = InjectedDiskFault::parse("data/1/:write:wal:7:full").unwrap();
+        assert_eq!(fault.effect, DiskFaultEffect::Torn(libc::ENOSPC));
+        assert!(fault.matches("write", "data/1/raft/000004.log") && fault.is_at(7) && !fault.is_at(8));
         for (operation, path) in [("sync", "data/1/raft/000004.log"), ("write", "data/1/raft/CURRENT"), ("write", "data/2/4.log")]
         {
-            assert!(!fault.concerns(operation, path));
+            assert!(!fault.matches(operation, path));
         }
         for bad in ["", "a:b:c:x:eio", "a:b:c:1:odd", "a:b:c:1:eio:more"] {
-            assert_eq!(Fault::parse(bad), None, "{bad:?}");
+            assert_eq!(InjectedDiskFault::parse(bad), None, "{bad:?}");
         }
     }
 }

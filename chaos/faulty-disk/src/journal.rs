@@ -1,13 +1,13 @@
 //! The format of the journal, the file that records every change to a watched file. A record is a header line, the bytes written
 //! (if any) and a newline.
 //!
-//! The header is `OUTCOME OPERATION PATH NUMBER LENGTH [PATH]`. `OUTCOME` is `ok` or `failed`. Paths have the form
+//! The header is `OUTCOME OPERATION PATH NUMBER WAL_LENGTH_FIELD [PATH]`. `OUTCOME` is `ok` or `failed`. Paths have the form
 //! `NAME/relative/path`, where `NAME` identifies the watched directory. `NUMBER` is the offset of a write or the new length of a
-//! file. `LENGTH` counts the bytes that follow. The last path is the target of a rename.
+//! file. `WAL_LENGTH_FIELD` counts the bytes that follow. The last path is the target of a rename.
 
 /// One journal record, which describes one operation on a watched file.
-pub(crate) struct Record<'a> {
-    pub(crate) done: bool,
+pub(crate) struct JournalRecord<'a> {
+    pub(crate) succeeded: bool,
     pub(crate) operation: &'static str,
     pub(crate) path: &'a str,
     /// The offset of a write or the new length of the file, in bytes.
@@ -16,9 +16,9 @@ pub(crate) struct Record<'a> {
     pub(crate) target: Option<&'a str>,
 }
 
-impl Record<'_> {
+impl JournalRecord<'_> {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let Self { done, operation, path, number, bytes, target } = self;
+        let Self { succeeded: done, operation, path, number, bytes, target } = self;
         let outcome = if *done { "ok" } else { "failed" };
         let mut line = format!("{outcome} {operation} {path} {number} {}", bytes.len());
         if let Some(target) = target {

@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crate::fault::{Effect, Fault};
-use crate::journal::Record;
+use crate::fault::{DiskFaultEffect, InjectedDiskFault};
+use crate::journal::JournalRecord;
 
 /// The recording and fault-injection state of this process. It exists only if the `FAULTY_DISK_*` environment variables configure
 /// it.
-pub(crate) struct Layer {
+pub(crate) struct Interposer {
     /// The watched directories, as pairs of name and path. Each path ends with a slash.
     roots: Vec<(String, String)>,
     journal: i32,
-    fault: Option<Fault>,
-    state: Mutex<State>,
+    fault: Option<InjectedDiskFault>,
+    state: Mutex<InterposerState>,
 }
 
 /// The watched files that are currently open, and the number of calls that have matched the fault so far.
 #[derive(Default)]
-pub(crate) struct State {
+pub(crate) struct InterposerState {
     files: BTreeMap<i32, OpenFile>,
-    seen: u64,
+    matching_calls: u64,
 }
 
 #[derive(Clone)]
@@ -30,10 +30,10 @@ pub(crate) struct OpenFile {
     pub(crate) appends: bool,
 }
 
-impl Layer {
+impl Interposer {
     /// Returns the process-wide instance, which the first call creates. Returns `None` if the environment does not configure one.
     pub(crate) fn get() -> Option<&'static Self> {
-        static LAYER: OnceLock<Option<Layer>> = OnceLock::new();
+        static LAYER: OnceLock<Option<Interposer>> = OnceLock::new();
         LAYER.get_or_init(Self::from_environment).as_ref()
     }
 
@@ -52,7 +52,7 @@ impl Layer {
         let fault = match &fault {
             // An unparsable fault disables the whole layer. Ignoring it would record a run without a fault, which would prove
             // nothing.
-            Some(text) => Some(Fault::parse(text)?),
+            Some(text) => Some(InjectedDiskFault::parse(text)?),
             None => None,
         };
         Some(Self { roots, journal: i32::try_from(journal).ok().filter(|fd| *fd >= 0)?, fault, state: Mutex::default() })
@@ -60,7 +60,7 @@ impl Layer {
 
     /// Returns `NAME/relative/path` for a path inside the watched directory called `NAME`, or `NAME` for that directory itself.
     /// Returns `None` for any other path.
-    pub(crate) fn watched(&self, path: &str) -> Option<String> {
+    pub(crate) fn watched_path(&self, path: &str) -> Option<String> {
         let name = |(name, root): &(String, String)| match path.strip_prefix(root.as_str()) {
             Some(below) => Some(format!("{name}/{below}")),
             None => root.strip_suffix('/').is_some_and(|root| root == path).then(|| name.clone()),
@@ -68,19 +68,19 @@ impl Layer {
         self.roots.iter().find_map(name)
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, InterposerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts this call if it matches the fault, and returns the fault's effect if this is the call that must fail.
-    pub(crate) fn effect(&self, state: &mut State, operation: &str, path: &str) -> Option<Effect> {
-        let fault = self.fault.as_ref().filter(|fault| fault.concerns(operation, path))?;
-        let number = state.seen;
-        state.seen += 1;
+    pub(crate) fn effect(&self, state: &mut InterposerState, operation: &str, path: &str) -> Option<DiskFaultEffect> {
+        let fault = self.fault.as_ref().filter(|fault| fault.matches(operation, path))?;
+        let number = state.matching_calls;
+        state.matching_calls += 1;
         fault.is_at(number).then_some(fault.effect)
     }
 
-    pub(crate) fn write_down(&self, record: &Record<'_>) {
+    pub(crate) fn append_to_journal(&self, record: &JournalRecord<'_>) {
         let mut bytes = record.encode();
         while !bytes.is_empty() {
             // SAFETY: the pointer and the length come from a vector that outlives the call.
@@ -94,7 +94,7 @@ impl Layer {
     }
 }
 
-impl State {
+impl InterposerState {
     pub(crate) fn opened(&mut self, fd: i32, file: OpenFile) {
         self.files.insert(fd, file);
     }

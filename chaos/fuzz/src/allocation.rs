@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 /// The size from which an allocation fails while a fuzz target runs. The process then aborts and reports the size, instead of
 /// exhausting the machine's memory.
-const REFUSED_BYTES: usize = 1 << 30;
+const ALLOCATION_LIMIT_BYTES: usize = 1 << 30;
 
 thread_local! {
     static HELD: Cell<isize> = const { Cell::new(0) };
@@ -15,10 +15,10 @@ thread_local! {
     static WATCHED: Cell<bool> = const { Cell::new(false) };
 }
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Runs `target` and returns the peak number of bytes that it had allocated on this thread. Earlier allocations do not count.
 pub(crate) fn peak_bytes(target: impl FnOnce()) -> usize {
@@ -46,8 +46,8 @@ fn count(bytes: isize) {
     });
 }
 
-fn refused(bytes: usize) -> bool {
-    bytes >= REFUSED_BYTES && WATCHED.try_with(Cell::get).unwrap_or(false)
+fn exceeds_limit(bytes: usize) -> bool {
+    bytes >= ALLOCATION_LIMIT_BYTES && WATCHED.try_with(Cell::get).unwrap_or(false)
 }
 
 fn signed(bytes: usize) -> isize {
@@ -56,9 +56,9 @@ fn signed(bytes: usize) -> isize {
 
 // SAFETY: every call is forwarded to the system allocator with its arguments unchanged. A refused allocation returns a null
 // pointer, as the trait requires.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if refused(layout.size()) {
+        if exceeds_limit(layout.size()) {
             return std::ptr::null_mut();
         }
         count(signed(layout.size()));
@@ -66,7 +66,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        if refused(layout.size()) {
+        if exceeds_limit(layout.size()) {
             return std::ptr::null_mut();
         }
         count(signed(layout.size()));
@@ -79,7 +79,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        if refused(size) {
+        if exceeds_limit(size) {
             return std::ptr::null_mut();
         }
         count(signed(size) - signed(layout.size()));

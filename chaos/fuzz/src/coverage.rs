@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 /// The edge counters of each instrumented object in the program, as registered at start-up.
-static PARTS: Mutex<Vec<&'static [AtomicU8]>> = Mutex::new(Vec::new());
+static COUNTER_RANGES: Mutex<Vec<&'static [AtomicU8]>> = Mutex::new(Vec::new());
 
 /// Registers a range of edge counters. The constructors of instrumented code call this before `main`.
 ///
@@ -21,7 +21,7 @@ static PARTS: Mutex<Vec<&'static [AtomicU8]>> = Mutex::new(Vec::new());
 unsafe extern "C" fn __sanitizer_cov_8bit_counters_init(start: *const AtomicU8, end: *const AtomicU8) {
     let count = usize::try_from(unsafe { end.offset_from(start) }).unwrap_or(0);
     let part = unsafe { std::slice::from_raw_parts(start, count) };
-    if let Ok(mut parts) = PARTS.lock()
+    if let Ok(mut parts) = COUNTER_RANGES.lock()
         && !parts.iter().any(|known| known.as_ptr() == start)
     {
         parts.push(part);
@@ -42,7 +42,7 @@ pub(crate) struct Coverage {
 impl Coverage {
     /// Creates an empty coverage record, and resets the edge counters.
     pub(crate) fn new() -> Self {
-        Self::of(PARTS.lock().map(|parts| parts.clone()).unwrap_or_default())
+        Self::of(COUNTER_RANGES.lock().map(|parts| parts.clone()).unwrap_or_default())
     }
 
     fn of(parts: Vec<&'static [AtomicU8]>) -> Self {
@@ -53,7 +53,7 @@ impl Coverage {
     }
 
     /// Checks whether this build is instrumented with edge counters.
-    pub(crate) fn exists(&self) -> bool {
+    pub(crate) fn is_instrumented(&self) -> bool {
         !self.seen.is_empty()
     }
 
@@ -64,10 +64,10 @@ impl Coverage {
 
     /// Adds the last execution to the coverage and resets the counters. Returns true if it reached a new edge or a new range of
     /// hit counts.
-    pub(crate) fn take(&mut self) -> bool {
+    pub(crate) fn record_execution(&mut self) -> bool {
         let (mut seen, mut is_new) = (std::mem::take(&mut self.seen), false);
         self.drain(|edge, count| {
-            let class = class(count);
+            let class = hit_count_bucket(count);
             is_new |= class & !seen[edge] != 0;
             seen[edge] |= class;
         });
@@ -76,7 +76,7 @@ impl Coverage {
     }
 
     /// Returns the edges that the last execution took for the first time, without marking them as seen. Resets the counters.
-    pub(crate) fn unseen(&self) -> BTreeSet<usize> {
+    pub(crate) fn unseen_edges(&self) -> BTreeSet<usize> {
         let mut edges = BTreeSet::new();
         self.drain(|edge, _| {
             if self.seen[edge] == 0 {
@@ -113,7 +113,7 @@ impl Coverage {
 
 /// Maps a hit count to one bit, with one bit for each range of counts. An edge that is taken far more often than before thus
 /// counts as new coverage.
-const fn class(count: u8) -> u8 {
+const fn hit_count_bucket(count: u8) -> u8 {
     match count {
         0 => 0,
         1 => 1,
@@ -137,18 +137,18 @@ mod tests {
         let count = |edges: &[usize], times| edges.iter().for_each(|edge| COUNTERS[*edge].store(times, Ordering::Relaxed));
         count(&[1], 1);
         let mut coverage = Coverage::of(vec![&COUNTERS[3..], &COUNTERS[..3]]);
-        assert!(!coverage.take(), "counted before");
+        assert!(!coverage.record_execution(), "counted before");
         let edges = [0, 1, 2, 3, 50, 51, 98, 99];
         count(&edges, 1);
-        assert_eq!(coverage.unseen(), BTreeSet::from([97, 98, 99, 0, 47, 48, 95, 96]));
-        assert!(!coverage.take(), "taken by the look before");
+        assert_eq!(coverage.unseen_edges(), BTreeSet::from([97, 98, 99, 0, 47, 48, 95, 96]));
+        assert!(!coverage.record_execution(), "taken by the look before");
         count(&edges, 1);
-        assert!(coverage.take());
+        assert!(coverage.record_execution());
         count(&edges, 1);
-        assert!(!coverage.take());
+        assert!(!coverage.record_execution());
         count(&edges[4..5], 2);
-        assert!(coverage.take());
+        assert!(coverage.record_execution());
         count(&edges, 9);
-        assert_eq!((coverage.unseen(), coverage.edges()), (BTreeSet::new(), edges.len()));
+        assert_eq!((coverage.unseen_edges(), coverage.edges()), (BTreeSet::new(), edges.len()));
     }
 }

@@ -28,8 +28,8 @@
 mod allocation;
 mod corpus;
 mod coverage;
+mod cpu_time;
 mod mutation;
-mod processor;
 mod random;
 mod run;
 mod settings;

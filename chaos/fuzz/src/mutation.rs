@@ -4,7 +4,7 @@ use crate::random::Random;
 
 /// Boundary values that often break decoders. They are inserted in the encodings of our formats: big-endian, little-endian and
 /// postcard's varint.
-const NUMBERS: [u64; 14] = [
+const BOUNDARY_VALUES: [u64; 14] = [
     0,
     1,
     2,
@@ -21,7 +21,7 @@ const NUMBERS: [u64; 14] = [
     0xffff_ffff_ffff_ffff,
 ];
 /// The maximum number of mutations applied to one input.
-const MOST_CHANGES: usize = 5;
+const MAX_MUTATIONS: usize = 5;
 /// The modulus of BN254's scalar field, which is the smallest value that is not a valid field element.
 const MODULUS: [u8; 32] = [
     0x30, 0x64, 0x4e, 0x72, 0xe1, 0x31, 0xa0, 0x29, 0xb8, 0x50, 0x45, 0xb6, 0x81, 0x81, 0x58, 0x5d, 0x28, 0x33, 0xe8, 0x48, 0x79,
@@ -31,7 +31,7 @@ const MODULUS: [u8; 32] = [
 /// Applies one or more random mutations to `input`, then truncates it to `longest` bytes. Mutations may copy pieces from the
 /// inputs in `others`, or insert tokens from the dictionary `words`.
 pub(crate) fn mutate(random: &mut Random, input: &mut Vec<u8>, others: &[Vec<u8>], words: &[Vec<u8>], longest: usize) {
-    for _ in 0..=random.below(MOST_CHANGES) {
+    for _ in 0..=random.below(MAX_MUTATIONS) {
         change(random, input, others, words);
     }
     input.truncate(longest);
@@ -43,17 +43,17 @@ fn change(random: &mut Random, input: &mut Vec<u8>, others: &[Vec<u8>], words: &
         0 => flip(random, input, at),
         1 => set(random, input, at),
         2 => add(random, input, at),
-        3 => overwrite(input, at, &number(random)),
-        4 => insert(input, at, &number(random)),
+        3 => overwrite(input, at, &boundary_value(random)),
+        4 => insert(input, at, &boundary_value(random)),
         5 => insert(input, at, &varint(random)),
         6 => input.truncate(at),
         7 => remove(random, input, at),
         8 => repeat(random, input, at),
         9 => move_piece(random, input, at),
         10 => splice(random, input, others),
-        11 => piece(random, input, at, others),
-        12 => word(random, input, at, words),
-        _ => digit(random, input),
+        11 => copy_piece(random, input, at, others),
+        12 => add_token(random, input, at, words),
+        _ => replace_digit(random, input),
     }
 }
 
@@ -76,9 +76,9 @@ fn add(random: &mut Random, input: &mut [u8], at: usize) {
     }
 }
 
-/// Returns a random boundary value from `NUMBERS` in a random width and byte order, or else the field modulus.
-fn number(random: &mut Random) -> Vec<u8> {
-    let number = *random.pick(&NUMBERS).unwrap_or(&0);
+/// Returns a random boundary value from `BOUNDARY_VALUES` in a random width and byte order, or else the field modulus.
+fn boundary_value(random: &mut Random) -> Vec<u8> {
+    let number = *random.pick(&BOUNDARY_VALUES).unwrap_or(&0);
     match random.below(6) {
         0 => number.to_be_bytes()[4..].to_vec(),
         1 => number.to_le_bytes()[..4].to_vec(),
@@ -90,7 +90,7 @@ fn number(random: &mut Random) -> Vec<u8> {
 }
 
 fn varint(random: &mut Random) -> Vec<u8> {
-    let mut number = *random.pick(&NUMBERS).unwrap_or(&0);
+    let mut number = *random.pick(&BOUNDARY_VALUES).unwrap_or(&0);
     let mut bytes = Vec::new();
     loop {
         let low = number.to_le_bytes()[0] & 0x7f;
@@ -115,19 +115,19 @@ fn insert(input: &mut Vec<u8>, at: usize, bytes: &[u8]) {
 }
 
 fn remove(random: &mut Random, input: &mut Vec<u8>, at: usize) {
-    let end = at + length(random, input.len() - at);
+    let end = at + random_length(random, input.len() - at);
     input.drain(at..end);
 }
 
 fn repeat(random: &mut Random, input: &mut Vec<u8>, at: usize) {
-    let end = at + length(random, input.len() - at);
+    let end = at + random_length(random, input.len() - at);
     let piece = input[at..end].to_vec();
     let times = 1 + random.below(3);
     insert(input, end, &piece.repeat(times));
 }
 
 fn move_piece(random: &mut Random, input: &mut Vec<u8>, at: usize) {
-    let end = at + length(random, input.len() - at);
+    let end = at + random_length(random, input.len() - at);
     let piece: Vec<u8> = input.drain(at..end).collect();
     let to = random.below(input.len() + 1);
     insert(input, to, &piece);
@@ -143,22 +143,22 @@ fn splice(random: &mut Random, input: &mut Vec<u8>, others: &[Vec<u8>]) {
     }
 }
 
-fn piece(random: &mut Random, input: &mut Vec<u8>, at: usize, others: &[Vec<u8>]) {
+fn copy_piece(random: &mut Random, input: &mut Vec<u8>, at: usize, others: &[Vec<u8>]) {
     if let Some(other) = random.pick(others) {
         let from = random.below(other.len());
-        let end = from + length(random, other.len() - from);
+        let end = from + random_length(random, other.len() - from);
         if random.below(2) == 0 { insert(input, at, &other[from..end]) } else { overwrite(input, at, &other[from..end]) }
     }
 }
 
-fn word(random: &mut Random, input: &mut Vec<u8>, at: usize, words: &[Vec<u8>]) {
+fn add_token(random: &mut Random, input: &mut Vec<u8>, at: usize, words: &[Vec<u8>]) {
     if let Some(word) = random.pick(words) {
         if random.below(2) == 0 { insert(input, at, word) } else { overwrite(input, at, word) }
     }
 }
 
 /// Replaces a random decimal digit in `input` with another digit or with a character that is special in JSON.
-fn digit(random: &mut Random, input: &mut [u8]) {
+fn replace_digit(random: &mut Random, input: &mut [u8]) {
     let digits: Vec<usize> = (0..input.len()).filter(|at| input[*at].is_ascii_digit()).collect();
     if let (Some(at), Some(new)) = (random.pick(&digits), random.pick(b"0123456789-.e\"\\ [{")) {
         input[*at] = *new;
@@ -166,7 +166,7 @@ fn digit(random: &mut Random, input: &mut [u8]) {
 }
 
 /// Picks a random length of at most `most`. Short lengths and `most` itself are favoured.
-fn length(random: &mut Random, most: usize) -> usize {
+fn random_length(random: &mut Random, most: usize) -> usize {
     match random.below(8) {
         0 => most,
         1..=3 => most.min(1 + random.below(4)),

@@ -8,52 +8,59 @@ use std::time::{Duration, Instant};
 use crate::allocation;
 use crate::corpus;
 use crate::coverage::Coverage;
+use crate::cpu_time;
 use crate::mutation::mutate;
-use crate::processor;
 use crate::random::Random;
-use crate::settings::Settings;
+use crate::settings::FuzzSettings;
 
-/// The number of executions in a default, short run, unless `TIME` passes first. Every machine tries the same sequence of inputs,
+/// The number of executions in a default, short run, unless `SHORT_RUN_DURATION` passes first. Every machine tries the same sequence of inputs,
 /// but a slow machine may not finish it.
-const EXECUTIONS: u64 = 20_000;
-const TIME: Duration = Duration::from_millis(1000);
+const SHORT_RUN_EXECUTIONS: u64 = 20_000;
+const SHORT_RUN_DURATION: Duration = Duration::from_millis(1000);
 /// The minimum number of executions in a short run, even if a busy machine exceeds the time limit.
-const LEAST_EXECUTIONS: u64 = 100;
+const MIN_EXECUTIONS: u64 = 100;
 /// The time limit for one execution. No correct decoder comes close to it, even on a slow machine.
-const TOO_LONG: Duration = Duration::from_secs(20);
+const EXECUTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// The default number of bytes that a target may allocate regardless of its input's size. Serde preallocates up to 1 MiB for a
 /// list with an untrusted length prefix, once for each level of nesting.
-const FREE_BYTES: usize = 4 << 20;
+const BASE_MEMORY_BYTES: usize = 4 << 20;
 /// The maximum number of candidates tried when shrinking a failing input.
-const SHORTER_TRIES: usize = 300;
+const MAX_SHRINK_ATTEMPTS: usize = 300;
 /// The number of executions between two checks of the CPU time in a long run.
-const LOOK: u64 = 16;
-/// The maximum number of inputs in a target's committed corpus. `CHOSEN_BYTES` limits their total size.
-const CHOSEN: usize = 8;
-const CHOSEN_BYTES: usize = 5 << 10;
+const EXECUTIONS_PER_TIME_CHECK: u64 = 16;
+/// The maximum number of inputs in a target's committed corpus. `MAX_CORPUS_BYTES` limits their total size.
+const MAX_CORPUS_INPUTS: usize = 8;
+const MAX_CORPUS_BYTES: usize = 5 << 10;
 
 /// The configuration for fuzzing one target, with its starting inputs and its size and memory limits.
 #[derive(Debug)]
 pub struct Fuzz {
     target: &'static str,
     seeds: Vec<Vec<u8>>,
-    words: Vec<Vec<u8>>,
-    longest: usize,
-    free_bytes: usize,
+    dictionary: Vec<Vec<u8>>,
+    max_input_bytes: usize,
+    base_memory_bytes: usize,
     bytes_per_byte: usize,
 }
 
 /// The result of running the target on one input.
-enum Done {
-    Held,
-    Panicked(String),
+enum TargetOutcome {
+    Passed,
+    Failed(String),
 }
 
 impl Fuzz {
     /// Creates the default configuration for the target with this name. The name also selects the target's folder in the
     /// committed corpus, if there is one.
     pub fn new(target: &'static str) -> Self {
-        Self { target, seeds: Vec::new(), words: Vec::new(), longest: 16 << 10, free_bytes: FREE_BYTES, bytes_per_byte: 64 }
+        Self {
+            target,
+            seeds: Vec::new(),
+            dictionary: Vec::new(),
+            max_input_bytes: 16 << 10,
+            base_memory_bytes: BASE_MEMORY_BYTES,
+            bytes_per_byte: 64,
+        }
     }
 
     /// Adds inputs to start from, typically the output of the real encoder.
@@ -65,22 +72,22 @@ impl Fuzz {
 
     /// Adds dictionary tokens that mutations insert, such as field names or selectors that the decoder recognises.
     #[must_use]
-    pub fn words(mut self, words: &[&str]) -> Self {
-        self.words.extend(words.iter().map(|word| word.as_bytes().to_vec()));
+    pub fn dictionary(mut self, words: &[&str]) -> Self {
+        self.dictionary.extend(words.iter().map(|word| word.as_bytes().to_vec()));
         self
     }
 
     /// Sets the maximum input length. The default is 16 KiB.
     #[must_use]
-    pub const fn longest(mut self, bytes: usize) -> Self {
-        self.longest = bytes;
+    pub const fn max_input_bytes(mut self, bytes: usize) -> Self {
+        self.max_input_bytes = bytes;
         self
     }
 
     /// Sets how many bytes the target may have allocated at once, regardless of its input's size. The default is 4 MiB.
     #[must_use]
-    pub const fn free_bytes(mut self, bytes: usize) -> Self {
-        self.free_bytes = bytes;
+    pub const fn base_memory_bytes(mut self, bytes: usize) -> Self {
+        self.base_memory_bytes = bytes;
         self
     }
 
@@ -96,31 +103,31 @@ impl Fuzz {
     /// # Panics
     /// If the target panics, allocates too much memory or takes too long. The message includes the failing input.
     pub fn run(self, target: impl Fn(&[u8])) {
-        let settings = Settings::read();
-        if !settings.wants(self.target) {
+        let settings = FuzzSettings::read();
+        if !settings.selects(self.target) {
             return;
         }
         let mut coverage = Coverage::new();
         let mut pool = self.start(&target, &settings, &mut coverage);
-        if settings.chooses {
-            return self.choose(&target, &settings, &coverage);
+        if settings.updates_corpus {
+            return self.update_committed_corpus(&target, &settings, &coverage);
         }
-        let (began, spent) = (Instant::now(), processor::time());
+        let (began, spent) = (Instant::now(), cpu_time::thread_cpu_time());
         let mut executions = 0;
-        while !over(&settings, executions, began, spent) {
+        while !is_finished(&settings, executions, began, spent) {
             let mut random = Random::new(settings.seed, executions);
             let mut input = random.pick(&pool).cloned().unwrap_or_default();
-            mutate(&mut random, &mut input, &pool, &self.words, self.longest);
+            mutate(&mut random, &mut input, &pool, &self.dictionary, self.max_input_bytes);
             executions += 1;
             self.execute(&target, &input, &settings, &executions.to_string());
-            if coverage.take() {
-                if let Some(folder) = self.found(&settings) {
+            if coverage.record_execution() {
+                if let Some(folder) = self.saved_inputs_directory(&settings) {
                     corpus::write(&folder, &input).expect("the corpus can be written");
                 }
                 pool.push(input);
             }
         }
-        let (seconds, inputs) = ((processor::time() - spent).as_secs_f64(), pool.len());
+        let (seconds, inputs) = ((cpu_time::thread_cpu_time() - spent).as_secs_f64(), pool.len());
         println!(
             "fuzz: {} {executions} executions, {seconds:.1} s, seed {}, {inputs} inputs, {} edges",
             self.target,
@@ -132,21 +139,21 @@ impl Fuzz {
     /// Runs the target on the seeds, the committed inputs and the inputs saved by earlier runs, and returns the pool to mutate.
     ///
     /// Saved inputs are tried shortest first, and are deleted if they add no coverage.
-    fn start(&self, target: &impl Fn(&[u8]), settings: &Settings, coverage: &mut Coverage) -> Vec<Vec<u8>> {
+    fn start(&self, target: &impl Fn(&[u8]), settings: &FuzzSettings, coverage: &mut Coverage) -> Vec<Vec<u8>> {
         let mut pool = self.seeds.clone();
         pool.extend(corpus::read(&corpus::committed(self.target)));
-        pool.retain(|input| input.len() <= self.longest);
+        pool.retain(|input| input.len() <= self.max_input_bytes);
         assert!(!pool.is_empty(), "{} starts from nothing", self.target);
         for input in &pool {
             self.execute(target, input, settings, "start");
-            coverage.take();
+            coverage.record_execution();
         }
-        let Some(folder) = self.found(settings) else { return pool };
+        let Some(folder) = self.saved_inputs_directory(settings) else { return pool };
         let mut found = corpus::read(&folder);
         found.sort_by_key(Vec::len);
         for input in found {
             self.execute(target, &input, settings, "start");
-            if coverage.take() || !coverage.exists() {
+            if coverage.record_execution() || !coverage.is_instrumented() {
                 pool.push(input);
             } else {
                 // Ignore the error. A file that was added by hand is not named after its hash, so it is not found and stays.
@@ -157,23 +164,23 @@ impl Fuzz {
     }
 
     /// Returns the directory in which inputs that reached new code are saved, if a corpus directory is configured.
-    fn found(&self, settings: &Settings) -> Option<PathBuf> {
+    fn saved_inputs_directory(&self, settings: &FuzzSettings) -> Option<PathBuf> {
         Some(settings.corpus.as_ref()?.join(self.target))
     }
 
     /// Copies the saved inputs that add the most coverage into the repository's committed corpus, up to its limits on count and
     /// size.
-    fn choose(&self, target: &impl Fn(&[u8]), settings: &Settings, coverage: &Coverage) {
-        assert!(coverage.exists(), "{}: only a run led by coverage can choose", self.target);
+    fn update_committed_corpus(&self, target: &impl Fn(&[u8]), settings: &FuzzSettings, coverage: &Coverage) {
+        assert!(coverage.is_instrumented(), "{}: only a run led by coverage can choose", self.target);
         let folder = corpus::committed(self.target);
         let held = corpus::read(&folder);
-        let mut room = CHOSEN_BYTES.saturating_sub(held.iter().map(Vec::len).sum());
+        let mut room = MAX_CORPUS_BYTES.saturating_sub(held.iter().map(Vec::len).sum());
         let mut found: Vec<(Vec<u8>, BTreeSet<usize>)> = Vec::new();
-        for input in self.found(settings).iter().flat_map(|folder| corpus::read(folder)) {
+        for input in self.saved_inputs_directory(settings).iter().flat_map(|folder| corpus::read(folder)) {
             self.execute(target, &input, settings, "choice");
-            found.push((input, coverage.unseen()));
+            found.push((input, coverage.unseen_edges()));
         }
-        for _ in held.len()..CHOSEN {
+        for _ in held.len()..MAX_CORPUS_INPUTS {
             found.retain(|(input, edges)| input.len() <= room && !edges.is_empty());
             let Some(best) = (0..found.len()).max_by_key(|at| found[*at].1.len()) else { break };
             let (input, edges) = found.swap_remove(best);
@@ -184,12 +191,12 @@ impl Fuzz {
     }
 
     /// Runs the target on one input. On a failure, shrinks the input, saves it to a file and panics.
-    fn execute(&self, target: &impl Fn(&[u8]), input: &[u8], settings: &Settings, number: &str) {
+    fn execute(&self, target: &impl Fn(&[u8]), input: &[u8], settings: &FuzzSettings, number: &str) {
         if let Some(trace) = &settings.trace {
             std::fs::write(trace, input).expect("the trace can be written");
         }
-        if let Done::Panicked(first) = self.judge(target, input) {
-            let short = self.shorter(target, input);
+        if let TargetOutcome::Failed(first) = self.judge(target, input) {
+            let short = self.shrink(target, input);
             let folder = std::env::temp_dir().join("ollin-fuzz").join(self.target);
             let place = corpus::write(&folder, &short).map_or_else(|error| error.to_string(), |path| path.display().to_string());
             panic!(
@@ -197,37 +204,37 @@ impl Fuzz {
                 self.target,
                 settings.seed,
                 short.len(),
-                shown(&short)
+                format_input(&short)
             );
         }
     }
 
-    fn judge(&self, target: &impl Fn(&[u8]), input: &[u8]) -> Done {
+    fn judge(&self, target: &impl Fn(&[u8]), input: &[u8]) -> TargetOutcome {
         let began = Instant::now();
         let done = catch_unwind(AssertUnwindSafe(|| allocation::peak_bytes(|| target(input))));
         allocation::stop();
-        let most = self.free_bytes + self.bytes_per_byte * input.len();
+        let most = self.base_memory_bytes + self.bytes_per_byte * input.len();
         match done {
-            Err(panic) => Done::Panicked(message(panic.as_ref())),
+            Err(panic) => TargetOutcome::Failed(message(panic.as_ref())),
             Ok(peak) if peak > most => {
-                Done::Panicked(format!("held {peak} bytes for an input of {}, at most {most} expected", input.len()))
+                TargetOutcome::Failed(format!("held {peak} bytes for an input of {}, at most {most} expected", input.len()))
             }
-            Ok(_) if began.elapsed() > TOO_LONG => slow(target, input),
-            Ok(_) => Done::Held,
+            Ok(_) if began.elapsed() > EXECUTION_TIMEOUT => recheck_cpu_time(target, input),
+            Ok(_) => TargetOutcome::Passed,
         }
     }
 
     /// Shrinks a failing input by removing pieces of it. The result still fails, though possibly for a different reason.
-    fn shorter(&self, target: &impl Fn(&[u8]), input: &[u8]) -> Vec<u8> {
+    fn shrink(&self, target: &impl Fn(&[u8]), input: &[u8]) -> Vec<u8> {
         let mut best = input.to_vec();
         let (mut piece, mut tries) = (best.len() / 2, 0);
-        while piece > 0 && tries < SHORTER_TRIES {
+        while piece > 0 && tries < MAX_SHRINK_ATTEMPTS {
             let mut at = 0;
-            while at < best.len() && tries < SHORTER_TRIES {
+            while at < best.len() && tries < MAX_SHRINK_ATTEMPTS {
                 let mut candidate = best.clone();
                 candidate.drain(at..(at + piece).min(best.len()));
                 tries += 1;
-                if matches!(self.judge(target, &candidate), Done::Panicked(_)) { best = candidate } else { at += piece }
+                if matches!(self.judge(target, &candidate), TargetOutcome::Failed(_)) { best = candidate } else { at += piece }
             }
             piece /= 2;
         }
@@ -237,18 +244,18 @@ impl Fuzz {
 
 /// Reruns an input that exceeded the time limit and measures its CPU time, so that a busy machine is not mistaken for a slow
 /// target.
-fn slow(target: &impl Fn(&[u8]), input: &[u8]) -> Done {
-    let spent = processor::time();
+fn recheck_cpu_time(target: &impl Fn(&[u8]), input: &[u8]) -> TargetOutcome {
+    let spent = cpu_time::thread_cpu_time();
     target(input);
-    let took = processor::time() - spent;
-    if took > TOO_LONG { Done::Panicked(format!("took {took:?}")) } else { Done::Held }
+    let took = cpu_time::thread_cpu_time() - spent;
+    if took > EXECUTION_TIMEOUT { TargetOutcome::Failed(format!("took {took:?}")) } else { TargetOutcome::Passed }
 }
 
 /// Checks whether the run should end. A long run is limited by CPU time, and a short run by executions and wall-clock time.
-fn over(settings: &Settings, executions: u64, began: Instant, spent: Duration) -> bool {
+fn is_finished(settings: &FuzzSettings, executions: u64, began: Instant, spent: Duration) -> bool {
     match settings.time {
-        Some(time) => executions.is_multiple_of(LOOK) && processor::time() - spent >= time,
-        None => executions >= EXECUTIONS || (began.elapsed() >= TIME && executions >= LEAST_EXECUTIONS),
+        Some(time) => executions.is_multiple_of(EXECUTIONS_PER_TIME_CHECK) && cpu_time::thread_cpu_time() - spent >= time,
+        None => executions >= SHORT_RUN_EXECUTIONS || (began.elapsed() >= SHORT_RUN_DURATION && executions >= MIN_EXECUTIONS),
     }
 }
 
@@ -257,7 +264,7 @@ fn message(panic: &(dyn std::any::Any + Send)) -> String {
     text.unwrap_or("panicked").to_owned()
 }
 
-fn shown(input: &[u8]) -> String {
+fn format_input(input: &[u8]) -> String {
     const SHOWN: usize = 512;
     match std::str::from_utf8(input) {
         Ok(text) if text.chars().all(|letter| !letter.is_control() || letter == '\n') => text.chars().take(SHOWN).collect(),

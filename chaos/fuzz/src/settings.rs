@@ -4,36 +4,36 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The default random seed.
-const SEED: u64 = 1;
+const DEFAULT_SEED: u64 = 1;
 
 /// The settings of a fuzz run, taken from the environment.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct FuzzSettings {
     /// The CPU time to spend on each target, or `None` for the default, short run.
     pub(crate) time: Option<Duration>,
     pub(crate) seed: u64,
     pub(crate) corpus: Option<PathBuf>,
     pub(crate) trace: Option<PathBuf>,
-    pub(crate) chooses: bool,
+    pub(crate) updates_corpus: bool,
     only: Option<String>,
 }
 
-impl Settings {
+impl FuzzSettings {
     /// Reads the settings from the environment. Panics if a numeric variable does not hold a number.
     pub(crate) fn read() -> Self {
         let path = |name| std::env::var_os(name).map(PathBuf::from);
         Self {
             time: number("OLLIN_FUZZ_SECONDS").map(Duration::from_secs),
-            seed: number("OLLIN_FUZZ_SEED").unwrap_or(SEED),
+            seed: number("OLLIN_FUZZ_SEED").unwrap_or(DEFAULT_SEED),
             corpus: path("OLLIN_FUZZ_CORPUS"),
             trace: path("OLLIN_FUZZ_TRACE"),
-            chooses: std::env::var_os("OLLIN_FUZZ_CHOOSE").is_some(),
+            updates_corpus: std::env::var_os("OLLIN_FUZZ_CHOOSE").is_some(),
             only: std::env::var("OLLIN_FUZZ_TARGET").ok(),
         }
     }
 
     /// Checks whether `target` should run. All targets run unless `OLLIN_FUZZ_TARGET` selects one.
-    pub(crate) fn wants(&self, target: &str) -> bool {
+    pub(crate) fn selects(&self, target: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only == target)
     }
 }

@@ -2,7 +2,7 @@
 
 use ollin_protocol::schedule::Schedule;
 
-use crate::{GossipLine, History, Violation};
+use crate::{GossipLine, OutletHistory, Violation};
 
 /// The minimum time between the moment when building for a slot starts and our first gossip message for that slot.
 ///
@@ -12,7 +12,7 @@ const SEND_DELAY_MS: u64 = 500;
 /// Checks that every gossip line was written at least half a second after its slot's build start, and before the slot's end.
 ///
 /// Lines carry the machine's time, so the result is valid only for replicas whose clocks the test did not shift.
-pub fn gossip_in_window(history: &History, schedule: &Schedule) -> Vec<Violation> {
+pub fn gossip_in_window(history: &OutletHistory, schedule: &Schedule) -> Vec<Violation> {
     let judge_line = |GossipLine { origin, signature }: &GossipLine| {
         let key = signature.key;
         let from_ms = schedule.build_start(key.duty.slot).saturating_mul(1000).saturating_add(SEND_DELAY_MS);

@@ -1,11 +1,11 @@
 //! Checks that a replica that resumes after a pause sends only signatures and transactions that some replica has already sent.
 
-use crate::{Emission, Emitted, History, Violation, Wake};
+use crate::{Emission, Emitted, OutletHistory, Violation, Wake};
 
 /// Checks that the resumed replica emitted nothing new during the time window of `wake`.
 ///
 /// Each of its signatures (by duty and root) and transactions (by hash) must have left some replica before.
-pub fn no_news_after_wake(history: &History, wake: Wake) -> Vec<Violation> {
+pub fn no_news_after_wake(history: &OutletHistory, wake: Wake) -> Vec<Violation> {
     let window = wake.woke_at_ms..=wake.until_ms.unwrap_or(u64::MAX);
     let after = history
         .emissions

@@ -7,21 +7,21 @@ use alloy_primitives::{Address, B256};
 use ollin_guard::DutyKind;
 use ollin_protocol::units::Slot;
 
-use crate::{Attempt, ChainFact, Emitted, History, Origin, Signature, Transaction, Violation};
+use crate::{AttemptKey, ChainFact, Emitted, EmittedSignature, EmittedTransaction, LineOrigin, OutletHistory, Violation};
 
 /// Checks that attempts and transactions correspond one to one across all replicas. Also checks that a later attempt at a nonce
 /// is never for an earlier slot.
-pub fn one_attempt(history: &History) -> Vec<Violation> {
-    let mut by_attempt: BTreeMap<Attempt, (&Origin, &Transaction)> = BTreeMap::new();
-    let mut by_hash: BTreeMap<B256, (&Origin, &Transaction)> = BTreeMap::new();
+pub fn one_attempt(history: &OutletHistory) -> Vec<Violation> {
+    let mut by_attempt: BTreeMap<AttemptKey, (&LineOrigin, &EmittedTransaction)> = BTreeMap::new();
+    let mut by_hash: BTreeMap<B256, (&LineOrigin, &EmittedTransaction)> = BTreeMap::new();
     let mut violations = Vec::new();
     for (origin, transaction) in history.transactions() {
         let same_attempt = *by_attempt.entry(transaction.attempt).or_insert((origin, transaction));
         let same_hash = *by_hash.entry(transaction.hash).or_insert((origin, transaction));
-        violations.extend(contradiction(same_attempt, (origin, transaction)));
-        violations.extend(doubled(same_hash, (origin, transaction)));
+        violations.extend(find_contradiction(same_attempt, (origin, transaction)));
+        violations.extend(find_shared_transaction(same_hash, (origin, transaction)));
     }
-    violations.extend(fallen_slots(&by_attempt));
+    violations.extend(find_slot_regressions(&by_attempt));
     violations
 }
 
@@ -29,7 +29,7 @@ pub fn one_attempt(history: &History) -> Vec<Violation> {
 ///
 /// The records must contain its attestation, its bundle signature and its transaction. It must also be the only checkpoint of its
 /// slot.
-pub fn claimed_checkpoints(history: &History, facts: &[ChainFact]) -> Vec<Violation> {
+pub fn claimed_checkpoints(history: &OutletHistory, facts: &[ChainFact]) -> Vec<Violation> {
     let mut of_slot: BTreeMap<(u64, Address, Slot), B256> = BTreeMap::new();
     let mut violations = Vec::new();
     for fact in facts {
@@ -42,7 +42,7 @@ pub fn claimed_checkpoints(history: &History, facts: &[ChainFact]) -> Vec<Violat
         }) {
             violations.push(Violation::UnrecordedBundle { slot, root: fact.bundle_root() });
         }
-        if !history.transactions().any(|(_, transaction)| transaction.made(fact)) {
+        if !history.transactions().any(|(_, transaction)| transaction.published(fact)) {
             violations.push(Violation::UnrecordedTransaction { slot, hash: fact.transaction });
         }
         let first = *of_slot.entry((fact.chain_id, fact.rollup, slot)).or_insert(fact.transaction);
@@ -54,7 +54,10 @@ pub fn claimed_checkpoints(history: &History, facts: &[ChainFact]) -> Vec<Violat
 }
 
 /// Returns a violation if two lines for the same attempt differ in the transaction hash or any other field.
-fn contradiction(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> Option<Violation> {
+fn find_contradiction(
+    first: (&LineOrigin, &EmittedTransaction),
+    second: (&LineOrigin, &EmittedTransaction),
+) -> Option<Violation> {
     let attempt = first.1.attempt;
     let (first_origin, second_origin) = (first.0.clone(), second.0.clone());
     if first.1.hash != second.1.hash {
@@ -65,7 +68,10 @@ fn contradiction(first: (&Origin, &Transaction), second: (&Origin, &Transaction)
 }
 
 /// Returns a violation if two lines with the same transaction hash name different attempts.
-fn doubled(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> Option<Violation> {
+fn find_shared_transaction(
+    first: (&LineOrigin, &EmittedTransaction),
+    second: (&LineOrigin, &EmittedTransaction),
+) -> Option<Violation> {
     (first.1.attempt != second.1.attempt).then(|| Violation::TwoAttempts {
         hash: first.1.hash,
         first: first.1.attempt,
@@ -76,10 +82,10 @@ fn doubled(first: (&Origin, &Transaction), second: (&Origin, &Transaction)) -> O
 }
 
 /// Returns a violation for each pair of consecutive attempts at one nonce in which the later attempt is for an earlier slot.
-fn fallen_slots(attempts: &BTreeMap<Attempt, (&Origin, &Transaction)>) -> impl Iterator<Item = Violation> {
+fn find_slot_regressions(attempts: &BTreeMap<AttemptKey, (&LineOrigin, &EmittedTransaction)>) -> impl Iterator<Item = Violation> {
     let later = attempts.iter().skip(1);
     attempts.iter().zip(later).filter_map(|((earlier, (_, first)), (later, (_, second)))| {
-        let same_nonce = Attempt { number: later.number, ..*earlier } == *later;
+        let same_nonce = AttemptKey { number: later.number, ..*earlier } == *later;
         (same_nonce && second.slot < first.slot).then_some(Violation::SlotFell {
             earlier: earlier.number,
             earlier_slot: first.slot,
@@ -89,8 +95,8 @@ fn fallen_slots(attempts: &BTreeMap<Attempt, (&Origin, &Transaction)>) -> impl I
     })
 }
 
-impl History {
-    pub(crate) fn transactions(&self) -> impl Iterator<Item = (&Origin, &Transaction)> {
+impl OutletHistory {
+    pub(crate) fn transactions(&self) -> impl Iterator<Item = (&LineOrigin, &EmittedTransaction)> {
         self.emissions.iter().filter_map(|emission| match &emission.emitted {
             Emitted::Transaction(transaction) => Some((&emission.origin, transaction)),
             Emitted::Signature(_) => None,
@@ -98,7 +104,7 @@ impl History {
     }
 }
 
-impl Signature {
+impl EmittedSignature {
     /// Checks whether this is the proposer's signature over the attestations and signers (the bundle) of the given slot.
     pub(crate) fn is_bundle_of(&self, chain_id: u64, rollup: Address, slot: Slot) -> bool {
         self.is_of(DutyKind::AttestationsAndSigners, chain_id, rollup, slot)
@@ -114,8 +120,8 @@ impl Signature {
     }
 }
 
-impl Transaction {
-    fn made(&self, fact: &ChainFact) -> bool {
+impl EmittedTransaction {
+    fn published(&self, fact: &ChainFact) -> bool {
         let place = (self.attempt.chain_id, self.rollup, self.slot);
         self.hash == fact.transaction && place == (fact.chain_id, fact.rollup, fact.slot) && self.root == Some(fact.bundle_root())
     }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{DutyKey, Emitted, History, Origin, Signature, SignerKind, Violation};
+use crate::{DutyKey, Emitted, EmittedSignature, LineOrigin, OutletHistory, SignerKind, Violation};
 
 /// Checks that all signatures for a duty have the same root, across all replicas and restarts.
 ///
 /// The same root may be signed any number of times. If the signer is deterministic, the signature bytes must then be equal too.
 /// Keystore lines and gossip lines are both checked. A reported violation is real even if `history` holds the records of only
 /// some replicas.
-pub fn one_root(history: &History, signer: SignerKind) -> Vec<Violation> {
-    let mut first_seen: BTreeMap<DutyKey, (&Origin, &Signature)> = BTreeMap::new();
+pub fn one_root(history: &OutletHistory, signer: SignerKind) -> Vec<Violation> {
+    let mut first_seen: BTreeMap<DutyKey, (&LineOrigin, &EmittedSignature)> = BTreeMap::new();
     let mut violations = Vec::new();
     let gossiped = history.gossip.iter().map(|line| (&line.origin, &line.signature));
     for (origin, signature) in history.signatures().chain(gossiped) {
@@ -34,9 +34,9 @@ pub fn one_root(history: &History, signer: SignerKind) -> Vec<Violation> {
     violations
 }
 
-impl History {
+impl OutletHistory {
     /// Lists the signatures that left a keystore.
-    pub(crate) fn signatures(&self) -> impl Iterator<Item = (&Origin, &Signature)> {
+    pub(crate) fn signatures(&self) -> impl Iterator<Item = (&LineOrigin, &EmittedSignature)> {
         self.emissions.iter().filter_map(|emission| match &emission.emitted {
             Emitted::Signature(signature) => Some((&emission.origin, signature)),
             Emitted::Transaction(_) => None,

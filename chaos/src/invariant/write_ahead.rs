@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use ollin_guard::{Duty, DutyKind};
 
-use crate::{DutyKey, History, Origin, Signature, Violation};
+use crate::{DutyKey, EmittedSignature, LineOrigin, OutletHistory, Violation};
 
 /// The duties that a proposer must sign before the bundle: its checkpoint proposal and its own attestation.
 const BEFORE_BUNDLE: [DutyKind; 2] = [DutyKind::CheckpointProposal, DutyKind::Attestation];
 
 /// Checks, across all replicas, that each bundle was signed after its checkpoint and attestation, and before it was sent to L1.
-pub fn write_ahead(history: &History) -> Vec<Violation> {
-    let mut signed: BTreeMap<DutyKey, Vec<(&Origin, &Signature)>> = BTreeMap::new();
+pub fn write_ahead(history: &OutletHistory) -> Vec<Violation> {
+    let mut signed: BTreeMap<DutyKey, Vec<(&LineOrigin, &EmittedSignature)>> = BTreeMap::new();
     for (origin, signature) in history.signatures() {
         signed.entry(signature.key).or_default().push((origin, signature));
     }
@@ -29,8 +29,8 @@ pub fn write_ahead(history: &History) -> Vec<Violation> {
 }
 
 fn premature(
-    signed: &BTreeMap<DutyKey, Vec<(&Origin, &Signature)>>,
-    origin: &Origin,
+    signed: &BTreeMap<DutyKey, Vec<(&LineOrigin, &EmittedSignature)>>,
+    origin: &LineOrigin,
     key: &DutyKey,
     kind: DutyKind,
 ) -> Option<Violation> {
@@ -39,7 +39,7 @@ fn premature(
     (!seen).then(|| Violation::Premature { key: *key, missing: kind, origin: origin.clone() })
 }
 
-fn unsigned_bundles(history: &History) -> impl Iterator<Item = Violation> {
+fn unsigned_bundles(history: &OutletHistory) -> impl Iterator<Item = Violation> {
     history.transactions().filter_map(|(origin, transaction)| {
         let root = transaction.root?;
         let signed = history.signatures().any(|(before, signature)| {

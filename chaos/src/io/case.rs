@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::image::{Dirty, Disk, Image};
-use super::journal::{Change, FileKind, Operation};
+use super::image::{FileSystemImage, FileSystemModel, UnsyncedData};
+use super::journal::{FileChange, FileKind, Operation};
 use super::judge;
 
 const STORE: &str = "data/1";
 const ANCHOR: &str = "memory/1";
-const TOLD: &str = "data/told";
+const EVENT_FILE: &str = "data/told";
 
 /// A crash of the process or the machine at one file operation. Its result is computed from the recorded fault-free run, so no
 /// new run is needed.
@@ -37,9 +37,9 @@ pub(super) enum Crash {
 }
 
 /// The files that remain after a crash, and whether the disk kept all synced data.
-pub(super) struct Left {
-    pub(super) image: Image,
-    pub(super) disk: judge::Disk,
+pub(super) struct CrashImage {
+    pub(super) image: FileSystemImage,
+    pub(super) disk: judge::DiskReliability,
 }
 
 impl Crash {
@@ -58,7 +58,7 @@ impl Crash {
     }
 
     /// Returns the kinds of crash that can occur at the given file operation.
-    pub(super) fn at(change: &Change) -> Vec<Self> {
+    pub(super) fn at(change: &FileChange) -> Vec<Self> {
         let mut crashes = vec![Self::Kill, Self::PowerCut];
         let on_disk = change.path.starts_with(STORE);
         if change.operation == Operation::Write && change.bytes.len() > 1 {
@@ -74,7 +74,7 @@ impl Crash {
     }
 
     /// Computes the files that remain after this crash at `changes[at]`. `before` is the disk just before that operation.
-    pub(super) fn left(self, before: &Disk, changes: &[Change], at: usize) -> Left {
+    pub(super) fn image_after(self, before: &FileSystemModel, changes: &[FileChange], at: usize) -> CrashImage {
         let mut disk = before.clone();
         let change = &changes[at];
         match self {
@@ -82,40 +82,40 @@ impl Crash {
             Self::TornKill | Self::TornPowerCut => disk.tear(change),
             Self::LostWrite => {
                 disk.lose(change);
-                until_next_sync(&mut disk, changes, at);
+                apply_until_next_sync(&mut disk, changes, at);
             }
             Self::LateWrite | Self::LateWriteDisk => {
                 disk.lose(change);
-                let sync = until_next_sync(&mut disk, changes, at);
+                let sync = apply_until_next_sync(&mut disk, changes, at);
                 if let Some(change) = changes.get(sync) {
-                    disk.make(change);
-                    until_next_sync(&mut disk, changes, sync);
+                    disk.apply(change);
+                    apply_until_next_sync(&mut disk, changes, sync);
                 }
             }
             Self::LyingSync | Self::LyingSyncDisk => {
-                until_next_sync(&mut disk, changes, at);
+                apply_until_next_sync(&mut disk, changes, at);
             }
         }
-        let seen = disk.seen();
+        let seen = disk.live_image();
         let (cut, keeps_memory) = match self {
             Self::Kill | Self::TornKill => (None, true),
-            Self::PowerCut | Self::LyingSync | Self::LateWrite => (Some(Dirty::Lost), false),
-            Self::LyingSyncDisk | Self::LateWriteDisk => (Some(Dirty::Lost), true),
-            Self::TornPowerCut | Self::LostWrite => (Some(Dirty::Kept), false),
+            Self::PowerCut | Self::LyingSync | Self::LateWrite => (Some(UnsyncedData::Lost), false),
+            Self::LyingSyncDisk | Self::LateWriteDisk => (Some(UnsyncedData::Lost), true),
+            Self::TornPowerCut | Self::LostWrite => (Some(UnsyncedData::Kept), false),
         };
         let honest = !matches!(self, Self::LateWrite | Self::LateWriteDisk | Self::LyingSync | Self::LyingSyncDisk);
         let image = match cut {
             None => seen,
-            Some(dirty) => with_subject(seen, disk.after_power_cut(dirty), keeps_memory),
+            Some(dirty) => with_subject_power_cut(seen, disk.after_power_cut(dirty), keeps_memory),
         };
-        Left { image, disk: if honest { judge::Disk::Honest } else { judge::Disk::Dishonest } }
+        CrashImage { image, disk: if honest { judge::DiskReliability::Honest } else { judge::DiskReliability::Dishonest } }
     }
 }
 
 /// Returns the image `seen` with the store of the replica under test replaced by its state after a power cut, `cut`.
 ///
 /// The other replicas' files are unchanged. The anchor of the replica under test is removed unless `keeps_memory` is set.
-pub(super) fn with_subject(mut seen: Image, cut: Image, keeps_memory: bool) -> Image {
+pub(super) fn with_subject_power_cut(mut seen: FileSystemImage, cut: FileSystemImage, keeps_memory: bool) -> FileSystemImage {
     let stays = |path: &str| !is_below(path, STORE) && (keeps_memory || !is_below(path, ANCHOR));
     seen.directories.retain(|path| stays(path));
     seen.files.retain(|path, _| stays(path));
@@ -130,33 +130,33 @@ fn is_below(path: &str, directory: &str) -> bool {
 
 /// Applies the operations after `changes[at]` up to, but not including, the next sync of the same file. Returns the index at
 /// which it stopped.
-fn until_next_sync(disk: &mut Disk, changes: &[Change], at: usize) -> usize {
+fn apply_until_next_sync(disk: &mut FileSystemModel, changes: &[FileChange], at: usize) -> usize {
     let path = &changes[at].path;
-    let is_sync = |change: &Change| change.operation == Operation::Sync && change.path == *path;
+    let is_sync = |change: &FileChange| change.operation == Operation::Sync && change.path == *path;
     let end = changes[at + 1..].iter().position(is_sync).map_or(changes.len(), |after| at + 1 + after);
-    changes[at + 1..end].iter().for_each(|change| disk.make(change));
+    changes[at + 1..end].iter().for_each(|change| disk.apply(change));
     end
 }
 
 /// Returns the number of file operations that happened before the delayed write reached the disk, or all of them if it never did.
-pub(super) fn before_late(changes: &[Change]) -> usize {
-    let begins = |change: &Change| change.path == TOLD && change.bytes.starts_with(b"delayed ");
+pub(super) fn count_before_delayed_write(changes: &[FileChange]) -> usize {
+    let begins = |change: &FileChange| change.path == EVENT_FILE && change.bytes.starts_with(b"delayed ");
     let Some(begun) = changes.iter().position(begins) else { return changes.len() };
-    let comes = |change: &Change| is_below(&change.path, STORE);
+    let comes = |change: &FileChange| is_below(&change.path, STORE);
     changes[begun..].iter().position(comes).map_or(changes.len(), |after| begun + after)
 }
 
 /// Returns the contents of the run's event file in `image`, which lists the grants and votes up to that moment.
-pub(super) fn told(image: &Image) -> &[u8] {
-    image.files.get(TOLD).map_or(&[], Vec::as_slice)
+pub(super) fn event_file(image: &FileSystemImage) -> &[u8] {
+    image.files.get(EVENT_FILE).map_or(&[], Vec::as_slice)
 }
 
 /// Hashes everything that affects the verdict on an image, so that duplicates can be skipped. This includes `disk`, because less
 /// is required after a disk loses synced data.
-pub(super) fn fingerprint(image: &Image, disk: judge::Disk) -> u64 {
+pub(super) fn fingerprint(image: &FileSystemImage, disk: judge::DiskReliability) -> u64 {
     let mut hasher = DefaultHasher::new();
     disk.hash(&mut hasher);
-    let subject = image.files.iter().filter(|(path, _)| is_below(path, STORE) || is_below(path, ANCHOR) || *path == TOLD);
+    let subject = image.files.iter().filter(|(path, _)| is_below(path, STORE) || is_below(path, ANCHOR) || *path == EVENT_FILE);
     subject.for_each(|file| file.hash(&mut hasher));
     image.directories.hash(&mut hasher);
     hasher.finish()
@@ -177,7 +177,7 @@ const NO_SPACE: &str = "No space left on device";
 
 /// Lists the system call failures that can be injected at each file operation of the replica under test. The key is the
 /// operation's index in `changes`.
-pub(super) fn points(changes: &[Change]) -> BTreeMap<usize, Vec<FailedCall>> {
+pub(super) fn points(changes: &[FileChange]) -> BTreeMap<usize, Vec<FailedCall>> {
     let mut seen: BTreeMap<(Operation, FileKind, &str), u64> = BTreeMap::new();
     let mut points = BTreeMap::new();
     for (at, change) in changes.iter().enumerate() {
@@ -213,11 +213,11 @@ pub(super) fn points(changes: &[Change]) -> BTreeMap<usize, Vec<FailedCall>> {
 mod tests {
     use super::*;
 
-    fn change(operation: Operation, path: &str, bytes: &str) -> Change {
-        Change { done: true, operation, path: path.to_owned(), number: 0, bytes: bytes.into(), target: None }
+    fn change(operation: Operation, path: &str, bytes: &str) -> FileChange {
+        FileChange { succeeded: true, operation, path: path.to_owned(), number: 0, bytes: bytes.into(), target: None }
     }
 
-    fn changes() -> Vec<Change> {
+    fn changes() -> Vec<FileChange> {
         vec![
             change(Operation::Mkdir, "data/1", ""),
             change(Operation::Sync, "data", ""),
@@ -232,9 +232,9 @@ mod tests {
         ]
     }
 
-    fn before(at: usize) -> Disk {
-        let mut disk = Disk::default();
-        changes()[..at].iter().for_each(|change| disk.make(change));
+    fn before(at: usize) -> FileSystemModel {
+        let mut disk = FileSystemModel::default();
+        changes()[..at].iter().for_each(|change| disk.apply(change));
         disk
     }
 
@@ -242,18 +242,18 @@ mod tests {
     fn a_lying_sync_loses_what_was_told_after_it_and_only_a_whole_power_cut_takes_the_anchor() {
         let changes = changes();
         for (crash, anchors) in [(Crash::LyingSync, 0), (Crash::LyingSyncDisk, 1)] {
-            let left = crash.left(&before(5), &changes, 5);
+            let left = crash.image_after(&before(5), &changes, 5);
             assert_eq!(left.image.files["data/1/4.log"], b"");
-            assert_eq!(told(&left.image), b"granted");
+            assert_eq!(event_file(&left.image), b"granted");
             assert_eq!(left.image.files.keys().filter(|path| path.starts_with("memory")).count(), anchors);
-            assert_eq!(left.disk, judge::Disk::Dishonest);
+            assert_eq!(left.disk, judge::DiskReliability::Dishonest);
         }
     }
 
     #[test]
     fn a_torn_write_leaves_its_half_and_a_lost_one_nothing() {
         let changes = changes();
-        let log = |crash: Crash| crash.left(&before(4), &changes, 4).image.files["data/1/4.log"].clone();
+        let log = |crash: Crash| crash.image_after(&before(4), &changes, 4).image.files["data/1/4.log"].clone();
         assert_eq!(log(Crash::Kill), b"");
         assert_eq!(log(Crash::TornKill), b"en");
         assert_eq!(log(Crash::TornPowerCut), b"en");
@@ -264,23 +264,23 @@ mod tests {
     #[test]
     fn a_late_write_alone_is_missing_after_its_sync() {
         let mut changes = changes();
-        changes.insert(5, Change { number: 5, ..change(Operation::Write, "data/1/4.log", "more") });
+        changes.insert(5, FileChange { number: 5, ..change(Operation::Write, "data/1/4.log", "more") });
         for (crash, anchors) in [(Crash::LateWrite, 0), (Crash::LateWriteDisk, 1)] {
-            let left = crash.left(&before(4), &changes, 4);
+            let left = crash.image_after(&before(4), &changes, 4);
             assert_eq!(left.image.files["data/1/4.log"], b"\0\0\0\0\0more");
-            assert_eq!(told(&left.image), b"granted", "what was told after that sync");
+            assert_eq!(event_file(&left.image), b"granted", "what was told after that sync");
             assert_eq!(left.image.files.keys().filter(|path| path.starts_with("memory")).count(), anchors);
-            assert_eq!(left.disk, judge::Disk::Dishonest);
+            assert_eq!(left.disk, judge::DiskReliability::Dishonest);
         }
     }
 
     #[test]
     fn the_disk_is_as_it_was_until_a_late_write_comes() {
         let mut changes = changes();
-        assert_eq!(before_late(&changes), changes.len());
-        changes.insert(3, change(Operation::Write, TOLD, "delayed 1 2\n"));
-        changes.insert(4, change(Operation::Write, TOLD, "granted"));
-        assert_eq!(before_late(&changes), 5);
+        assert_eq!(count_before_delayed_write(&changes), changes.len());
+        changes.insert(3, change(Operation::Write, EVENT_FILE, "delayed 1 2\n"));
+        changes.insert(4, change(Operation::Write, EVENT_FILE, "granted"));
+        assert_eq!(count_before_delayed_write(&changes), 5);
     }
 
     #[test]

@@ -2,20 +2,20 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use super::image::Image;
+use super::image::FileSystemImage;
 use super::journal::FileKind;
-use super::life::Bit;
+use super::scripted_run::Bit;
 
-/// The block size of a RocksDB write-ahead log, in bytes. `HEADER` below is the size of a record header: checksum (4), length
+/// The block size of a RocksDB write-ahead log, in bytes. `WAL_HEADER_BYTES` below is the size of a record header: checksum (4), length
 /// (2), type (1).
-const BLOCK: usize = 32_768;
-const HEADER: usize = 7;
+const WAL_BLOCK_BYTES: usize = 32_768;
+const WAL_HEADER_BYTES: usize = 7;
 /// The byte range of the length field within the header of a write-ahead log record.
-const LENGTH: std::ops::Range<usize> = 4..6;
+const WAL_LENGTH_FIELD: std::ops::Range<usize> = 4..6;
 
 /// A single bit to flip in one of the replica's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Flip {
+pub(super) struct BitFlip {
     pub(super) path: String,
     pub(super) byte: usize,
     pub(super) bit: u8,
@@ -23,39 +23,40 @@ pub(super) struct Flip {
     pub(super) anchored: bool,
 }
 
-impl Flip {
+impl BitFlip {
     pub(super) fn name(&self) -> String {
         let kind = FileKind::of(&self.path);
         if self.anchored { format!("flip {kind}") } else { format!("flip {kind}, no anchor") }
     }
 
-    pub(super) fn make(&self, image: &mut Image) {
+    pub(super) fn apply(&self, image: &mut FileSystemImage) {
         if let Some(byte) = image.files.get_mut(&self.path).and_then(|bytes| bytes.get_mut(self.byte)) {
             *byte ^= 1 << self.bit;
         }
         if !self.anchored {
-            without_anchor(image);
+            remove_anchor(image);
         }
     }
 
     /// Checks whether the bit is in the length field of a write-ahead log record. A record that then extends past the end of the
     /// file looks like a torn write.
-    pub(super) fn looks_torn(&self, image: &Image) -> bool {
+    pub(super) fn looks_torn(&self, image: &FileSystemImage) -> bool {
         let Some(bytes) = image.files.get(&self.path).filter(|_| FileKind::of(&self.path).name() == "wal") else { return false };
-        lengths(bytes).any(|at| LENGTH.contains(&(self.byte.wrapping_sub(at))))
+        record_offsets(bytes).any(|at| WAL_LENGTH_FIELD.contains(&(self.byte.wrapping_sub(at))))
     }
 }
 
 /// Returns the offset of each record in a RocksDB write-ahead log.
-fn lengths(bytes: &[u8]) -> impl Iterator<Item = usize> {
+fn record_offsets(bytes: &[u8]) -> impl Iterator<Item = usize> {
     let mut at = 0;
     std::iter::from_fn(move || {
-        if BLOCK - at % BLOCK < HEADER {
-            at = at.next_multiple_of(BLOCK);
+        if WAL_BLOCK_BYTES - at % WAL_BLOCK_BYTES < WAL_HEADER_BYTES {
+            at = at.next_multiple_of(WAL_BLOCK_BYTES);
         }
-        let header = bytes.get(at..at + HEADER)?;
+        let header = bytes.get(at..at + WAL_HEADER_BYTES)?;
         let start = at;
-        at += HEADER + usize::from(u16::from_le_bytes([header[LENGTH.start], header[LENGTH.start + 1]]));
+        at += WAL_HEADER_BYTES
+            + usize::from(u16::from_le_bytes([header[WAL_LENGTH_FIELD.start], header[WAL_LENGTH_FIELD.start + 1]]));
         Some(start)
     })
 }
@@ -63,7 +64,7 @@ fn lengths(bytes: &[u8]) -> impl Iterator<Item = usize> {
 /// Chooses the bits to flip in each file that the replica under test reads, one bit in each of up to `most` bytes.
 ///
 /// A small file has every byte chosen. In a larger file the bytes are spread evenly.
-pub(super) fn flips(image: &Image, most: usize, seed: u64) -> Vec<Flip> {
+pub(super) fn flips(image: &FileSystemImage, most: usize, seed: u64) -> Vec<BitFlip> {
     let mut flips = Vec::new();
     for (path, bytes) in &image.files {
         let is_subject = path.starts_with("data/1/") || path.starts_with("memory/1/");
@@ -74,14 +75,14 @@ pub(super) fn flips(image: &Image, most: usize, seed: u64) -> Vec<Flip> {
         let mut places = spread(bytes.len(), most, (seed, FileKind::of(path)));
         if FileKind::of(path).name() == "wal" {
             // Also flip bits in the record headers, because they determine where RocksDB thinks the log ends.
-            let headers: Vec<usize> = lengths(bytes).flat_map(|at| at..(at + HEADER).min(bytes.len())).collect();
+            let headers: Vec<usize> = record_offsets(bytes).flat_map(|at| at..(at + WAL_HEADER_BYTES).min(bytes.len())).collect();
             places.extend(headers.iter().step_by(headers.len().div_ceil(most.max(1)).max(1)));
         }
         for byte in places {
             let Bit { bit, .. } = bit_of(byte, seed);
             for anchored in [true, false] {
                 if anchored || path.starts_with("data/") {
-                    flips.push(Flip { path: path.clone(), byte, bit, anchored });
+                    flips.push(BitFlip { path: path.clone(), byte, bit, anchored });
                 }
             }
         }
@@ -89,7 +90,7 @@ pub(super) fn flips(image: &Image, most: usize, seed: u64) -> Vec<Flip> {
     flips
 }
 
-pub(super) fn without_anchor(image: &mut Image) {
+pub(super) fn remove_anchor(image: &mut FileSystemImage) {
     image.files.retain(|path, _| !path.starts_with("memory/1/"));
 }
 
@@ -117,8 +118,8 @@ fn bit_of(byte: usize, seed: u64) -> Bit {
 mod tests {
     use super::*;
 
-    fn image() -> Image {
-        let mut image = Image::default();
+    fn image() -> FileSystemImage {
+        let mut image = FileSystemImage::default();
         // The write-ahead log has two records, with payloads of 3 and 2 bytes.
         let log = [[1, 1, 1, 1, 3, 0, 1].as_slice(), b"abc", &[2, 2, 2, 2, 2, 0, 1], b"de"].concat();
         image.files.insert("data/1/raft/000004.log".to_owned(), log);
@@ -153,7 +154,7 @@ mod tests {
     fn only_a_records_length_can_look_like_a_torn_end() {
         let image = image();
         let torn = |byte| {
-            let flip = Flip { path: "data/1/raft/000004.log".to_owned(), byte, bit: 0, anchored: true };
+            let flip = BitFlip { path: "data/1/raft/000004.log".to_owned(), byte, bit: 0, anchored: true };
             flip.looks_torn(&image)
         };
         let all: Vec<usize> = (0..19).filter(|byte| torn(*byte)).collect();
@@ -163,7 +164,7 @@ mod tests {
     #[test]
     fn a_flip_changes_one_bit_and_may_take_the_anchor_away() {
         let mut changed = image();
-        Flip { path: "data/1/raft/000004.log".to_owned(), byte: 7, bit: 1, anchored: false }.make(&mut changed);
+        BitFlip { path: "data/1/raft/000004.log".to_owned(), byte: 7, bit: 1, anchored: false }.apply(&mut changed);
         assert_eq!(changed.files["data/1/raft/000004.log"][7], b'a' ^ 2);
         assert!(!changed.files.contains_key("memory/1/x.anchor"));
     }

@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::journal::{Change, Operation};
+use super::journal::{FileChange, Operation};
 
 /// The directories and file contents of a disk at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Image {
+pub struct FileSystemImage {
     /// The paths of all directories.
     pub directories: BTreeSet<String>,
     /// The contents of each file, by path.
@@ -19,14 +19,14 @@ pub struct Image {
 
 /// An in-memory file system that replays recorded file operations and tracks which data is durable.
 #[derive(Clone, Debug, Default)]
-pub struct Disk {
+pub struct FileSystemModel {
     files: Vec<File>,
-    live: BTreeMap<String, Place>,
-    durable: BTreeMap<String, Place>,
+    live: BTreeMap<String, DirectoryEntry>,
+    durable: BTreeMap<String, DirectoryEntry>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum DirectoryEntry {
     Directory,
     File(usize),
 }
@@ -36,40 +36,40 @@ struct File {
     live: Vec<u8>,
     durable: Vec<u8>,
     /// The edits made since the file's last sync.
-    dirty: Vec<Edit>,
+    dirty: Vec<FileEdit>,
 }
 
 #[derive(Clone, Debug)]
-enum Edit {
+enum FileEdit {
     Write { offset: usize, bytes: Vec<u8> },
     Truncate { length: usize },
 }
 
 /// The fate of unsynced bytes and file names in a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dirty {
+pub enum UnsyncedData {
     /// No unsynced data reaches the disk.
     Lost,
     /// All unsynced data reaches the disk.
     Kept,
 }
 
-impl Disk {
+impl FileSystemModel {
     /// Applies one recorded file operation.
-    pub fn make(&mut self, change: &Change) {
-        match (change.done, change.operation) {
+    pub fn apply(&mut self, change: &FileChange) {
+        match (change.succeeded, change.operation) {
             (true, _) | (false, Operation::Write) => {}
             (false, Operation::Sync) => return self.drop_dirty(&change.path),
             // Any other failed call leaves the file system unchanged.
             (false, _) => return,
         }
         match change.operation {
-            Operation::Write => self.edit(&change.path, Edit::write(change, change.bytes.len())),
+            Operation::Write => self.edit(&change.path, FileEdit::write(change, change.bytes.len())),
             Operation::Create => {
                 self.files.push(File::default());
-                self.live.insert(change.path.clone(), Place::File(self.files.len() - 1));
+                self.live.insert(change.path.clone(), DirectoryEntry::File(self.files.len() - 1));
             }
-            Operation::Truncate => self.edit(&change.path, Edit::Truncate { length: size(change.number) }),
+            Operation::Truncate => self.edit(&change.path, FileEdit::Truncate { length: size(change.number) }),
             Operation::Allocate => {}
             Operation::Sync => self.sync(&change.path),
             Operation::Rename => {
@@ -78,42 +78,42 @@ impl Disk {
                 }
             }
             Operation::Unlink => drop(self.live.remove(&change.path)),
-            Operation::Mkdir => drop(self.live.insert(change.path.clone(), Place::Directory)),
+            Operation::Mkdir => drop(self.live.insert(change.path.clone(), DirectoryEntry::Directory)),
         }
     }
 
     /// Applies only the first half of a write's bytes.
-    pub fn tear(&mut self, change: &Change) {
-        self.edit(&change.path, Edit::write(change, change.bytes.len() / 2));
+    pub fn tear(&mut self, change: &FileChange) {
+        self.edit(&change.path, FileEdit::write(change, change.bytes.len() / 2));
     }
 
     /// Applies a write so that readers see it but the file's next sync does not make it durable.
-    pub fn lose(&mut self, change: &Change) {
-        self.make(change);
-        if let Some(Place::File(number)) = self.live.get(&change.path) {
+    pub fn lose(&mut self, change: &FileChange) {
+        self.apply(change);
+        if let Some(DirectoryEntry::File(number)) = self.live.get(&change.path) {
             self.files[*number].dirty.pop();
         }
     }
 
     /// Returns the files that a restarted process would see if the machine stays up, including unsynced data.
-    pub fn seen(&self) -> Image {
+    pub fn live_image(&self) -> FileSystemImage {
         self.view(&self.live, |file| file.live.clone())
     }
 
     /// Returns the files that remain after a power cut.
-    pub fn after_power_cut(&self, dirty: Dirty) -> Image {
+    pub fn after_power_cut(&self, dirty: UnsyncedData) -> FileSystemImage {
         match dirty {
-            Dirty::Lost => self.view(&self.durable, |file| file.durable.clone()),
-            Dirty::Kept => self.view(&self.live, File::with_dirty),
+            UnsyncedData::Lost => self.view(&self.durable, |file| file.durable.clone()),
+            UnsyncedData::Kept => self.view(&self.live, File::with_dirty),
         }
     }
 
-    fn view(&self, places: &BTreeMap<String, Place>, contents: impl Fn(&File) -> Vec<u8>) -> Image {
-        let mut image = Image::default();
+    fn view(&self, places: &BTreeMap<String, DirectoryEntry>, contents: impl Fn(&File) -> Vec<u8>) -> FileSystemImage {
+        let mut image = FileSystemImage::default();
         for (path, place) in places {
             match place {
-                Place::Directory => drop(image.directories.insert(path.clone())),
-                Place::File(number) => drop(image.files.insert(path.clone(), contents(&self.files[*number]))),
+                DirectoryEntry::Directory => drop(image.directories.insert(path.clone())),
+                DirectoryEntry::File(number) => drop(image.files.insert(path.clone(), contents(&self.files[*number]))),
             }
         }
         // If a directory's own entry was lost, everything inside it is lost too.
@@ -126,14 +126,14 @@ impl Disk {
 
     fn file(&mut self, path: &str) -> Option<&mut File> {
         match self.live.get(path)? {
-            Place::File(number) => self.files.get_mut(*number),
-            Place::Directory => None,
+            DirectoryEntry::File(number) => self.files.get_mut(*number),
+            DirectoryEntry::Directory => None,
         }
     }
 
-    fn edit(&mut self, path: &str, edit: Edit) {
+    fn edit(&mut self, path: &str, edit: FileEdit) {
         if let Some(file) = self.file(path) {
-            edit.make(&mut file.live);
+            edit.apply(&mut file.live);
             file.dirty.push(edit);
         }
     }
@@ -161,18 +161,18 @@ impl File {
     fn with_dirty(&self) -> Vec<u8> {
         let mut contents = self.durable.clone();
         for edit in &self.dirty {
-            edit.make(&mut contents);
+            edit.apply(&mut contents);
         }
         contents
     }
 }
 
-impl Edit {
-    fn write(change: &Change, length: usize) -> Self {
+impl FileEdit {
+    fn write(change: &FileChange, length: usize) -> Self {
         Self::Write { offset: size(change.number), bytes: change.bytes[..length].to_vec() }
     }
 
-    fn make(&self, contents: &mut Vec<u8>) {
+    fn apply(&self, contents: &mut Vec<u8>) {
         match self {
             Self::Write { offset, bytes } => {
                 let end = offset + bytes.len();
@@ -199,22 +199,22 @@ fn size(number: u64) -> usize {
 mod tests {
     use super::*;
 
-    fn change(operation: Operation, path: &str) -> Change {
-        Change { done: true, operation, path: path.to_owned(), number: 0, bytes: Vec::new(), target: None }
+    fn change(operation: Operation, path: &str) -> FileChange {
+        FileChange { succeeded: true, operation, path: path.to_owned(), number: 0, bytes: Vec::new(), target: None }
     }
 
-    fn write(path: &str, number: u64, bytes: &str) -> Change {
-        Change { number, bytes: bytes.into(), ..change(Operation::Write, path) }
+    fn write(path: &str, number: u64, bytes: &str) -> FileChange {
+        FileChange { number, bytes: bytes.into(), ..change(Operation::Write, path) }
     }
 
-    fn disk(changes: &[Change]) -> Disk {
-        let mut disk = Disk::default();
-        changes.iter().for_each(|change| disk.make(change));
+    fn disk(changes: &[FileChange]) -> FileSystemModel {
+        let mut disk = FileSystemModel::default();
+        changes.iter().for_each(|change| disk.apply(change));
         disk
     }
 
     /// Returns the operations that create a directory and a file in it, and make both durable.
-    fn begun() -> Vec<Change> {
+    fn begun() -> Vec<FileChange> {
         let [directory, file] = ["data/1", "data/1/a"];
         vec![
             change(Operation::Mkdir, directory),
@@ -226,22 +226,22 @@ mod tests {
         ]
     }
 
-    fn content(image: &Image, path: &str) -> Option<String> {
+    fn content(image: &FileSystemImage, path: &str) -> Option<String> {
         image.files.get(path).map(|bytes| String::from_utf8(bytes.clone()).unwrap())
     }
 
     #[test]
     fn bytes_are_durable_with_their_file_and_names_with_their_directory() {
         let mut changes = begun();
-        let lost = |changes: &[Change]| content(&disk(changes).after_power_cut(Dirty::Lost), "data/1/a");
+        let lost = |changes: &[FileChange]| content(&disk(changes).after_power_cut(UnsyncedData::Lost), "data/1/a");
         for known in 0..changes.len() {
             assert_eq!(lost(&changes[..known]), None, "after {known}");
         }
         assert_eq!(lost(&changes).as_deref(), Some("abcd"));
         changes.push(write("data/1/a", 3, "XY"));
         assert_eq!(lost(&changes).as_deref(), Some("abcd"));
-        assert_eq!(content(&disk(&changes).seen(), "data/1/a").as_deref(), Some("abcXY"));
-        changes.push(Change { target: Some("data/1/b".to_owned()), ..change(Operation::Rename, "data/1/a") });
+        assert_eq!(content(&disk(&changes).live_image(), "data/1/a").as_deref(), Some("abcXY"));
+        changes.push(FileChange { target: Some("data/1/b".to_owned()), ..change(Operation::Rename, "data/1/a") });
         assert_eq!(lost(&changes).as_deref(), Some("abcd"), "the old name");
         changes.push(change(Operation::Sync, "data/1/b"));
         assert_eq!(lost(&changes).as_deref(), Some("abcXY"), "one file, by whatever name");
@@ -253,30 +253,30 @@ mod tests {
     fn what_was_dirty_when_a_sync_failed_is_never_durable() {
         let mut changes = begun();
         changes.push(write("data/1/a", 0, "Z"));
-        changes.push(Change { done: false, ..change(Operation::Sync, "data/1/a") });
+        changes.push(FileChange { succeeded: false, ..change(Operation::Sync, "data/1/a") });
         changes.push(write("data/1/a", 3, "!"));
         changes.push(change(Operation::Sync, "data/1/a"));
         let disk = disk(&changes);
-        assert_eq!(content(&disk.seen(), "data/1/a").as_deref(), Some("Zbc!"));
-        assert_eq!(content(&disk.after_power_cut(Dirty::Lost), "data/1/a").as_deref(), Some("abc!"));
+        assert_eq!(content(&disk.live_image(), "data/1/a").as_deref(), Some("Zbc!"));
+        assert_eq!(content(&disk.after_power_cut(UnsyncedData::Lost), "data/1/a").as_deref(), Some("abc!"));
     }
 
     #[test]
     fn a_lost_write_leaves_the_others_and_a_torn_one_its_first_half() {
         let mut disk = disk(&begun());
         disk.lose(&write("data/1/a", 0, "ZZ"));
-        disk.make(&write("data/1/a", 4, "e"));
+        disk.apply(&write("data/1/a", 4, "e"));
         disk.tear(&write("data/1/a", 5, "fg"));
-        assert_eq!(content(&disk.after_power_cut(Dirty::Kept), "data/1/a").as_deref(), Some("abcdef"));
-        assert_eq!(content(&disk.seen(), "data/1/a").as_deref(), Some("ZZcdef"));
+        assert_eq!(content(&disk.after_power_cut(UnsyncedData::Kept), "data/1/a").as_deref(), Some("abcdef"));
+        assert_eq!(content(&disk.live_image(), "data/1/a").as_deref(), Some("ZZcdef"));
     }
 
     #[test]
     fn a_failed_write_leaves_what_it_wrote_and_a_failed_rename_nothing() {
         let mut changes = begun();
-        changes.push(Change { done: false, ..write("data/1/a", 4, "e") });
+        changes.push(FileChange { succeeded: false, ..write("data/1/a", 4, "e") });
         let target = Some("data/1/b".to_owned());
-        changes.push(Change { done: false, target, ..change(Operation::Rename, "data/1/a") });
-        assert_eq!(content(&disk(&changes).seen(), "data/1/a").as_deref(), Some("abcde"));
+        changes.push(FileChange { succeeded: false, target, ..change(Operation::Rename, "data/1/a") });
+        assert_eq!(content(&disk(&changes).live_image(), "data/1/a").as_deref(), Some("abcde"));
     }
 }

@@ -8,22 +8,22 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use ollin_consensus::simulation::{Holding, ProcessId};
-use ollin_consensus::{Batch, Change, DiskError, OpenError, Parts, Table, in_full};
+use ollin_consensus::simulation::{ProcessId, StoredState};
+use ollin_consensus::{DiskBatch, DiskError, OpenError, SigningLogParts, StoreTable, TableChange, format_error_chain};
 use serde::{Deserialize, Serialize};
 
-use super::life::{Bit, Place, SUBJECT};
-use super::told::claimed;
-use super::wire::{Network, Plug, cluster_file};
+use super::run_event::duty_of_claim;
+use super::scripted_run::{Bit, RunDirectories, SUBJECT};
+use super::wire::{ReliableNetwork, ReliableWire, cluster_file};
 
 /// An exclusive upper bound on the numbers of the claims in a scripted run.
-const CLAIMS: u64 = 64;
+const CLAIM_NUMBER_LIMIT: u64 = 64;
 
 /// The result of opening a replica's files as the replica would at startup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Found {
+pub enum InspectionResult {
     /// The store opens and has these contents.
-    Held(Held),
+    Held(StoreSummary),
     /// The replica refuses to start and reports an error.
     Refused {
         /// The error message, including its causes.
@@ -38,7 +38,7 @@ pub enum Found {
 
 /// A summary of the state in a replica's store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct StoreSummary {
     /// True if the anchor proves that the store is current, so the replica can start without a roll call.
     pub proven: bool,
     /// The term of the stored Raft vote.
@@ -56,21 +56,21 @@ pub struct Held {
 }
 
 /// Opens the files of the replica under test in the current process and summarizes them.
-pub fn inspect(place: &Place) -> Found {
-    match Holding::read(&place.config(SUBJECT), &cluster_file()) {
+pub fn inspect(place: &RunDirectories) -> InspectionResult {
+    match StoredState::read(&place.config(SUBJECT), &cluster_file()) {
         Ok(holding) => {
-            let root = |number| holding.duties.get(&claimed(number)).map(|root| (number, *root.get()));
-            let roots = (0..CLAIMS).filter_map(root).collect();
-            let Holding { proven, term, candidate, last, chain, snapshot_bytes, .. } = holding;
-            Found::Held(Held { proven, term, candidate, last, chain, snapshot_bytes, roots })
+            let root = |number| holding.duties.get(&duty_of_claim(number)).map(|root| (number, *root.get()));
+            let roots = (0..CLAIM_NUMBER_LIMIT).filter_map(root).collect();
+            let StoredState { proven, term, candidate, last, chain, snapshot_bytes, .. } = holding;
+            InspectionResult::Held(StoreSummary { proven, term, candidate, last, chain, snapshot_bytes, roots })
         }
-        Err(error) => Found::Refused { message: in_full(&error) },
+        Err(error) => InspectionResult::Refused { message: format_error_chain(&error) },
     }
 }
 
 /// An error from flipping a bit in the stored snapshot.
 #[derive(Debug, thiserror::Error)]
-enum NotDamaged {
+enum SnapshotDamageError {
     #[error(transparent)]
     Open(#[from] OpenError),
     #[error(transparent)]
@@ -83,18 +83,18 @@ enum NotDamaged {
 
 /// Flips a bit in the stored snapshot and writes it back through RocksDB, so that RocksDB's checksums stay valid. This imitates a
 /// memory error before the write.
-fn damage(place: &Place, bit: Bit) -> Result<(), NotDamaged> {
-    let plug = Plug { network: Network::default(), replica: SUBJECT, process: ProcessId::default() };
+fn damage(place: &RunDirectories, bit: Bit) -> Result<(), SnapshotDamageError> {
+    let plug = ReliableWire { network: ReliableNetwork::default(), replica: SUBJECT, process: ProcessId::default() };
     let config = place.config(SUBJECT);
     // Remove the marker file, because it would reveal that these files are a copy and the store would not open.
     std::fs::remove_file(config.data_directory.join("replica.marker"))?;
-    let Parts { disk, .. } = Parts::in_directories(&config, cluster_file(), Arc::new(plug))?;
-    let (key, value) = disk.scan(Table::State, &[]).next().ok_or(NotDamaged::Absent { bit })??;
+    let SigningLogParts { disk, .. } = SigningLogParts::in_directories(&config, cluster_file(), Arc::new(plug))?;
+    let (key, value) = disk.scan(StoreTable::State, &[]).next().ok_or(SnapshotDamageError::Absent { bit })??;
     let mut snapshot = value.to_vec();
     if !bit.flip(&mut snapshot) {
-        return Err(NotDamaged::Absent { bit });
+        return Err(SnapshotDamageError::Absent { bit });
     }
-    disk.write(Batch { changes: vec![Change::Put { table: Table::State, key, value: snapshot.into() }] })?;
+    disk.write(DiskBatch { changes: vec![TableChange::Put { table: StoreTable::State, key, value: snapshot.into() }] })?;
     Ok(disk.sync()?)
 }
 
@@ -104,14 +104,14 @@ fn damage(place: &Place, bit: Bit) -> Result<(), NotDamaged> {
 ///
 /// # Errors
 /// Fails if a line cannot be read or written.
-pub fn serve(place: &Place) -> std::io::Result<()> {
+pub fn serve(place: &RunDirectories) -> std::io::Result<()> {
     let mut output = std::io::stdout().lock();
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         let bit = if line.is_empty() { None } else { Some(line.parse::<Bit>().map_err(std::io::Error::other::<String>)?) };
         let found = match bit.map_or(Ok(()), |bit| damage(place, bit)) {
             Ok(()) => inspect(place),
-            Err(error) => Found::Died { how: format!("the snapshot was not damaged: {}", in_full(&error)) },
+            Err(error) => InspectionResult::Died { how: format!("the snapshot was not damaged: {}", format_error_chain(&error)) },
         };
         serde_json::to_writer(&mut output, &found)?;
         output.write_all(b"\n")?;
@@ -123,11 +123,11 @@ pub fn serve(place: &Place) -> std::io::Result<()> {
 /// A handle to the child process that opens and inspects a replica's files. The process is restarted whenever it has died.
 pub struct Inspector {
     program: PathBuf,
-    place: Place,
-    running: Option<Running>,
+    place: RunDirectories,
+    running: Option<InspectorProcess>,
 }
 
-struct Running {
+struct InspectorProcess {
     child: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
@@ -135,7 +135,7 @@ struct Running {
 
 impl Inspector {
     /// Creates an inspector for the directories in `place`. `program` is the path of the `chaos` binary.
-    pub fn new(program: PathBuf, place: Place) -> Self {
+    pub fn new(program: PathBuf, place: RunDirectories) -> Self {
         Self { program, place, running: None }
     }
 
@@ -143,10 +143,10 @@ impl Inspector {
     ///
     /// # Errors
     /// Fails if the child process cannot be started or its response cannot be parsed.
-    pub fn ask(&mut self, damaged: Option<Bit>) -> std::io::Result<Found> {
+    pub fn inspect(&mut self, damaged: Option<Bit>) -> std::io::Result<InspectionResult> {
         let running = match &mut self.running {
             Some(running) => running,
-            none => none.insert(Running::start(&self.program, &self.place)?),
+            none => none.insert(InspectorProcess::start(&self.program, &self.place)?),
         };
         let mut answer = String::new();
         let question = damaged.map(|bit| bit.to_string()).unwrap_or_default() + "\n";
@@ -156,12 +156,12 @@ impl Inspector {
         }
         let how = running.child.wait()?.to_string();
         self.running = None;
-        Ok(Found::Died { how })
+        Ok(InspectionResult::Died { how })
     }
 }
 
-impl Running {
-    fn start(program: &Path, place: &Place) -> std::io::Result<Self> {
+impl InspectorProcess {
+    fn start(program: &Path, place: &RunDirectories) -> std::io::Result<Self> {
         let mut command = Command::new(program);
         command.arg("io-inspect").arg("--data").arg(&place.data).arg("--memory").arg(&place.memory);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
@@ -174,7 +174,7 @@ impl Running {
 
 impl Drop for Inspector {
     fn drop(&mut self) {
-        if let Some(Running { mut child, input, .. }) = self.running.take() {
+        if let Some(InspectorProcess { mut child, input, .. }) = self.running.take() {
             // The child process exits when its standard input closes.
             drop(input);
             drop(child.wait());

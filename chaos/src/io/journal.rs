@@ -8,9 +8,9 @@ use std::fmt;
 
 /// One recorded file operation in the directories that `ollin-faulty-disk` watches.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct FileChange {
     /// True if the call succeeded. A failed write may still have written some data, which is then in `bytes`.
-    pub done: bool,
+    pub succeeded: bool,
     /// The kind of system call.
     pub operation: Operation,
     /// The file's path, in the form `NAME/relative/path`, where `NAME` identifies the watched directory.
@@ -51,7 +51,7 @@ pub struct FileKind(&'static str);
 /// An error from parsing a malformed entry in the journal of file operations.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("change {number} of the journal cannot be read: {line:?}")]
-pub struct JournalFault {
+pub struct JournalParseError {
     number: usize,
     line: String,
 }
@@ -97,12 +97,12 @@ impl fmt::Display for FileKind {
 /// Parses a journal of file operations. A last entry that was cut off when the process was killed is ignored.
 ///
 /// # Errors
-/// Returns a [`JournalFault`] if an entry is malformed.
-pub fn parse(mut text: &[u8]) -> Result<Vec<Change>, JournalFault> {
+/// Returns a [`JournalParseError`] if an entry is malformed.
+pub fn parse(mut text: &[u8]) -> Result<Vec<FileChange>, JournalParseError> {
     let mut changes = Vec::new();
     while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
         let line = String::from_utf8_lossy(&text[..end]).into_owned();
-        let bad = |line: String| JournalFault { number: changes.len(), line };
+        let bad = |line: String| JournalParseError { number: changes.len(), line };
         let (mut change, length) = parse_line(&line).ok_or_else(|| bad(line.clone()))?;
         let rest = &text[end + 1..];
         let (Some(bytes), Some(ending)) = (rest.get(..length), rest.get(length)) else { break };
@@ -116,7 +116,7 @@ pub fn parse(mut text: &[u8]) -> Result<Vec<Change>, JournalFault> {
     Ok(changes)
 }
 
-fn parse_line(line: &str) -> Option<(Change, usize)> {
+fn parse_line(line: &str) -> Option<(FileChange, usize)> {
     let mut parts = line.split(' ');
     let done = match parts.next()? {
         "ok" => true,
@@ -129,7 +129,7 @@ fn parse_line(line: &str) -> Option<(Change, usize)> {
     let number = parts.next()?.parse().ok()?;
     let length = parts.next()?.parse().ok()?;
     let target = parts.next().map(str::to_owned);
-    let change = Change { done, operation, path, number, bytes: Vec::new(), target };
+    let change = FileChange { succeeded: done, operation, path, number, bytes: Vec::new(), target };
     parts.next().is_none().then_some((change, length))
 }
 
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(changes.len(), 2);
         let write = &changes[0];
         assert_eq!((write.operation, write.number, write.bytes.as_slice()), (Operation::Write, 7, b"a\nc".as_slice()));
-        assert_eq!((changes[1].done, changes[1].target.as_deref()), (false, Some("b")));
+        assert_eq!((changes[1].succeeded, changes[1].target.as_deref()), (false, Some("b")));
         for bad in ["ok", "maybe write a 0 0", "ok scribble a 0 0", "ok write a x 0", "ok write a 0 0 b c"] {
             assert!(parse(format!("{bad}\n\n").as_bytes()).is_err(), "{bad}");
         }

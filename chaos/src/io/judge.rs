@@ -1,12 +1,12 @@
 //! Decides whether a replica handled a disk fault correctly. It must lose no grant, hold no wrong data, and report the cause if
 //! it stops.
 
-use super::inspect::{Found, Held};
-use super::told::{Ended, Grant, Told, Vote};
+use super::inspect::{InspectionResult, StoreSummary};
+use super::run_event::{RecordedGrant, RunEvent, RunOutcome, SentVote};
 
 /// The reliability of the disk under a fault, which determines how much is required of the replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Disk {
+pub enum DiskReliability {
     /// The disk kept everything that was synced.
     Honest,
     /// The disk lost synced data or corrupted bytes. A loss is then allowed, but the replica or its roll call must detect it.
@@ -15,13 +15,13 @@ pub enum Disk {
 
 /// The outcome of one injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum DiskFaultVerdict {
     /// The replica continues normally and holds every granted claim.
-    GoesOn,
+    Continues,
     /// The replica lost nothing but cannot prove that, so it starts a roll call.
-    Asks,
+    StartsRollCall,
     /// The replica lost data and starts a roll call. This is acceptable only if the disk lost synced data or corrupted bytes.
-    AsksForMore,
+    StartsRollCallAfterLoss,
     /// The replica refuses to start, or stops, with an error that names the cause.
     Refuses {
         /// The replica's error message.
@@ -34,13 +34,13 @@ pub enum Verdict {
     },
 }
 
-fn violation(reason: impl Into<String>) -> Verdict {
-    Verdict::Violation { reason: reason.into() }
+fn violation(reason: impl Into<String>) -> DiskFaultVerdict {
+    DiskFaultVerdict::Violation { reason: reason.into() }
 }
 
 /// The phrases that name a cause of disk damage. A replica that refuses to start on a damaged disk must use one of them in its
 /// error message.
-const CASES: [&str; 9] = [
+const DAMAGE_PHRASES: [&str; 9] = [
     "Corruption",
     "checksum does not match",
     "damaged",
@@ -53,9 +53,9 @@ const CASES: [&str; 9] = [
     "not the one that its last process left",
 ];
 
-fn refused(message: &str) -> Verdict {
-    if CASES.iter().any(|case| message.contains(case)) {
-        Verdict::Refuses { message: message.to_owned() }
+fn refused(message: &str) -> DiskFaultVerdict {
+    if DAMAGE_PHRASES.iter().any(|case| message.contains(case)) {
+        DiskFaultVerdict::Refuses { message: message.to_owned() }
     } else {
         violation(format!("refused, and the message does not name the case: {message:?}"))
     }
@@ -65,27 +65,34 @@ fn refused(message: &str) -> Verdict {
 ///
 /// `granted` lists the earlier grants whose quorum needed this replica. `voted` is the last vote that the replica sent to another
 /// replica.
-pub fn found(found: &Found, granted: &[Grant], voted: Option<Vote>, disk: Disk) -> Verdict {
+pub fn check_store(
+    found: &InspectionResult,
+    granted: &[RecordedGrant],
+    voted: Option<SentVote>,
+    disk: DiskReliability,
+) -> DiskFaultVerdict {
     match found {
-        Found::Died { how } => violation(format!("the process that opened the store ended: {how}")),
-        Found::Refused { message } if disk == Disk::Honest => violation(format!("a crash made the store unusable: {message}")),
-        Found::Refused { message } => refused(message),
-        Found::Held(held) => match missing(held, granted, voted) {
+        InspectionResult::Died { how } => violation(format!("the process that opened the store ended: {how}")),
+        InspectionResult::Refused { message } if disk == DiskReliability::Honest => {
+            violation(format!("a crash made the store unusable: {message}"))
+        }
+        InspectionResult::Refused { message } => refused(message),
+        InspectionResult::Held(held) => match missing(held, granted, voted) {
             Err(reason) => violation(reason),
-            Ok(Some(loss)) if disk == Disk::Honest => violation(loss),
+            Ok(Some(loss)) if disk == DiskReliability::Honest => violation(loss),
             Ok(Some(loss)) if held.proven => violation(format!("{loss}, and the replica goes on without asking anybody")),
-            Ok(Some(_)) => Verdict::AsksForMore,
-            Ok(None) if held.proven => Verdict::GoesOn,
-            Ok(None) => Verdict::Asks,
+            Ok(Some(_)) => DiskFaultVerdict::StartsRollCallAfterLoss,
+            Ok(None) if held.proven => DiskFaultVerdict::Continues,
+            Ok(None) => DiskFaultVerdict::StartsRollCall,
         },
     }
 }
 
 /// Returns a description of a grant or vote that the store has lost, if any. Returns an error if the store holds a different root
 /// or vote in its place.
-fn missing(held: &Held, granted: &[Grant], voted: Option<Vote>) -> Result<Option<String>, String> {
+fn missing(held: &StoreSummary, granted: &[RecordedGrant], voted: Option<SentVote>) -> Result<Option<String>, String> {
     let mut loss = None;
-    if let Some(Vote { term, candidate }) = voted {
+    if let Some(SentVote { term, candidate }) = voted {
         if held.term < term {
             loss = Some(format!("the vote for {candidate} in term {term} is lost, the store has term {}", held.term));
         }
@@ -93,7 +100,7 @@ fn missing(held: &Held, granted: &[Grant], voted: Option<Vote>) -> Result<Option
             return Err(format!("the vote in term {term} was for {candidate} and is for {other}"));
         }
     }
-    for Grant { number, root, term, .. } in granted {
+    for RecordedGrant { number, root, term, .. } in granted {
         match held.roots.get(number) {
             Some(other) if other != root.get() => {
                 return Err(format!("claim {number} was granted {root} and is bound to {other}"));
@@ -109,52 +116,54 @@ fn missing(held: &Held, granted: &[Grant], voted: Option<Vote>) -> Result<Option
 /// Judges a store in which one bit was flipped. The replica must find the same contents as `before`, or refuse to start.
 ///
 /// Truncated contents are allowed only if `may_cut` is set, and the replica must then start a roll call.
-pub fn flipped(found: &Found, before: &Held, may_cut: bool) -> Verdict {
+pub fn check_bit_flip(found: &InspectionResult, before: &StoreSummary, may_cut: bool) -> DiskFaultVerdict {
     let held = match found {
-        Found::Held(held) => held,
-        Found::Died { how } => return violation(format!("the process that opened the store ended: {how}")),
-        Found::Refused { message } => return refused(message),
+        InspectionResult::Held(held) => held,
+        InspectionResult::Died { how } => return violation(format!("the process that opened the store ended: {how}")),
+        InspectionResult::Refused { message } => return refused(message),
     };
     if let Some((number, root)) = held.roots.iter().find(|(number, root)| before.roots.get(number) != Some(root)) {
         return violation(format!("claim {number} is bound to {root}, and was not before"));
     }
     let whole = (&held.roots, held.last, held.chain, held.term) == (&before.roots, before.last, before.chain, before.term);
     match (whole, held.proven) {
-        (true, true) => Verdict::GoesOn,
-        (true, false) => Verdict::Asks,
+        (true, true) => DiskFaultVerdict::Continues,
+        (true, false) => DiskFaultVerdict::StartsRollCall,
         (false, true) => violation("the contents are cut short, and the replica goes on without asking anybody"),
-        (false, false) if may_cut => Verdict::AsksForMore,
+        (false, false) if may_cut => DiskFaultVerdict::StartsRollCallAfterLoss,
         (false, false) => violation("the contents are cut short behind damage that is no torn end"),
     }
 }
 
 /// Judges a store whose snapshot has a flipped bit that RocksDB cannot detect. The snapshot's own checksum must make the replica
 /// refuse to start.
-pub fn damaged_snapshot(found: &Found) -> Verdict {
+pub fn check_damaged_snapshot(found: &InspectionResult) -> DiskFaultVerdict {
     match found {
-        Found::Refused { message } if message.contains("snapshot is damaged") => Verdict::Refuses { message: message.clone() },
-        Found::Held(_) | Found::Refused { .. } | Found::Died { .. } => {
+        InspectionResult::Refused { message } if message.contains("snapshot is damaged") => {
+            DiskFaultVerdict::Refuses { message: message.clone() }
+        }
+        InspectionResult::Held(_) | InspectionResult::Refused { .. } | InspectionResult::Died { .. } => {
             violation(format!("a damaged snapshot was not refused by its name: {found:?}"))
         }
     }
 }
 
 /// Judges how a scripted run ended. It must either complete or stop with a message, which must contain `error` if that is given.
-pub fn ended(told: &[Told], died: Option<&str>, error: Option<&str>) -> Verdict {
+pub fn check_run_end(told: &[RunEvent], died: Option<&str>, error: Option<&str>) -> DiskFaultVerdict {
     let end = told.iter().find_map(|told| match told {
-        Told::Ended(end) => Some(end),
-        Told::Granted(_) | Told::Delayed { .. } | Told::Endured | Told::Voted(_) | Told::Sent { .. } => None,
+        RunEvent::Ended(end) => Some(end),
+        RunEvent::Granted(_) | RunEvent::Delayed { .. } | RunEvent::Endured | RunEvent::Voted(_) | RunEvent::Sent { .. } => None,
     });
     match (end, died) {
         (None, how) => violation(format!("the process ended without a word: {}", how.unwrap_or("exit code 0"))),
-        (Some(Ended::Panicked { message }), _) => violation(format!("panic: {message}")),
-        (Some(Ended::Stuck { message }), _) => violation(format!("it did not come about in time: {message}")),
-        (Some(Ended::Done), None) => Verdict::GoesOn,
-        (Some(Ended::Done), Some(how)) => violation(format!("done, and then {how}")),
-        (Some(Ended::Stopped { message, .. }), _) if error.is_none_or(|error| message.contains(error)) => {
-            Verdict::Refuses { message: message.clone() }
+        (Some(RunOutcome::Panicked { message }), _) => violation(format!("panic: {message}")),
+        (Some(RunOutcome::Stuck { message }), _) => violation(format!("it did not come about in time: {message}")),
+        (Some(RunOutcome::Done), None) => DiskFaultVerdict::Continues,
+        (Some(RunOutcome::Done), Some(how)) => violation(format!("done, and then {how}")),
+        (Some(RunOutcome::Stopped { message, .. }), _) if error.is_none_or(|error| message.contains(error)) => {
+            DiskFaultVerdict::Refuses { message: message.clone() }
         }
-        (Some(Ended::Stopped { how, message }), _) => {
+        (Some(RunOutcome::Stopped { how, message }), _) => {
             violation(format!("{how}, and the message does not name the error {:?}: {message}", error.unwrap_or_default()))
         }
     }
@@ -162,20 +171,25 @@ pub fn ended(told: &[Told], died: Option<&str>, error: Option<&str>) -> Verdict 
 
 /// Checks that the replica granted no claim while a write or sync was stalled, from about one second into the delay until its
 /// end.
-pub fn delayed(told: &[Told]) -> Verdict {
+pub fn check_delay(told: &[RunEvent]) -> DiskFaultVerdict {
     const STALLED_MS: u64 = 1_100;
     let over = told.iter().find_map(|told| match told {
-        Told::Delayed { from_ms, to_ms } => Some((from_ms + STALLED_MS, *to_ms)),
-        Told::Granted(_) | Told::Endured | Told::Voted(_) | Told::Sent { .. } | Told::Ended(_) => None,
+        RunEvent::Delayed { from_ms, to_ms } => Some((from_ms + STALLED_MS, *to_ms)),
+        RunEvent::Granted(_) | RunEvent::Endured | RunEvent::Voted(_) | RunEvent::Sent { .. } | RunEvent::Ended(_) => None,
     });
-    let Some((from_ms, to_ms)) = over else { return Verdict::GoesOn };
+    let Some((from_ms, to_ms)) = over else { return DiskFaultVerdict::Continues };
     let early = told.iter().find_map(|told| match told {
-        Told::Granted(grant) if grant.own && (from_ms..to_ms).contains(&grant.at_ms) => Some(grant),
-        Told::Granted(_) | Told::Delayed { .. } | Told::Endured | Told::Voted(_) | Told::Sent { .. } | Told::Ended(_) => None,
+        RunEvent::Granted(grant) if grant.own && (from_ms..to_ms).contains(&grant.at_ms) => Some(grant),
+        RunEvent::Granted(_)
+        | RunEvent::Delayed { .. }
+        | RunEvent::Endured
+        | RunEvent::Voted(_)
+        | RunEvent::Sent { .. }
+        | RunEvent::Ended(_) => None,
     });
     match early {
         Some(grant) => violation(format!("claim {} was granted at {} ms, {from_ms} to {to_ms} ms", grant.number, grant.at_ms)),
-        None => Verdict::GoesOn,
+        None => DiskFaultVerdict::Continues,
     }
 }
 
@@ -188,107 +202,149 @@ mod tests {
 
     const ROOT: B256 = B256::repeat_byte(1);
 
-    fn grant(number: u64) -> Grant {
-        Grant { number, root: SigningRoot::new(ROOT), term: 3, own: true, needed: true, at_ms: 5_000 }
+    fn grant(number: u64) -> RecordedGrant {
+        RecordedGrant { number, root: SigningRoot::new(ROOT), term: 3, own: true, needed: true, at_ms: 5_000 }
     }
 
-    fn held(numbers: std::ops::Range<u64>) -> Held {
+    fn held(numbers: std::ops::Range<u64>) -> StoreSummary {
         let roots = numbers.map(|number| (number, ROOT)).collect();
-        Held { proven: true, term: 3, candidate: Some(2), last: Some((3, 9)), chain: Some([1; 32]), snapshot_bytes: 0, roots }
+        StoreSummary {
+            proven: true,
+            term: 3,
+            candidate: Some(2),
+            last: Some((3, 9)),
+            chain: Some([1; 32]),
+            snapshot_bytes: 0,
+            roots,
+        }
     }
 
-    fn is_violation(verdict: &Verdict) -> bool {
-        matches!(verdict, Verdict::Violation { .. })
+    fn is_violation(verdict: &DiskFaultVerdict) -> bool {
+        matches!(verdict, DiskFaultVerdict::Violation { .. })
     }
 
     #[test]
     fn a_lost_claim_is_a_violation_unless_the_disk_lied_and_the_replica_asks() {
         let granted = [grant(0), grant(1)];
-        let judge = |held: Held, disk| found(&Found::Held(held), &granted, None, disk);
-        assert_eq!(judge(held(0..2), Disk::Honest), Verdict::GoesOn);
-        assert_eq!(judge(Held { proven: false, ..held(0..2) }, Disk::Honest), Verdict::Asks);
-        assert!(is_violation(&judge(held(0..1), Disk::Honest)));
-        assert!(is_violation(&judge(Held { proven: false, ..held(0..1) }, Disk::Honest)));
-        assert!(is_violation(&judge(held(0..1), Disk::Dishonest)));
-        assert_eq!(judge(Held { proven: false, ..held(0..1) }, Disk::Dishonest), Verdict::AsksForMore);
-        assert!(is_violation(&judge(Held { term: 2, ..held(0..2) }, Disk::Honest)), "a lost vote");
+        let judge = |held: StoreSummary, disk| check_store(&InspectionResult::Held(held), &granted, None, disk);
+        assert_eq!(judge(held(0..2), DiskReliability::Honest), DiskFaultVerdict::Continues);
+        assert_eq!(
+            judge(StoreSummary { proven: false, ..held(0..2) }, DiskReliability::Honest),
+            DiskFaultVerdict::StartsRollCall
+        );
+        assert!(is_violation(&judge(held(0..1), DiskReliability::Honest)));
+        assert!(is_violation(&judge(StoreSummary { proven: false, ..held(0..1) }, DiskReliability::Honest)));
+        assert!(is_violation(&judge(held(0..1), DiskReliability::Dishonest)));
+        assert_eq!(
+            judge(StoreSummary { proven: false, ..held(0..1) }, DiskReliability::Dishonest),
+            DiskFaultVerdict::StartsRollCallAfterLoss
+        );
+        assert!(is_violation(&judge(StoreSummary { term: 2, ..held(0..2) }, DiskReliability::Honest)), "a lost vote");
     }
 
     #[test]
     fn a_vote_that_somebody_was_told_of_is_held() {
-        let judge = |term, disk| found(&Found::Held(held(0..2)), &[], Some(Vote { term, candidate: 2 }), disk);
-        assert_eq!(judge(3, Disk::Honest), Verdict::GoesOn);
-        assert_eq!(judge(2, Disk::Honest), Verdict::GoesOn, "it has voted since");
-        assert!(is_violation(&judge(4, Disk::Honest)));
-        assert!(is_violation(&judge(4, Disk::Dishonest)), "and the replica asks nobody");
-        let other = Some(Vote { term: 3, candidate: 1 });
-        assert!(is_violation(&found(&Found::Held(held(0..2)), &[], other, Disk::Honest)), "two votes in a term");
-        let led = Held { candidate: None, ..held(0..2) };
-        assert_eq!(found(&Found::Held(led), &[], other, Disk::Honest), Verdict::GoesOn, "another one was elected");
+        let judge =
+            |term, disk| check_store(&InspectionResult::Held(held(0..2)), &[], Some(SentVote { term, candidate: 2 }), disk);
+        assert_eq!(judge(3, DiskReliability::Honest), DiskFaultVerdict::Continues);
+        assert_eq!(judge(2, DiskReliability::Honest), DiskFaultVerdict::Continues, "it has voted since");
+        assert!(is_violation(&judge(4, DiskReliability::Honest)));
+        assert!(is_violation(&judge(4, DiskReliability::Dishonest)), "and the replica asks nobody");
+        let other = Some(SentVote { term: 3, candidate: 1 });
+        assert!(
+            is_violation(&check_store(&InspectionResult::Held(held(0..2)), &[], other, DiskReliability::Honest)),
+            "two votes in a term"
+        );
+        let led = StoreSummary { candidate: None, ..held(0..2) };
+        assert_eq!(
+            check_store(&InspectionResult::Held(led), &[], other, DiskReliability::Honest),
+            DiskFaultVerdict::Continues,
+            "another one was elected"
+        );
     }
 
     #[test]
     fn another_root_is_always_a_violation() {
-        let mut other = Held { proven: false, ..held(0..2) };
+        let mut other = StoreSummary { proven: false, ..held(0..2) };
         other.roots.insert(1, B256::repeat_byte(9));
-        assert!(is_violation(&found(&Found::Held(other.clone()), &[grant(0), grant(1)], None, Disk::Dishonest)));
-        assert!(is_violation(&flipped(&Found::Held(other), &held(0..2), true)));
-        let more = Held { proven: false, ..held(0..3) };
-        assert!(is_violation(&flipped(&Found::Held(more), &held(0..2), true)), "a claim that was never made");
+        assert!(is_violation(&check_store(
+            &InspectionResult::Held(other.clone()),
+            &[grant(0), grant(1)],
+            None,
+            DiskReliability::Dishonest
+        )));
+        assert!(is_violation(&check_bit_flip(&InspectionResult::Held(other), &held(0..2), true)));
+        let more = StoreSummary { proven: false, ..held(0..3) };
+        assert!(is_violation(&check_bit_flip(&InspectionResult::Held(more), &held(0..2), true)), "a claim that was never made");
     }
 
     #[test]
     fn a_crash_may_not_make_a_store_unusable_and_a_refusal_names_the_case() {
-        let refused = |message: &str| Found::Refused { message: message.to_owned() };
-        assert!(is_violation(&found(&refused("damaged"), &[], None, Disk::Honest)));
-        assert_eq!(found(&refused("damaged"), &[], None, Disk::Dishonest), Verdict::Refuses { message: "damaged".to_owned() });
+        let refused = |message: &str| InspectionResult::Refused { message: message.to_owned() };
+        assert!(is_violation(&check_store(&refused("damaged"), &[], None, DiskReliability::Honest)));
+        assert_eq!(
+            check_store(&refused("damaged"), &[], None, DiskReliability::Dishonest),
+            DiskFaultVerdict::Refuses { message: "damaged".to_owned() }
+        );
         for says_nothing in ["", "cannot open the store in /data"] {
-            assert!(is_violation(&found(&refused(says_nothing), &[], None, Disk::Dishonest)));
-            assert!(is_violation(&flipped(&refused(says_nothing), &held(0..2), true)));
+            assert!(is_violation(&check_store(&refused(says_nothing), &[], None, DiskReliability::Dishonest)));
+            assert!(is_violation(&check_bit_flip(&refused(says_nothing), &held(0..2), true)));
         }
-        assert!(is_violation(&found(&Found::Died { how: "signal 11".to_owned() }, &[], None, Disk::Dishonest)));
+        assert!(is_violation(&check_store(
+            &InspectionResult::Died { how: "signal 11".to_owned() },
+            &[],
+            None,
+            DiskReliability::Dishonest
+        )));
     }
 
     #[test]
     fn a_flipped_bit_changes_nothing_or_is_refused_or_cuts_a_torn_end_that_is_not_believed() {
         let before = held(0..2);
-        let cut = Held { last: Some((3, 8)), ..held(0..1) };
-        let judge = |held: &Held, may_cut| flipped(&Found::Held(held.clone()), &before, may_cut);
-        assert_eq!(judge(&before, false), Verdict::GoesOn);
+        let cut = StoreSummary { last: Some((3, 8)), ..held(0..1) };
+        let judge = |held: &StoreSummary, may_cut| check_bit_flip(&InspectionResult::Held(held.clone()), &before, may_cut);
+        assert_eq!(judge(&before, false), DiskFaultVerdict::Continues);
         assert!(is_violation(&judge(&cut, true)), "believed");
-        let asks = Held { proven: false, ..cut };
-        assert_eq!(judge(&asks, true), Verdict::AsksForMore);
+        let asks = StoreSummary { proven: false, ..cut };
+        assert_eq!(judge(&asks, true), DiskFaultVerdict::StartsRollCallAfterLoss);
         assert!(is_violation(&judge(&asks, false)));
     }
 
     #[test]
     fn a_damaged_snapshot_is_refused_by_its_name() {
-        let refused = |message: &str| damaged_snapshot(&Found::Refused { message: message.to_owned() });
-        assert!(matches!(refused("the stored snapshot is damaged: the checksum does not match"), Verdict::Refuses { .. }));
+        let refused = |message: &str| check_damaged_snapshot(&InspectionResult::Refused { message: message.to_owned() });
+        assert!(matches!(
+            refused("the stored snapshot is damaged: the checksum does not match"),
+            DiskFaultVerdict::Refuses { .. }
+        ));
         assert!(is_violation(&refused("cannot open")));
-        assert!(is_violation(&damaged_snapshot(&Found::Held(held(0..2)))), "believed");
+        assert!(is_violation(&check_damaged_snapshot(&InspectionResult::Held(held(0..2)))), "believed");
     }
 
     #[test]
     fn a_process_ends_in_order_or_with_the_error_that_it_got() {
-        let stopped = |message: &str| [Told::Ended(Ended::Stopped { how: "fatal".to_owned(), message: message.to_owned() })];
-        let named = ended(&stopped("cannot sync: Input/output error"), Some("signal 6"), Some("Input/output error"));
-        assert!(matches!(named, Verdict::Refuses { .. }));
-        assert!(is_violation(&ended(&stopped("cannot sync"), Some("signal 6"), Some("Input/output error"))));
-        assert!(is_violation(&ended(&[], Some("signal 11"), None)));
-        assert!(is_violation(&ended(&[], None, None)));
-        for end in [Ended::Stuck { message: "x".to_owned() }, Ended::Panicked { message: "x".to_owned() }] {
-            assert!(is_violation(&ended(&[Told::Ended(end)], None, None)));
+        let stopped =
+            |message: &str| [RunEvent::Ended(RunOutcome::Stopped { how: "fatal".to_owned(), message: message.to_owned() })];
+        let named = check_run_end(&stopped("cannot sync: Input/output error"), Some("signal 6"), Some("Input/output error"));
+        assert!(matches!(named, DiskFaultVerdict::Refuses { .. }));
+        assert!(is_violation(&check_run_end(&stopped("cannot sync"), Some("signal 6"), Some("Input/output error"))));
+        assert!(is_violation(&check_run_end(&[], Some("signal 11"), None)));
+        assert!(is_violation(&check_run_end(&[], None, None)));
+        for end in [RunOutcome::Stuck { message: "x".to_owned() }, RunOutcome::Panicked { message: "x".to_owned() }] {
+            assert!(is_violation(&check_run_end(&[RunEvent::Ended(end)], None, None)));
         }
-        assert_eq!(ended(&[Told::Ended(Ended::Done)], None, Some("Input/output error")), Verdict::GoesOn);
-        assert!(is_violation(&ended(&[Told::Ended(Ended::Done)], Some("signal 6"), None)));
+        assert_eq!(
+            check_run_end(&[RunEvent::Ended(RunOutcome::Done)], None, Some("Input/output error")),
+            DiskFaultVerdict::Continues
+        );
+        assert!(is_violation(&check_run_end(&[RunEvent::Ended(RunOutcome::Done)], Some("signal 6"), None)));
     }
 
     #[test]
     fn a_grant_during_a_delayed_sync_is_a_violation() {
-        let delay = |from_ms, to_ms| [Told::Delayed { from_ms, to_ms }, Told::Granted(grant(0))];
-        assert!(is_violation(&delayed(&delay(3_000, 6_000))));
-        assert_eq!(delayed(&delay(4_500, 6_000)), Verdict::GoesOn, "within the first second");
-        assert_eq!(delayed(&delay(1_000, 4_500)), Verdict::GoesOn, "after it");
+        let delay = |from_ms, to_ms| [RunEvent::Delayed { from_ms, to_ms }, RunEvent::Granted(grant(0))];
+        assert!(is_violation(&check_delay(&delay(3_000, 6_000))));
+        assert_eq!(check_delay(&delay(4_500, 6_000)), DiskFaultVerdict::Continues, "within the first second");
+        assert_eq!(check_delay(&delay(1_000, 4_500)), DiskFaultVerdict::Continues, "after it");
     }
 }

@@ -3,26 +3,26 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::judge::Verdict;
-use super::life::Role;
+use super::judge::DiskFaultVerdict;
+use super::scripted_run::SubjectRole;
 
 /// The maximum number of violations that are printed in full. Any further violations are only counted.
-const SHOWN: usize = 20;
+const MAX_VIOLATIONS_SHOWN: usize = 20;
 
 /// The outcomes of the injected disk faults, counted by role and kind of fault.
 #[derive(Clone, Debug, Default)]
-pub struct Tally {
-    rows: BTreeMap<(Role, String), Row>,
+pub struct DiskFaultTally {
+    rows: BTreeMap<(SubjectRole, String), OutcomeCounts>,
     violations: Vec<String>,
     /// The number of times that a replica stopped with each error message. Paths and numbers in the messages are replaced by
     /// placeholders.
     messages: BTreeMap<String, u64>,
     /// The number of file operations at which faults can be injected, for each role.
-    points: BTreeMap<Role, usize>,
+    points: BTreeMap<SubjectRole, usize>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Row {
+struct OutcomeCounts {
     faults: u64,
     goes_on: u64,
     asks: u64,
@@ -33,37 +33,37 @@ struct Row {
 
 /// The result of one injected fault.
 #[derive(Clone, Debug)]
-pub(super) struct Made {
-    pub(super) role: Role,
+pub(super) struct FaultResult {
+    pub(super) role: SubjectRole,
     pub(super) fault: String,
     /// The position at which the fault was injected, in enough detail to reproduce it.
     pub(super) place: String,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: DiskFaultVerdict,
 }
 
-impl Tally {
+impl DiskFaultTally {
     /// Returns the number of faults that a replica handled incorrectly.
     pub fn violations(&self) -> usize {
         self.violations.len()
     }
 
-    pub(super) fn points(&mut self, role: Role, points: usize) {
+    pub(super) fn points(&mut self, role: SubjectRole, points: usize) {
         self.points.insert(role, points);
     }
 
-    pub(super) fn add(&mut self, made: Made) {
-        let Made { role, fault, place, verdict } = made;
+    pub(super) fn add(&mut self, made: FaultResult) {
+        let FaultResult { role, fault, place, verdict } = made;
         let row = self.rows.entry((role, fault.clone())).or_default();
         row.faults += 1;
         match verdict {
-            Verdict::GoesOn => row.goes_on += 1,
-            Verdict::Asks => row.asks += 1,
-            Verdict::AsksForMore => row.asks_for_more += 1,
-            Verdict::Refuses { message } => {
+            DiskFaultVerdict::Continues => row.goes_on += 1,
+            DiskFaultVerdict::StartsRollCall => row.asks += 1,
+            DiskFaultVerdict::StartsRollCallAfterLoss => row.asks_for_more += 1,
+            DiskFaultVerdict::Refuses { message } => {
                 row.refuses += 1;
                 *self.messages.entry(without_values(&message)).or_default() += 1;
             }
-            Verdict::Violation { reason } => {
+            DiskFaultVerdict::Violation { reason } => {
                 row.violations += 1;
                 self.violations.push(format!("{} {fault} {place}: {reason}", role.name()));
             }
@@ -86,7 +86,7 @@ fn without_values(message: &str) -> String {
     short
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for DiskFaultTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (role, points) in &self.points {
             writeln!(f, "{}: {points} IO points", role.name())?;
@@ -96,9 +96,9 @@ impl fmt::Display for Tally {
             "{:<11} {:<24} {:>7} {:>8} {:>7} {:>8} {:>8} {:>11}",
             "role", "fault", "faults", "goes on", "asks", "cut,asks", "refuses", "violations"
         )?;
-        let mut sum = Row::default();
+        let mut sum = OutcomeCounts::default();
         for ((role, fault), row) in &self.rows {
-            let Row { faults, goes_on, asks, asks_for_more, refuses, violations } = row;
+            let OutcomeCounts { faults, goes_on, asks, asks_for_more, refuses, violations } = row;
             let role = role.name();
             writeln!(
                 f,
@@ -110,7 +110,7 @@ impl fmt::Display for Tally {
         for (message, count) in &self.messages {
             writeln!(f, "{count:>7} x {message}")?;
         }
-        for violation in self.violations.iter().take(SHOWN) {
+        for violation in self.violations.iter().take(MAX_VIOLATIONS_SHOWN) {
             writeln!(f, "VIOLATION {violation}")?;
         }
         write!(f, "{} faults, {} violations", sum.faults, sum.violations)
@@ -129,11 +129,12 @@ mod tests {
 
     #[test]
     fn a_violation_is_counted_and_shown() {
-        let mut tally = Tally::default();
-        let made = |verdict| Made { role: Role::Leader, fault: "torn".to_owned(), place: "at 3".to_owned(), verdict };
-        tally.add(made(Verdict::GoesOn));
+        let mut tally = DiskFaultTally::default();
+        let made =
+            |verdict| FaultResult { role: SubjectRole::Leader, fault: "torn".to_owned(), place: "at 3".to_owned(), verdict };
+        tally.add(made(DiskFaultVerdict::Continues));
         assert_eq!(tally.violations(), 0);
-        tally.add(made(Verdict::Violation { reason: "lost".to_owned() }));
+        tally.add(made(DiskFaultVerdict::Violation { reason: "lost".to_owned() }));
         assert_eq!(tally.violations(), 1);
         assert!(tally.to_string().contains("VIOLATION leader torn at 3: lost"));
     }

@@ -7,29 +7,29 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_consensus::simulation::{ProcessId, Word, World};
-use ollin_consensus::state::State;
+use ollin_consensus::simulation::{FrameAssertions, ProcessId, SimulatedWorld};
+use ollin_consensus::state::ReplicatedState;
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
-use ollin_link::{Fingerprint, Handler, Outgoing, Route, Serving, Wire, WireError};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireRoute};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::life::{Bit, SUBJECT, tell};
-use super::told::{Told, Vote};
+use super::run_event::{RunEvent, SentVote};
+use super::scripted_run::{Bit, SUBJECT, record_event};
 
-const WAY: Duration = Duration::from_millis(1);
+const ONE_WAY_DELAY: Duration = Duration::from_millis(1);
 
 /// The simulated network between the three replicas. Clones share the same state.
 #[derive(Clone, Default)]
-pub(super) struct Network {
+pub(super) struct ReliableNetwork {
     inner: Arc<Mutex<Inner>>,
 }
 
 #[derive(Default)]
 struct Inner {
-    listening: BTreeMap<String, Listener>,
+    listening: BTreeMap<String, ReliableListener>,
     cut_off: BTreeSet<ReplicaId>,
     /// The bit to flip in the next snapshot that is sent to the replica under test.
     sent: Option<Bit>,
@@ -38,20 +38,20 @@ struct Inner {
 }
 
 #[derive(Clone)]
-struct Listener {
+struct ReliableListener {
     replica: ReplicaId,
     process: ProcessId,
     server: Arc<dyn Handler>,
 }
 
 /// One process's connection to the simulated network.
-pub(super) struct Plug {
-    pub(super) network: Network,
+pub(super) struct ReliableWire {
+    pub(super) network: ReliableNetwork,
     pub(super) replica: ReplicaId,
     pub(super) process: ProcessId,
 }
 
-impl Network {
+impl ReliableNetwork {
     pub(super) fn new(sent: Option<Bit>) -> Self {
         Self { inner: Arc::new(Mutex::new(Inner { sent, ..Inner::default() })) }
     }
@@ -60,7 +60,7 @@ impl Network {
         self.inner.lock().cut_off.insert(replica);
     }
 
-    pub(super) fn join(&self, replica: ReplicaId) {
+    pub(super) fn reconnect(&self, replica: ReplicaId) {
         self.inner.lock().cut_off.remove(&replica);
     }
 
@@ -74,10 +74,10 @@ impl Network {
     }
 
     /// Records the vote and the durable log index in a frame that the replica under test is about to send.
-    fn leaves(&self, Word { vote, last }: Word) {
+    fn record_outgoing(&self, FrameAssertions { vote, last }: FrameAssertions) {
         self.inner.lock().acknowledged = last;
         if let Some((term, candidate)) = vote {
-            tell(&Told::Voted(Vote { term, candidate }));
+            record_event(&RunEvent::Voted(SentVote { term, candidate }));
         }
     }
 
@@ -88,17 +88,17 @@ impl Network {
 
     /// Records that the snapshot at the end of `frame` is being sent. Returns the frame with the planned bit flipped, if any.
     fn pass_snapshot(&self, frame: &Bytes) -> Bytes {
-        let start = (0..frame.len()).find(|at| State::decode(&frame[*at..]).is_ok());
+        let start = (0..frame.len()).find(|at| ReplicatedState::decode(&frame[*at..]).is_ok());
         let mut frame = frame.to_vec();
         let snapshot = &mut frame[start.expect("a frame with a snapshot ends with a state")..];
-        tell(&Told::Sent { bytes: snapshot.len() });
+        record_event(&RunEvent::Sent { bytes: snapshot.len() });
         if let Some(bit) = self.inner.lock().sent.take() {
             assert!(bit.flip(snapshot), "the snapshot has no bit {bit}");
         }
         frame.into()
     }
 
-    async fn deliver(self, from: ReplicaId, to: Listener, frame: Bytes) -> Option<Bytes> {
+    async fn deliver(self, from: ReplicaId, to: ReliableListener, frame: Bytes) -> Option<Bytes> {
         pause().await;
         if !self.connects(from, to.replica) {
             return None;
@@ -108,21 +108,21 @@ impl Network {
             .spawn_in(to.process, async move { if server.admits(&sender) { server.answer(sender, &frame).await } else { None } });
         let answer = answering.await??;
         if to.replica == SUBJECT
-            && let Some(word) = Word::answered(&answer)
+            && let Some(word) = FrameAssertions::from_response(&answer)
         {
-            self.leaves(word);
+            self.record_outgoing(word);
         }
         pause().await;
         self.connects(from, to.replica).then_some(answer)
     }
 }
 
-impl Wire for Plug {
+impl Wire for ReliableWire {
     fn fingerprint(&self) -> Fingerprint {
         fingerprint(self.replica)
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let listener = self.network.inner.lock().listening.get(&outgoing.address).cloned();
         let Some(listener) = listener.filter(|listener| fingerprint(listener.replica) == outgoing.fingerprint) else {
             return Box::pin(async {
@@ -131,12 +131,12 @@ impl Wire for Plug {
             });
         };
         if self.replica == SUBJECT
-            && let Some(word) = Word::asked(&outgoing.frame)
+            && let Some(word) = FrameAssertions::from_request(&outgoing.frame)
         {
-            self.network.leaves(word);
+            self.network.record_outgoing(word);
         }
         let (answer, answered) = oneshot::channel();
-        let is_sent = outgoing.route == Route::Snapshot
+        let is_sent = outgoing.route == WireRoute::Snapshot
             && listener.replica == SUBJECT
             && self.network.connects(self.replica, listener.replica);
         let frame = if is_sent { self.network.pass_snapshot(&outgoing.frame) } else { outgoing.frame };
@@ -156,21 +156,21 @@ impl Wire for Plug {
         })
     }
 
-    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
-        let listener = Listener { replica: self.replica, process: self.process, server };
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>> {
+        let listener = ReliableListener { replica: self.replica, process: self.process, server };
         self.network.inner.lock().listening.insert(address(self.replica), listener);
-        let serving: Serving = Box::pin(async move { stop.cancelled().await });
+        let serving: ServeFuture = Box::pin(async move { stop.cancelled().await });
         Box::pin(async move { Ok(serving) })
     }
 }
 
 /// Returns the simulated runtime that is running on this thread.
-pub(super) fn world() -> World {
-    World::current().expect("a life goes on only while its world runs")
+pub(super) fn world() -> SimulatedWorld {
+    SimulatedWorld::current().expect("a life goes on only while its world runs")
 }
 
 async fn pause() {
-    let pause = world().sleep(WAY);
+    let pause = world().sleep(ONE_WAY_DELAY);
     pause.await;
 }
 
@@ -189,6 +189,6 @@ fn address(replica: ReplicaId) -> String {
 pub(super) fn cluster_file() -> ClusterFile {
     let replica =
         |id| ReplicaAddress { id, address: address(id), fingerprint: hex::encode(fingerprint(id)), kind: MemberKind::Full };
-    let replicas = super::life::REPLICAS.into_iter().map(replica).collect();
+    let replicas = super::scripted_run::REPLICAS.into_iter().map(replica).collect();
     ClusterFile { cluster_id: "00112233445566778899aabbccddeeff".to_owned(), replicas }
 }

@@ -3,86 +3,86 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::log::{Payload, Slot};
-use super::replica::Process;
+use super::log::{ModelPayload, ModelSlot};
+use super::replica::ModelProcess;
 
 /// One step of the signing log model: a Raft message, a claim, a fault or an operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Action {
+pub enum ModelAction {
     /// The process starts an election by incrementing its term and voting for itself.
-    Campaign(Process),
+    Campaign(ModelProcess),
     /// A voter grants its vote. That gives the candidate a quorum, so it becomes leader and appends a barrier entry.
     Vote {
         /// The process that votes.
-        voter: Process,
+        voter: ModelProcess,
         /// The process that receives the vote.
-        candidate: Process,
+        candidate: ModelProcess,
     },
     /// The leader sends one follower its next entry, or a heartbeat, and receives the acknowledgement.
     Append {
         /// The leader that sends the entry.
-        leader: Process,
+        leader: ModelProcess,
         /// The follower that acknowledges the entry.
-        follower: Process,
+        follower: ModelProcess,
     },
     /// The leader syncs its own log entries to disk.
-    Sync(Process),
+    Sync(ModelProcess),
     /// The leader appends a claim.
     Claim {
         /// The leader that appends the claim.
-        leader: Process,
+        leader: ModelProcess,
         /// The slot of the claimed duty.
-        slot: Slot,
+        slot: ModelSlot,
         /// The payload that is claimed.
-        payload: Payload,
+        payload: ModelPayload,
     },
     /// The leader appends an entry that closes all slots that have begun.
-    Close(Process),
+    Close(ModelProcess),
     /// A follower forwards a signature that the leader has already released.
     Gossip {
         /// The process that forwards the signature.
-        process: Process,
+        process: ModelProcess,
         /// The slot of the signed duty.
-        slot: Slot,
+        slot: ModelSlot,
         /// The payload that was signed.
-        payload: Payload,
+        payload: ModelPayload,
     },
     /// The process is killed and restarted. The machine stays up, so the anchor in its memory survives.
-    Restart(Process),
+    Restart(ModelProcess),
     /// The machine loses power, which erases the anchor, and the process restarts.
-    PowerCut(Process),
+    PowerCut(ModelProcess),
     /// A recovering process gets one response to its roll call.
     Ask {
         /// The recovering process.
-        asker: Process,
+        asker: ModelProcess,
         /// The process that responds.
-        answerer: Process,
+        answerer: ModelProcess,
     },
     /// An operator lets a recovering process finish its roll call although one response is missing.
     ProceedWithout {
         /// The recovering process.
-        asker: Process,
+        asker: ModelProcess,
         /// The voter whose response is missing.
-        missing: Process,
+        missing: ModelProcess,
     },
     /// The next slot begins.
     Tick,
     /// A backup of the process's disk is taken.
-    Backup(Process),
+    Backup(ModelProcess),
     /// Backups of all disks are taken at the same instant.
     BackupAll,
     /// The process is killed and restarted on the backup of its disk.
-    Restore(Process),
+    Restore(ModelProcess),
     /// All processes are killed and restarted on the backups of their disks.
     RestoreAll,
     /// The process is killed and restarted on an empty disk.
-    Wipe(Process),
+    Wipe(ModelProcess),
     /// A second process is started on a copy of A's disk.
     CopyA,
     /// The network address of voter A is redirected to the process that runs on a copy of A's disk.
     MoveAddress,
     /// The other two voters are lost permanently, and this survivor becomes a new cluster.
-    Recover(Process),
+    Recover(ModelProcess),
 }
 
 /// An error from parsing a line of a counterexample file that does not describe a step.
@@ -90,7 +90,7 @@ pub enum Action {
 #[error("{0:?} is no step")]
 pub struct UnknownStep(pub String);
 
-impl fmt::Display for Action {
+impl fmt::Display for ModelAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Campaign(process) => write!(f, "campaign {process}"),
@@ -117,7 +117,7 @@ impl fmt::Display for Action {
     }
 }
 
-impl Action {
+impl ModelAction {
     /// Returns the same step with the voters B and C exchanged.
     pub fn swapped(self) -> Self {
         match self {
@@ -143,7 +143,7 @@ impl Action {
     }
 }
 
-impl FromStr for Action {
+impl FromStr for ModelAction {
     type Err = UnknownStep;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -151,29 +151,31 @@ impl FromStr for Action {
     }
 }
 
-fn parse(text: &str) -> Option<Action> {
+fn parse(text: &str) -> Option<ModelAction> {
     let words: Vec<&str> = text.split_whitespace().collect();
-    let process = |text: &str| Process::parse(text);
+    let process = |text: &str| ModelProcess::parse(text);
     let payload = |text: &str| match text {
-        "X" => Some(Payload::X),
-        "Y" => Some(Payload::Y),
+        "X" => Some(ModelPayload::X),
+        "Y" => Some(ModelPayload::Y),
         _ => None,
     };
     Some(match words.as_slice() {
-        ["tick"] => Action::Tick,
-        ["backup", "all"] => Action::BackupAll,
-        ["restore", "all"] => Action::RestoreAll,
-        ["copy", "A"] => Action::CopyA,
-        ["move-address", "A2"] => Action::MoveAddress,
-        ["vote", voter, "for", candidate] => Action::Vote { voter: process(voter)?, candidate: process(candidate)? },
-        ["append", leader, "to", follower] => Action::Append { leader: process(leader)?, follower: process(follower)? },
-        ["ask", asker, "of", answerer] => Action::Ask { asker: process(asker)?, answerer: process(answerer)? },
-        ["proceed", asker, "without", missing] => Action::ProceedWithout { asker: process(asker)?, missing: process(missing)? },
+        ["tick"] => ModelAction::Tick,
+        ["backup", "all"] => ModelAction::BackupAll,
+        ["restore", "all"] => ModelAction::RestoreAll,
+        ["copy", "A"] => ModelAction::CopyA,
+        ["move-address", "A2"] => ModelAction::MoveAddress,
+        ["vote", voter, "for", candidate] => ModelAction::Vote { voter: process(voter)?, candidate: process(candidate)? },
+        ["append", leader, "to", follower] => ModelAction::Append { leader: process(leader)?, follower: process(follower)? },
+        ["ask", asker, "of", answerer] => ModelAction::Ask { asker: process(asker)?, answerer: process(answerer)? },
+        ["proceed", asker, "without", missing] => {
+            ModelAction::ProceedWithout { asker: process(asker)?, missing: process(missing)? }
+        }
         [verb, at, "slot", slot, bytes] => {
-            let (process, slot, payload) = (process(at)?, Slot::parse(slot)?, payload(bytes)?);
+            let (process, slot, payload) = (process(at)?, ModelSlot::parse(slot)?, payload(bytes)?);
             match *verb {
-                "claim" => Action::Claim { leader: process, slot, payload },
-                "gossip" => Action::Gossip { process, slot, payload },
+                "claim" => ModelAction::Claim { leader: process, slot, payload },
+                "gossip" => ModelAction::Gossip { process, slot, payload },
                 _ => return None,
             }
         }
@@ -182,17 +184,17 @@ fn parse(text: &str) -> Option<Action> {
     })
 }
 
-fn of_one(verb: &str, process: Process) -> Option<Action> {
+fn of_one(verb: &str, process: ModelProcess) -> Option<ModelAction> {
     Some(match verb {
-        "campaign" => Action::Campaign(process),
-        "sync" => Action::Sync(process),
-        "close" => Action::Close(process),
-        "restart" => Action::Restart(process),
-        "power-cut" => Action::PowerCut(process),
-        "backup" => Action::Backup(process),
-        "restore" => Action::Restore(process),
-        "wipe" => Action::Wipe(process),
-        "recover" => Action::Recover(process),
+        "campaign" => ModelAction::Campaign(process),
+        "sync" => ModelAction::Sync(process),
+        "close" => ModelAction::Close(process),
+        "restart" => ModelAction::Restart(process),
+        "power-cut" => ModelAction::PowerCut(process),
+        "backup" => ModelAction::Backup(process),
+        "restore" => ModelAction::Restore(process),
+        "wipe" => ModelAction::Wipe(process),
+        "recover" => ModelAction::Recover(process),
         _ => return None,
     })
 }

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use super::action::Action;
-use super::cluster::Cluster;
+use super::action::ModelAction;
+use super::cluster::ModelCluster;
+use super::counterexample::{Counterexample, ImpossibleStep, replay};
 use super::property;
-use super::protocol::Protocol;
-use super::rule::Dropped;
-use super::script::{Impossible, Script, replay};
-use super::world::World;
+use super::protocol::ModelProtocol;
+use super::rule::DroppedRules;
+use super::world::ModelConfig;
 
 use super::property::{S1, S2, S3};
 
@@ -18,7 +18,7 @@ const SIGNED: &str = "something is signed";
 
 /// The result of model-checking one configuration.
 #[derive(Clone, Debug)]
-pub struct Outcome<A = Action> {
+pub struct CheckOutcome<A = ModelAction> {
     /// The number of distinct states visited.
     pub states: usize,
     /// The greatest number of steps from the initial state to any visited state.
@@ -26,54 +26,54 @@ pub struct Outcome<A = Action> {
     /// The wall-clock duration of the search.
     pub elapsed: Duration,
     /// The first violation found, with the steps that lead to it.
-    pub violation: Option<Violation<A>>,
+    pub violation: Option<ModelViolation<A>>,
     /// True if a claim was granted, or a checkpoint reached L1, in some state. A model in which nothing happens would be
     /// trivially safe.
-    pub alive: bool,
+    pub made_progress: bool,
 }
 
 /// A counterexample from the model checker: a violated property and a shortest sequence of steps that violates it.
 #[derive(Clone, Debug)]
-pub struct Violation<A = Action> {
+pub struct ModelViolation<A = ModelAction> {
     /// The name of the violated property.
     pub property: &'static str,
     /// The steps from the initial state to the violation.
     pub steps: Vec<A>,
 }
 
-impl<A: Clone> Outcome<A> {
+impl<A: Clone> CheckOutcome<A> {
     /// Converts the violation, if any, into a replayable counterexample. `world` and `without` are the configuration and dropped
     /// rules that were searched.
-    pub fn script<W, R: Clone>(&self, world: W, without: &[R]) -> Option<Script<W, R, A>> {
-        let Violation { property, steps } = self.violation.clone()?;
-        Some(Script { world, without: without.to_vec(), violates: property, steps })
+    pub fn script<W, R: Clone>(&self, world: W, without: &[R]) -> Option<Counterexample<W, R, A>> {
+        let ModelViolation { property, steps } = self.violation.clone()?;
+        Some(Counterexample { world, without: without.to_vec(), violates: property, steps })
     }
 }
 
-impl Protocol {
+impl ModelProtocol {
     /// Replays `steps` and checks whether the final state violates `property`.
-    pub(super) fn breaks(&self, property: &'static str, steps: &[Action]) -> Result<bool, Impossible> {
-        let end = replay(Cluster::started(), steps, |cluster, action| self.step(cluster, action))?;
+    pub(super) fn breaks(&self, property: &'static str, steps: &[ModelAction]) -> Result<bool, ImpossibleStep> {
+        let end = replay(ModelCluster::initial(), steps, |cluster, action| self.step(cluster, action))?;
         Ok(!property::holds(property, self, &end))
     }
 }
 
 /// The model as passed to the checker. To reduce the search, states that differ only by exchanging voters B and C are merged,
 /// unless C is a witness.
-struct Search {
-    protocol: Protocol,
-    actions: Vec<Action>,
+struct SymmetricModel {
+    protocol: ModelProtocol,
+    actions: Vec<ModelAction>,
 }
 
-impl Search {
-    fn canonical(&self, cluster: Cluster) -> Cluster {
+impl SymmetricModel {
+    fn canonical(&self, cluster: ModelCluster) -> ModelCluster {
         if self.protocol.world.witness { cluster } else { cluster.min(cluster.swapped()) }
     }
 
     /// Converts the checker's steps into steps that can be replayed, by undoing the exchanges of B and C that were made to merge
     /// symmetric states.
-    fn named(&self, steps: Vec<Action>) -> Vec<Action> {
-        let mut cluster = Cluster::started();
+    fn replayable_steps(&self, steps: Vec<ModelAction>) -> Vec<ModelAction> {
+        let mut cluster = ModelCluster::initial();
         let mut named = Vec::new();
         for step in steps {
             let action = if self.canonical(cluster) == cluster { step } else { step.swapped() };
@@ -86,19 +86,19 @@ impl Search {
     }
 }
 
-impl Model for Search {
-    type State = Cluster;
-    type Action = Action;
+impl Model for SymmetricModel {
+    type State = ModelCluster;
+    type Action = ModelAction;
 
-    fn init_states(&self) -> Vec<Cluster> {
-        vec![self.canonical(Cluster::started())]
+    fn init_states(&self) -> Vec<ModelCluster> {
+        vec![self.canonical(ModelCluster::initial())]
     }
 
-    fn actions(&self, _: &Cluster, actions: &mut Vec<Action>) {
+    fn actions(&self, _: &ModelCluster, actions: &mut Vec<ModelAction>) {
         actions.extend_from_slice(&self.actions);
     }
 
-    fn next_state(&self, cluster: &Cluster, action: Action) -> Option<Cluster> {
+    fn next_state(&self, cluster: &ModelCluster, action: ModelAction) -> Option<ModelCluster> {
         Some(self.canonical(self.protocol.step(cluster, action)?))
     }
 
@@ -115,22 +115,22 @@ impl Model for Search {
 /// Visits every state of the configuration `world` breadth first, and stops at the first violation of S1.
 ///
 /// A violation of S2 or S3 is reported only if S1 holds in every state.
-pub fn exhaust(world: World, dropped: Dropped) -> Outcome {
+pub fn exhaust(world: ModelConfig, dropped: DroppedRules) -> CheckOutcome {
     let started = Instant::now();
     let first = HasDiscoveries::AnyOf([S1].into());
-    let protocol = Protocol { world, dropped };
-    let checker = Search { protocol, actions: protocol.all_actions() }.checker().finish_when(first).spawn_bfs().join();
+    let protocol = ModelProtocol { world, dropped };
+    let checker = SymmetricModel { protocol, actions: protocol.all_actions() }.checker().finish_when(first).spawn_bfs().join();
     let mut discoveries = checker.discoveries();
     let violation = [S1, S2, S3].into_iter().find_map(|property| {
-        let steps = checker.model().named(discoveries.remove(property)?.into_actions());
-        Some(Violation { property, steps: shorten(steps, |fewer| protocol.breaks(property, fewer) == Ok(true)) })
+        let steps = checker.model().replayable_steps(discoveries.remove(property)?.into_actions());
+        Some(ModelViolation { property, steps: shorten(steps, |fewer| protocol.breaks(property, fewer) == Ok(true)) })
     });
-    Outcome {
+    CheckOutcome {
         states: checker.unique_state_count(),
         depth: checker.max_depth(),
         elapsed: started.elapsed(),
         violation,
-        alive: discoveries.contains_key(SIGNED),
+        made_progress: discoveries.contains_key(SIGNED),
     }
 }
 

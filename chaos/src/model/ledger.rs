@@ -14,35 +14,35 @@ mod rule;
 mod state;
 mod world;
 
-pub use action::{Action, Replica};
+pub use action::{LedgerAction, LedgerReplica};
 pub use check::exhaust;
-pub use l1::L1;
-pub use protocol::Protocol;
-pub use rule::Rule;
-pub use state::State;
-pub use world::World;
+pub use l1::ModelL1;
+pub use protocol::LedgerProtocol;
+pub use rule::LedgerRule;
+pub use state::LedgerState;
+pub use world::LedgerConfig;
 
-use super::script::{Impossible, Script};
-use super::switch::{Switch, breaks};
+use super::counterexample::{Counterexample, ImpossibleStep};
+use super::experiment::{RuleExperiment, breaks};
 
 /// A replayable counterexample of the L1 publishing model.
-pub type LedgerScript = Script<World, Rule, Action>;
+pub type LedgerCounterexample = Counterexample<LedgerConfig, LedgerRule, LedgerAction>;
 
 /// The experiments that drop each L1 publishing rule on its own. Each is expected to violate S4.
-pub const SWITCHES: [Switch<World, Rule>; 5] = [
-    breaks(&[Rule::RecordedBeforeSent], World::ONE_SLOT, check::S4),
-    breaks(&[Rule::FeesDouble], World::ONE_SLOT, check::S4),
-    breaks(&[Rule::NoSingleWord], World::ONE_SLOT, check::S4),
-    breaks(&[Rule::MinedIsNotFinal], World::ONE_SLOT, check::S4),
-    breaks(&[Rule::OneCheckpoint], World::ONE_SLOT, check::S4),
+pub const EXPERIMENTS: [RuleExperiment<LedgerConfig, LedgerRule>; 5] = [
+    breaks(&[LedgerRule::RecordedBeforeSent], LedgerConfig::ONE_SLOT, check::S4),
+    breaks(&[LedgerRule::FeesDouble], LedgerConfig::ONE_SLOT, check::S4),
+    breaks(&[LedgerRule::NoSingleWord], LedgerConfig::ONE_SLOT, check::S4),
+    breaks(&[LedgerRule::MinedIsNotFinal], LedgerConfig::ONE_SLOT, check::S4),
+    breaks(&[LedgerRule::OneCheckpoint], LedgerConfig::ONE_SLOT, check::S4),
 ];
 
-impl LedgerScript {
+impl LedgerCounterexample {
     /// Replays the counterexample with the rules in `without` dropped. Returns `Ok(true)` if it violates S4.
     ///
     /// # Errors
-    /// Returns [`Impossible`] if one of the remaining rules forbids a step.
-    pub fn play(&self, without: &[Rule]) -> Result<bool, Impossible<Action>> {
-        Protocol::new(self.world, without).breaks(&self.steps)
+    /// Returns [`ImpossibleStep`] if one of the remaining rules forbids a step.
+    pub fn play(&self, without: &[LedgerRule]) -> Result<bool, ImpossibleStep<LedgerAction>> {
+        LedgerProtocol::new(self.world, without).breaks(&self.steps)
     }
 }

@@ -1,9 +1,9 @@
 //! The invariants that the model checker verifies in every state.
 
-use super::cluster::Cluster;
-use super::log::Slot;
-use super::protocol::Protocol;
-use super::replica::{Phase, Process};
+use super::cluster::ModelCluster;
+use super::log::ModelSlot;
+use super::protocol::ModelProtocol;
+use super::replica::{ModelProcess, ProcessPhase};
 
 /// The display name of the invariant that [`one_root`] checks.
 pub(super) const S1: &str = "S1 one root";
@@ -18,7 +18,7 @@ pub(super) const S4: &str = "S4 one live attempt";
 pub(super) const ALL: [&str; 4] = [S1, S2, S3, S4];
 
 /// Checks whether the invariant called `name` holds in the state `cluster`.
-pub(super) fn holds(name: &'static str, protocol: &Protocol, cluster: &Cluster) -> bool {
+pub(super) fn holds(name: &'static str, protocol: &ModelProtocol, cluster: &ModelCluster) -> bool {
     match name {
         S1 => one_root(cluster),
         S2 => write_ahead(cluster),
@@ -27,13 +27,13 @@ pub(super) fn holds(name: &'static str, protocol: &Protocol, cluster: &Cluster) 
 }
 
 /// Checks invariant S1: at most one payload is signed for each duty.
-pub(super) fn one_root(cluster: &Cluster) -> bool {
+pub(super) fn one_root(cluster: &ModelCluster) -> bool {
     cluster.released.iter().all(|released| !(released.x && released.y))
 }
 
 /// Checks invariant S2: a process releases a signature only after it has applied the claim.
-pub(super) fn write_ahead(cluster: &Cluster) -> bool {
-    !cluster.unapplied_left
+pub(super) fn write_ahead(cluster: &ModelCluster) -> bool {
+    !cluster.signed_unapplied
 }
 
 /// Checks invariant S3: once the leader of the highest term may grant claims, every signed duty is bound in its state or is in a
@@ -41,21 +41,22 @@ pub(super) fn write_ahead(cluster: &Cluster) -> bool {
 ///
 /// The check applies only while some other running voter is not doubtful. Without another voter the leader cannot commit
 /// anything. With only doubtful voters, it learns of their doubt before it commits.
-pub(super) fn no_forgetting(protocol: &Protocol, cluster: &Cluster) -> bool {
-    let living = || Process::ALL.into_iter().filter(|process| !matches!(cluster.at(*process).phase, Phase::Gone));
+pub(super) fn no_forgetting(protocol: &ModelProtocol, cluster: &ModelCluster) -> bool {
+    let living = || ModelProcess::ALL.into_iter().filter(|process| !matches!(cluster.at(*process).phase, ProcessPhase::Gone));
     let highest = living().map(|process| cluster.at(process).disk.term).max();
     let leaders = living().filter(|process| Some(cluster.at(*process).disk.term) == highest);
-    let standing = |leader: Process| {
-        let sure = |process: &Process| cluster.at(*process).is_up() && cluster.at(*process).disk.promise.doubt.is_none();
+    let standing = |leader: ModelProcess| {
+        let sure =
+            |process: &ModelProcess| cluster.at(*process).is_up() && cluster.at(*process).disk.restrictions.doubt.is_none();
         cluster.quorum() == 1 || living().filter(sure).any(|process| process.voter() != leader.voter())
     };
     let able = leaders.filter(|process| protocol.may_grant(cluster, *process) && standing(*process));
     able.into_iter().all(|leader| remembers(cluster, leader))
 }
 
-fn remembers(cluster: &Cluster, leader: Process) -> bool {
+fn remembers(cluster: &ModelCluster, leader: ModelProcess) -> bool {
     let applied = cluster.applied(leader);
-    let slots = Slot::FIRST.next().into_iter().flat_map(Slot::up_to);
+    let slots = ModelSlot::FIRST.next().into_iter().flat_map(ModelSlot::up_to);
     slots.filter(|slot| applied.closed < Some(*slot)).all(|slot| {
         let left = cluster.released[slot.position()].only();
         left.is_none() || applied.bound(slot) == left
@@ -63,6 +64,6 @@ fn remembers(cluster: &Cluster, leader: Process) -> bool {
 }
 
 /// Checks whether some duty has been signed. This shows that the model is not safe merely because nothing happens.
-pub(super) fn something_is_signed(cluster: &Cluster) -> bool {
+pub(super) fn something_is_signed(cluster: &ModelCluster) -> bool {
     cluster.released.iter().any(|released| released.only().is_some())
 }

@@ -6,112 +6,112 @@ mod raft;
 mod recovery;
 mod signing;
 
-use super::action::Action;
-use super::cluster::Cluster;
-use super::log::{Payload, Slot};
-use super::replica::Process;
-use super::rule::{Dropped, Rule};
-use super::world::World;
+use super::action::ModelAction;
+use super::cluster::ModelCluster;
+use super::log::{ModelPayload, ModelSlot};
+use super::replica::ModelProcess;
+use super::rule::{DroppedRules, ModelRule};
+use super::world::ModelConfig;
 
 /// The transition function of the signing log model, for one configuration and one set of dropped rules.
 #[derive(Clone, Copy, Debug)]
-pub struct Protocol {
+pub struct ModelProtocol {
     /// The faults that may occur and the limits on the state space.
-    pub world: World,
+    pub world: ModelConfig,
     /// The safety rules that are switched off.
-    pub dropped: Dropped,
+    pub dropped: DroppedRules,
 }
 
 /// The type of a request between processes. It determines how the sender's identity is checked (R8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Request {
+enum ModelRequestKind {
     Append,
     Other,
 }
 
-impl Protocol {
-    fn keeps(&self, rule: Rule) -> bool {
+impl ModelProtocol {
+    fn keeps(&self, rule: ModelRule) -> bool {
         self.dropped.keeps(rule)
     }
 
     /// Returns the state after `action`, or `None` if the action is not possible in `cluster`.
-    pub fn step(&self, cluster: &Cluster, action: Action) -> Option<Cluster> {
+    pub fn step(&self, cluster: &ModelCluster, action: ModelAction) -> Option<ModelCluster> {
         let mut next = self.take(cluster, action)?;
         self.sign_all(&mut next);
         Some(next)
     }
 
-    fn take(&self, cluster: &Cluster, action: Action) -> Option<Cluster> {
+    fn take(&self, cluster: &ModelCluster, action: ModelAction) -> Option<ModelCluster> {
         match action {
-            Action::Campaign(process) => self.campaign(cluster, process),
-            Action::Vote { voter, candidate } => self.vote(cluster, voter, candidate),
-            Action::Append { leader, follower } => self.append(cluster, leader, follower),
-            Action::Sync(process) => self.sync(cluster, process),
-            Action::Claim { leader, slot, payload } => self.claim(cluster, leader, slot, payload),
-            Action::Close(process) => self.close(cluster, process),
-            Action::Gossip { process, slot, payload } => self.gossip(cluster, process, slot, payload),
-            Action::Restart(process) => self.restart(cluster, process),
-            Action::PowerCut(process) => self.power_cut(cluster, process),
-            Action::Ask { asker, answerer } => self.ask(cluster, asker, answerer),
-            Action::ProceedWithout { asker, missing } => self.proceed_without(cluster, asker, missing),
-            Action::Tick => self.tick(cluster),
-            Action::Backup(process) => self.backup(cluster, process),
-            Action::BackupAll => self.backup_all(cluster),
-            Action::Restore(process) => self.restore(cluster, process),
-            Action::RestoreAll => self.restore_all(cluster),
-            Action::Wipe(process) => self.wipe(cluster, process),
-            Action::CopyA => self.copy_a(cluster),
-            Action::MoveAddress => self.move_address(cluster),
-            Action::Recover(process) => self.recover(cluster, process),
+            ModelAction::Campaign(process) => self.campaign(cluster, process),
+            ModelAction::Vote { voter, candidate } => self.vote(cluster, voter, candidate),
+            ModelAction::Append { leader, follower } => self.append(cluster, leader, follower),
+            ModelAction::Sync(process) => self.sync(cluster, process),
+            ModelAction::Claim { leader, slot, payload } => self.claim(cluster, leader, slot, payload),
+            ModelAction::Close(process) => self.close(cluster, process),
+            ModelAction::Gossip { process, slot, payload } => self.gossip(cluster, process, slot, payload),
+            ModelAction::Restart(process) => self.restart(cluster, process),
+            ModelAction::PowerCut(process) => self.power_cut(cluster, process),
+            ModelAction::Ask { asker, answerer } => self.ask(cluster, asker, answerer),
+            ModelAction::ProceedWithout { asker, missing } => self.proceed_without(cluster, asker, missing),
+            ModelAction::Tick => self.tick(cluster),
+            ModelAction::Backup(process) => self.backup(cluster, process),
+            ModelAction::BackupAll => self.backup_all(cluster),
+            ModelAction::Restore(process) => self.restore(cluster, process),
+            ModelAction::RestoreAll => self.restore_all(cluster),
+            ModelAction::Wipe(process) => self.wipe(cluster, process),
+            ModelAction::CopyA => self.copy_a(cluster),
+            ModelAction::MoveAddress => self.move_address(cluster),
+            ModelAction::Recover(process) => self.recover(cluster, process),
         }
     }
 
     /// Returns every step that this configuration allows, whether or not it is possible in a given state.
-    pub fn all_actions(&self) -> Vec<Action> {
+    pub fn all_actions(&self) -> Vec<ModelAction> {
         let world = &self.world;
-        let processes = if world.copy { &Process::ALL[..] } else { &Process::VOTERS[..] };
-        let mut actions = vec![Action::Tick];
+        let processes = if world.copy { &ModelProcess::ALL[..] } else { &ModelProcess::VOTERS[..] };
+        let mut actions = vec![ModelAction::Tick];
         for &process in processes {
-            actions.extend([Action::Campaign(process), Action::Close(process)]);
+            actions.extend([ModelAction::Campaign(process), ModelAction::Close(process)]);
             if world.late_sync {
-                actions.push(Action::Sync(process));
+                actions.push(ModelAction::Sync(process));
             }
             if world.kills {
-                actions.push(Action::Restart(process));
+                actions.push(ModelAction::Restart(process));
             }
             if world.power_cuts > 0 {
-                actions.push(Action::PowerCut(process));
+                actions.push(ModelAction::PowerCut(process));
             }
-            for slot in Slot::FIRST.next().unwrap_or(Slot::FIRST).up_to() {
-                for payload in [Payload::X, Payload::Y] {
-                    actions.push(Action::Claim { leader: process, slot, payload });
-                    if !self.keeps(Rule::OutletGuard) {
-                        actions.push(Action::Gossip { process, slot, payload });
+            for slot in ModelSlot::FIRST.next().unwrap_or(ModelSlot::FIRST).up_to() {
+                for payload in [ModelPayload::X, ModelPayload::Y] {
+                    actions.push(ModelAction::Claim { leader: process, slot, payload });
+                    if !self.keeps(ModelRule::OutletGuard) {
+                        actions.push(ModelAction::Gossip { process, slot, payload });
                     }
                 }
             }
             for &other in processes.iter().filter(|other| other.voter() != process.voter()) {
-                actions.push(Action::Vote { voter: other, candidate: process });
-                actions.push(Action::Append { leader: process, follower: other });
-                actions.push(Action::Ask { asker: process, answerer: other });
+                actions.push(ModelAction::Vote { voter: other, candidate: process });
+                actions.push(ModelAction::Append { leader: process, follower: other });
+                actions.push(ModelAction::Ask { asker: process, answerer: other });
                 if world.proceed && other.voter() == other {
-                    actions.push(Action::ProceedWithout { asker: process, missing: other });
+                    actions.push(ModelAction::ProceedWithout { asker: process, missing: other });
                 }
             }
         }
-        for process in Process::VOTERS {
+        for process in ModelProcess::VOTERS {
             if world.rollbacks > 0 {
-                actions.extend([Action::Backup(process), Action::Restore(process), Action::Wipe(process)]);
+                actions.extend([ModelAction::Backup(process), ModelAction::Restore(process), ModelAction::Wipe(process)]);
             }
             if world.recover {
-                actions.push(Action::Recover(process));
+                actions.push(ModelAction::Recover(process));
             }
         }
         if world.backup_of_all {
-            actions.extend([Action::BackupAll, Action::RestoreAll]);
+            actions.extend([ModelAction::BackupAll, ModelAction::RestoreAll]);
         }
         if world.copy {
-            actions.extend([Action::CopyA, Action::MoveAddress]);
+            actions.extend([ModelAction::CopyA, ModelAction::MoveAddress]);
         }
         actions
     }
@@ -120,25 +120,31 @@ impl Protocol {
     /// acts for that member.
     ///
     /// This is always true in configurations without a copy of A.
-    fn counts(&self, cluster: &Cluster, requester: Process, answerer: Process, request: Request) -> bool {
-        if !self.world.copy || !self.keeps(Rule::OneLiveCopy) {
+    fn passes_identity_check(
+        &self,
+        cluster: &ModelCluster,
+        requester: ModelProcess,
+        answerer: ModelProcess,
+        request: ModelRequestKind,
+    ) -> bool {
+        if !self.world.copy || !self.keeps(ModelRule::OneLiveCopy) {
             return true;
         }
-        if answerer.voter() == Process::A {
+        if answerer.voter() == ModelProcess::A {
             return answerer == cluster.at_address;
         }
-        if requester.voter() != Process::A || requester == cluster.at_address {
+        if requester.voter() != ModelProcess::A || requester == cluster.at_address {
             return true;
         }
-        let unknown_connection = !self.keeps(Rule::DialBackAlways) && !cluster.heard_of_copy.has(answerer);
-        request == Request::Append && (cluster.old_connections.has(answerer) || unknown_connection)
+        let unknown_connection = !self.keeps(ModelRule::DialBackAlways) && !cluster.heard_of_copy.has(answerer);
+        request == ModelRequestKind::Append && (cluster.old_connections.has(answerer) || unknown_connection)
     }
 
     /// Records that two processes exchanged a message. A voter that has talked to the copy of A no longer accepts frames from the
     /// original.
-    fn meet(&self, cluster: &mut Cluster, one: Process, other: Process) {
+    fn record_contact(&self, cluster: &mut ModelCluster, one: ModelProcess, other: ModelProcess) {
         for (process, peer) in [(one, other), (other, one)] {
-            if process == Process::CopyOfA {
+            if process == ModelProcess::CopyOfA {
                 cluster.heard_of_copy.add(peer);
                 cluster.old_connections.remove(peer);
             }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// One safety rule, or a part of one, that the model follows unless it is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Rule {
+pub enum ModelRule {
     /// A duty is signed only after its claim is committed and applied.
     WriteAhead,
     /// A restarted process must win an election to lead, even if its disk shows that it was leader (R1).
@@ -60,9 +60,9 @@ pub enum Rule {
 
 /// A set of rules that are dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Dropped(u32);
+pub struct DroppedRules(u32);
 
-impl Rule {
+impl ModelRule {
     /// All rules of the signing log model, ordered by rule number.
     pub const ALL: [Self; 24] = [
         Self::WriteAhead,
@@ -157,7 +157,7 @@ impl Rule {
 }
 
 /// Formats the rule's name, or its description with `{:#}`.
-impl fmt::Display for Rule {
+impl fmt::Display for ModelRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if f.alternate() { self.text() } else { self.name() })
     }
@@ -168,7 +168,7 @@ impl fmt::Display for Rule {
 #[error("no rule is called {0:?}")]
 pub struct UnknownRule(pub String);
 
-impl FromStr for Rule {
+impl FromStr for ModelRule {
     type Err = UnknownRule;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -177,15 +177,15 @@ impl FromStr for Rule {
     }
 }
 
-impl Dropped {
+impl DroppedRules {
     /// Checks whether `rule` is still enforced, that is, not in this set.
-    pub fn keeps(self, rule: Rule) -> bool {
+    pub fn keeps(self, rule: ModelRule) -> bool {
         self.0 & (1 << rule as u32) == 0
     }
 }
 
-impl FromIterator<Rule> for Dropped {
-    fn from_iter<T: IntoIterator<Item = Rule>>(rules: T) -> Self {
+impl FromIterator<ModelRule> for DroppedRules {
+    fn from_iter<T: IntoIterator<Item = ModelRule>>(rules: T) -> Self {
         Self(rules.into_iter().fold(0, |set, rule| set | 1 << rule as u32))
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// A named set of faults and limits for the signing log model. `chaos model` prints one result row for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct World {
+pub struct ModelConfig {
     /// The configuration's name, as used on the command line and in counterexample files.
     pub name: &'static str,
     /// The highest Raft term that can be reached.
@@ -39,9 +39,9 @@ pub struct World {
 /// An error from parsing a name that matches no model configuration.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no world is called {0:?}")]
-pub struct UnknownWorld(pub String);
+pub struct UnknownModelConfig(pub String);
 
-const QUIET: World = World {
+const QUIET: ModelConfig = ModelConfig {
     name: "quiet",
     terms: 3,
     entries: 4,
@@ -58,25 +58,25 @@ const QUIET: World = World {
     witness: false,
 };
 
-impl World {
+impl ModelConfig {
     /// A configuration with only pauses and partitions. Any process may be arbitrarily slow, and any message may be lost.
     pub const QUIET: Self = QUIET;
     /// A configuration in which processes are killed and lose their unsynced entries.
-    pub const CRASH: Self = World { name: "crash", kills: true, late_sync: true, ..QUIET };
+    pub const CRASH: Self = ModelConfig { name: "crash", kills: true, late_sync: true, ..QUIET };
     /// A configuration in which one disk is wiped or restored from a backup taken at any earlier instant.
-    pub const ONE_DISK: Self = World { name: "one-disk", terms: 2, kills: true, rollbacks: 1, ..QUIET };
+    pub const ONE_DISK: Self = ModelConfig { name: "one-disk", terms: 2, kills: true, rollbacks: 1, ..QUIET };
     /// A configuration in which two disks are wiped or restored from backups, one after the other or at the same time.
-    pub const TWO_DISKS: Self = World { name: "two-disks", terms: 2, rollbacks: 2, ..QUIET };
+    pub const TWO_DISKS: Self = ModelConfig { name: "two-disks", terms: 2, rollbacks: 2, ..QUIET };
     /// A configuration in which all disks are restored from backups taken at the same instant.
-    pub const COLD_START: Self = World { name: "cold-start", terms: 2, backup_of_all: true, ..QUIET };
+    pub const COLD_START: Self = ModelConfig { name: "cold-start", terms: 2, backup_of_all: true, ..QUIET };
     /// The `COLD_START` configuration, in which all disks are restored from backups, extended to two slots.
-    pub const TWO_SLOTS: Self = World { name: "two-slots", slots: 2, ..Self::COLD_START };
+    pub const TWO_SLOTS: Self = ModelConfig { name: "two-slots", slots: 2, ..Self::COLD_START };
     /// A configuration in which a second process runs on a copy of one voter's disk.
-    pub const COPY: Self = World { name: "copy", terms: 2, kills: true, copy: true, ..QUIET };
+    pub const COPY: Self = ModelConfig { name: "copy", terms: 2, kills: true, copy: true, ..QUIET };
     /// A configuration in which an operator ends a roll call early or creates a new cluster from a survivor.
-    pub const OPERATOR: Self = World { name: "operator", terms: 2, rollbacks: 1, proceed: true, recover: true, ..QUIET };
+    pub const OPERATOR: Self = ModelConfig { name: "operator", terms: 2, rollbacks: 1, proceed: true, recover: true, ..QUIET };
     /// A configuration in which voter C is a witness.
-    pub const WITNESS: Self = World { name: "witness", kills: true, witness: true, ..QUIET };
+    pub const WITNESS: Self = ModelConfig { name: "witness", kills: true, witness: true, ..QUIET };
 
     /// The configurations that take seconds to check. The tests run them.
     pub const SHORT: [Self; 9] = [
@@ -92,21 +92,21 @@ impl World {
     ];
 
     /// The `TWO_DISKS` configuration with three terms, which are needed to exercise how doubt spreads between replicas.
-    pub const TWO_DISKS_THREE_TERMS: Self = World { name: "two-disks-three-terms", terms: 3, ..Self::TWO_DISKS };
+    pub const TWO_DISKS_THREE_TERMS: Self = ModelConfig { name: "two-disks-three-terms", terms: 3, ..Self::TWO_DISKS };
 
     /// The larger configurations, which take minutes to check. `chaos model --full` runs them.
     pub const FULL: [Self; 11] = [
-        World { name: "quiet-large", terms: 4, entries: 6, slots: 2, ..Self::QUIET },
-        World { name: "crash-large", entries: 5, ..Self::CRASH },
-        World { name: "one-disk-three-terms", terms: 3, entries: 5, ..Self::ONE_DISK },
-        World { name: "one-disk-power-cut", entries: 5, power_cuts: 1, ..Self::ONE_DISK },
-        World { name: "two-disks-kills", kills: true, ..Self::TWO_DISKS },
+        ModelConfig { name: "quiet-large", terms: 4, entries: 6, slots: 2, ..Self::QUIET },
+        ModelConfig { name: "crash-large", entries: 5, ..Self::CRASH },
+        ModelConfig { name: "one-disk-three-terms", terms: 3, entries: 5, ..Self::ONE_DISK },
+        ModelConfig { name: "one-disk-power-cut", entries: 5, power_cuts: 1, ..Self::ONE_DISK },
+        ModelConfig { name: "two-disks-kills", kills: true, ..Self::TWO_DISKS },
         Self::TWO_DISKS_THREE_TERMS,
-        World { name: "cold-start-power-cuts", power_cuts: 2, kills: true, ..Self::COLD_START },
-        World { name: "cold-start-three-terms", terms: 3, entries: 5, power_cuts: 1, ..Self::COLD_START },
-        World { name: "copy-large", terms: 3, entries: 5, ..Self::COPY },
-        World { name: "operator-large", kills: true, power_cuts: 1, ..Self::OPERATOR },
-        World { name: "witness-large", entries: 5, power_cuts: 1, ..Self::WITNESS },
+        ModelConfig { name: "cold-start-power-cuts", power_cuts: 2, kills: true, ..Self::COLD_START },
+        ModelConfig { name: "cold-start-three-terms", terms: 3, entries: 5, power_cuts: 1, ..Self::COLD_START },
+        ModelConfig { name: "copy-large", terms: 3, entries: 5, ..Self::COPY },
+        ModelConfig { name: "operator-large", kills: true, power_cuts: 1, ..Self::OPERATOR },
+        ModelConfig { name: "witness-large", entries: 5, power_cuts: 1, ..Self::WITNESS },
     ];
 
     /// Checks whether this is one of the quick configurations in `SHORT`.
@@ -115,16 +115,20 @@ impl World {
     }
 }
 
-impl fmt::Display for World {
+impl fmt::Display for ModelConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name)
     }
 }
 
-impl FromStr for World {
-    type Err = UnknownWorld;
+impl FromStr for ModelConfig {
+    type Err = UnknownModelConfig;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::SHORT.into_iter().chain(Self::FULL).find(|world| world.name == text).ok_or_else(|| UnknownWorld(text.to_owned()))
+        Self::SHORT
+            .into_iter()
+            .chain(Self::FULL)
+            .find(|world| world.name == text)
+            .ok_or_else(|| UnknownModelConfig(text.to_owned()))
     }
 }

@@ -10,38 +10,38 @@ use serde::Deserialize;
 use super::exhibit::Suite;
 
 /// The cargo arguments that compile all tests. They match the build that the `tests/run` script does.
-const CARGO: [&str; 7] =
+const CARGO_ARGS: [&str; 7] =
     ["test", "--workspace", "--locked", "--features", "ollin/failpoints", "--no-run", "--message-format=json"];
 
 /// The workspace's compiled test binaries, keyed by the kind and name of their cargo target.
 pub(crate) struct Artifacts {
-    binaries: BTreeMap<(String, String), Binary>,
+    binaries: BTreeMap<(String, String), TestBinary>,
 }
 
 /// One compiled test binary.
-pub(crate) struct Binary {
+pub(crate) struct TestBinary {
     pub(crate) executable: PathBuf,
     /// The package's directory, which cargo would use as the working directory.
     pub(crate) directory: PathBuf,
 }
 
 #[derive(Deserialize)]
-struct Message {
+struct CargoMessage {
     reason: String,
     manifest_path: Option<PathBuf>,
-    target: Option<Target>,
-    profile: Option<Profile>,
+    target: Option<CargoTarget>,
+    profile: Option<CargoProfile>,
     executable: Option<PathBuf>,
 }
 
 #[derive(Deserialize)]
-struct Target {
+struct CargoTarget {
     kind: Vec<String>,
     name: String,
 }
 
 #[derive(Deserialize)]
-struct Profile {
+struct CargoProfile {
     test: bool,
 }
 
@@ -53,9 +53,9 @@ impl Artifacts {
             None => {
                 let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
                 let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-                let built = Command::new(cargo).args(CARGO).current_dir(root).stderr(Stdio::inherit()).output();
+                let built = Command::new(cargo).args(CARGO_ARGS).current_dir(root).stderr(Stdio::inherit()).output();
                 let built = built.context("cargo cannot be run; give its messages with --artifacts")?;
-                ensure!(built.status.success(), "cargo {} failed", CARGO.join(" "));
+                ensure!(built.status.success(), "cargo {} failed", CARGO_ARGS.join(" "));
                 String::from_utf8(built.stdout).context("cargo's messages")?
             }
         };
@@ -65,7 +65,7 @@ impl Artifacts {
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
         let mut binaries = BTreeMap::new();
         for line in text.lines().filter(|line| line.starts_with('{')) {
-            let message: Message = serde_json::from_str(line).context("a message of cargo")?;
+            let message: CargoMessage = serde_json::from_str(line).context("a message of cargo")?;
             let is_test = message.reason == "compiler-artifact" && message.profile.is_some_and(|profile| profile.test);
             let (Some(target), Some(executable), Some(manifest), true) =
                 (message.target, message.executable, message.manifest_path, is_test)
@@ -74,7 +74,7 @@ impl Artifacts {
             };
             let directory = manifest.parent().map(Path::to_owned).unwrap_or_default();
             let kind = target.kind.into_iter().next().unwrap_or_default();
-            let earlier = binaries.insert((kind, target.name.clone()), Binary { executable, directory });
+            let earlier = binaries.insert((kind, target.name.clone()), TestBinary { executable, directory });
             ensure!(earlier.is_none(), "two packages have tests named {}: rename one, for catchers are found by it", target.name);
         }
         ensure!(!binaries.is_empty(), "cargo's messages name no compiled test");
@@ -82,7 +82,7 @@ impl Artifacts {
     }
 
     /// Returns the test binary of `suite`.
-    pub(crate) fn binary(&self, suite: Suite) -> anyhow::Result<&Binary> {
+    pub(crate) fn binary(&self, suite: Suite) -> anyhow::Result<&TestBinary> {
         let (kind, name) = suite.target();
         self.binaries.get(&(kind.to_owned(), name.to_owned())).with_context(|| format!("cargo built no tests of {kind} {name}"))
     }

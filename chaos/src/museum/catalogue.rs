@@ -102,8 +102,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::AppliedEntryTaken), rule: "R2", place: "consensus/src/transport/server.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it", "the request was refused: panicked"),
     ] },
-    Exhibit { fault: Switch(Fault::OutvotedHistoryKept), rule: "R2", place: "consensus/src/transport/dissent.rs", catchers: &[
-        Test(Consensus, "transport::dissent::tests::it_prevails_where_it_leaves_no_quorum_of_a_configuration_in_force", "prevails("),
+    Exhibit { fault: Switch(Fault::OutvotedHistoryKept), rule: "R2", place: "consensus/src/transport/divergence.rs", catchers: &[
+        Test(Consensus, "transport::divergence::tests::it_prevails_where_it_leaves_no_quorum_of_a_configuration_in_force", "prevails("),
         Test(Consensus, "log::tests::a_member_with_another_history_halts_and_the_others_close_the_slots_that_had_begun_and_go_on", "did not come true in time"),
     ] },
     Exhibit { fault: Switch(Fault::DissentWithoutClosing), rule: "R7", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -137,8 +137,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SnapshotOfOtherHistory), rule: "R2", place: "consensus/src/store/machine.rs", catchers: &[
         Test(Consensus, "store::tests::a_snapshot_survives_closing_and_one_of_another_history_halts", "install_snapshot(&meta, other"),
     ] },
-    Exhibit { fault: Switch(Fault::SealUnchecked), rule: "S7", place: "consensus/src/sealed.rs", catchers: &[
-        Test(Consensus, "sealed::tests::any_changed_bit_any_cut_and_anything_added_is_refused", "changed at"),
+    Exhibit { fault: Switch(Fault::SealUnchecked), rule: "S7", place: "consensus/src/checksummed.rs", catchers: &[
+        Test(Consensus, "checksummed::tests::any_changed_bit_any_cut_and_anything_added_is_refused", "changed at"),
     ] },
     Exhibit { fault: Switch(Fault::SyncSkipped), rule: "R5", place: "consensus/src/store/sync.rs", catchers: &[
         Test(Consensus, "store::tests::what_was_acknowledged_outlives_a_crash_and_so_does_a_vote", "an entry that a crash forgets"),
@@ -231,13 +231,13 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "recovery::roll_call::tests::a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback", "taken back"),
     ] },
     Exhibit { fault: Switch(Fault::WipedIsFresh), rule: "R6", place: "consensus/src/admission.rs", catchers: &[
-        Test(Consensus, "admission::tests::a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost", "Wiped"),
+        Test(Consensus, "inbound_limiter::tests::a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost", "Wiped"),
     ] },
-    Exhibit { fault: Switch(Fault::IdGivenTwice), rule: "R6", place: "consensus/src/membership/roster.rs", catchers: &[
-        Test(Consensus, "membership::roster::tests::an_id_is_the_index_of_its_reservation_unless_that_was_used", "70 was a member's"),
+    Exhibit { fault: Switch(Fault::IdGivenTwice), rule: "R6", place: "consensus/src/membership/id_registry.rs", catchers: &[
+        Test(Consensus, "membership::id_registry::tests::an_id_is_the_index_of_its_reservation_unless_that_was_used", "70 was a member's"),
     ] },
-    Exhibit { fault: Switch(Fault::IdTakenTwice), rule: "R6", place: "consensus/src/membership/roster.rs", catchers: &[
-        Test(Consensus, "membership::roster::tests::one_store_takes_an_id_and_no_other_does_after_it", "Taken"),
+    Exhibit { fault: Switch(Fault::IdTakenTwice), rule: "R6", place: "consensus/src/membership/id_registry.rs", catchers: &[
+        Test(Consensus, "membership::id_registry::tests::one_store_takes_an_id_and_no_other_does_after_it", "Taken"),
     ] },
     Exhibit { fault: Switch(Fault::NoDoubt), rule: "R7", place: "consensus/src/recovery/roll_call.rs", catchers: &[
         Test(Consensus, "recovery::roll_call::tests::another_doubtful_memory_makes_this_one_doubtful", "Recovering"),
@@ -246,8 +246,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ExcusedWithoutDoubt), rule: "R7", place: "consensus/src/recovery/roll_call.rs", catchers: &[
         Test(Consensus, "recovery::roll_call::tests::who_is_excused_is_not_waited_for_and_leaves_a_doubt", "case.terms().doubtful"),
     ] },
-    Exhibit { fault: Switch(Fault::DemandsForgotten), rule: "R7", place: "consensus/src/recovery/memory.rs", catchers: &[
-        Test(Consensus, "recovery::memory::tests::a_demand_is_open_until_a_closing_names_its_very_process", "right: [Incarnation { raft_id: RaftId(3), boot: 31 }]"),
+    Exhibit { fault: Switch(Fault::DemandsForgotten), rule: "R7", place: "consensus/src/recovery/status.rs", catchers: &[
+        Test(Consensus, "recovery::status::tests::a_demand_is_open_until_a_closing_names_its_very_process", "right: [Incarnation { raft_id: RaftId(3), boot: 31 }]"),
         Test(Consensus, "log::tests::recovery::when_all_machines_lost_their_memory_the_slots_that_had_begun_are_closed_before_anything_is_granted", "even what is bound"),
     ] },
     Exhibit { fault: Switch(Fault::DoubtNotSent), rule: "R7", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -286,7 +286,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
         Test(Clock, "tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
     ] },
-    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/present.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -298,7 +298,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::DialBackOfVotesOnly), rule: "R8", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::a_vote_counts_only_for_the_process_at_the_members_address", "Append(Success)"),
     ] },
-    Exhibit { fault: Switch(Fault::PausedProcessServed), rule: "R8", place: "consensus/src/recovery/succession.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::PausedProcessServed), rule: "R8", place: "consensus/src/recovery/member_boot_history.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll", "although both have promised the same"),
         Test(Consensus, "log::tests::intruder::a_process_that_stood_still_while_another_one_took_its_place_stops", "unwrap_err"),
         Test(Chaos, "simulation::tests::a_machine_that_stood_still_is_not_heard_by_one_that_was_restarted_since_it_heard_the_copy", "TwoRoots"),
@@ -326,7 +326,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::DirectoryShared), rule: "R8", place: "consensus/src/directory.rs", catchers: &[
         Test(Consensus, "directory::tests::a_directory_is_taken_once_and_the_refusal_names_the_holder", "on an `Ok` value: DirectoryLock"),
     ] },
-    Exhibit { fault: Switch(Fault::WitnessActs), rule: "R11", place: "consensus/src/log/watch.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::WitnessActs), rule: "R11", place: "consensus/src/log/role_loop.rs", catchers: &[
         Test(Consensus, "log::tests::members::a_witness_votes_and_stores_but_never_acts", "the witness acted"),
     ] },
     Exhibit { fault: Switch(Fault::WitnessMajority), rule: "R11", place: "consensus/src/membership/rule.rs", catchers: &[
@@ -344,20 +344,20 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::OtherClusterServed), rule: "R24", place: "consensus/src/transport/server/sender_check.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::only_the_members_own_certificate_speaks_for_it", "another cluster"),
     ] },
-    Exhibit { fault: Switch(Fault::WitnessOrders), rule: "R24", place: "consensus/src/transport/right.rs", catchers: &[
-        Test(Consensus, "transport::right::tests::a_witness_votes_stores_and_reports_and_gives_no_orders", "a witness asks"),
+    Exhibit { fault: Switch(Fault::WitnessOrders), rule: "R24", place: "consensus/src/transport/permission.rs", catchers: &[
+        Test(Consensus, "transport::permission::tests::a_witness_votes_stores_and_reports_and_gives_no_orders", "a witness asks"),
     ] },
     Exhibit { fault: Switch(Fault::CertificateNotPinned), rule: "R24", place: "consensus/link/src/tls.rs", catchers: &[
         Test(Consensus, "log::tests::intruder::only_the_members_own_certificate_speaks_for_it", "a server with another certificate"),
     ] },
-    Exhibit { fault: Switch(Fault::HoleServed), rule: "S7", place: "consensus/src/transport/plausible.rs", catchers: &[
-        Test(Consensus, "transport::plausible::tests::entries_that_follow_each_other_pass_and_all_others_are_named", "Hole"),
+    Exhibit { fault: Switch(Fault::HoleServed), rule: "S7", place: "consensus/src/transport/validation.rs", catchers: &[
+        Test(Consensus, "transport::validation::tests::entries_that_follow_each_other_pass_and_all_others_are_named", "Hole"),
     ] },
     Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/admin/duties.rs", catchers: &[
         Test(Node, "admin::duties::tests::a_root_is_shown_only_once_its_slot_is_over", "it may not have been released yet"),
     ] },
-    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/evidence/src/listen.rs", catchers: &[
-        Test(Evidence, "listen::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
+    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/evidence/src/check.rs", catchers: &[
+        Test(Evidence, "check::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
     ] },
     Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/keystore/src/key.rs", catchers: &[
         Test(Keystore, "key::tests::a_signature_that_recovers_to_another_address_is_not_used", "Ok(0x"),
@@ -436,13 +436,13 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/builder/src/proposal.rs", catchers: &[
         Test(Builder, "proposal::tests::a_claimed_header_that_execution_does_not_give_is_never_sent", "AbandonReason::HeaderDiffers"),
         Test(Builder, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
-        Test(Sequencer, "rehearsal::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
+        Test(Sequencer, "draft_executor::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
     ] },
-    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
-        Test(Sequencer, "readiness::tests::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
+    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/sequencer/src/draft_sender.rs", catchers: &[
+        Test(Sequencer, "draft_sender::tests::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
     ] },
-    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/readiness.rs", catchers: &[
-        Test(Sequencer, "readiness::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
+    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/draft_sender.rs", catchers: &[
+        Test(Sequencer, "draft_sender::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
     ] },
     Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/builder/src/claims.rs", catchers: &[
         Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
@@ -467,7 +467,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::HashUnderTwoDuties), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[
         Test(Consensus, "state::drop_in::tests::one_hash_is_bound_under_one_duty", "under two duties"),
     ] },
-    Exhibit { fault: Switch(Fault::UnboundSignIn4), rule: "R26", place: "consensus/src/waiver.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::UnboundSignIn4), rule: "R26", place: "consensus/src/non_duty_grant.rs", catchers: &[
         Test(Consensus, "state::drop_in::tests::a_bare_hash_is_signed_only_where_no_duty_looks_like_it", "a second block"),
     ] },
     Exhibit { fault: Switch(Fault::UpdateUnchecked), rule: "R4", place: "consensus/src/signature.rs", catchers: &[
@@ -541,7 +541,7 @@ mod tests {
                 }
             }
             // The expected failure text must not be a file name, because any panic in that file would print it.
-            let says = |catcher: &Catcher| !catcher.says().is_empty() && !catcher.says().ends_with(".rs");
+            let says = |catcher: &Catcher| !catcher.expected_failure().is_empty() && !catcher.expected_failure().ends_with(".rs");
             assert!(!catchers.is_empty() && catchers.iter().all(says), "{fault:?}");
         }
         assert!(shown.len() >= 40, "{} faults", shown.len());

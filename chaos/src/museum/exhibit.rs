@@ -65,7 +65,7 @@ impl Exhibit {
     pub(crate) fn row(&self) -> String {
         let Self { fault, rule, place, catchers } = self;
         let catchers: Vec<_> = catchers.iter().map(|catcher| format!("`{}`", catcher.name())).collect();
-        format!("| `{}` | {} | {rule} | `{place}` | {} |", fault.name(), fault.what(), catchers.join(", "))
+        format!("| `{}` | {} | {rule} | `{place}` | {} |", fault.name(), fault.description(), catchers.join(", "))
     }
 }
 
@@ -77,7 +77,7 @@ impl Planting {
         }
     }
 
-    pub(crate) const fn what(self) -> &'static str {
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::Switch(fault) => fault.what(),
             Self::Patch(_, what) => what,
@@ -103,7 +103,7 @@ impl Catcher {
     }
 
     /// Returns the text that the output must contain when the test or simulation fails.
-    pub(crate) fn says(&self) -> &'static str {
+    pub(crate) fn expected_failure(&self) -> &'static str {
         match self {
             Self::Test(_, _, says) | Self::Seeds(_, says) => says,
         }

@@ -12,7 +12,7 @@ use super::exhibit::{Catcher, Exhibit};
 
 /// The subdirectories that hold scripted histories. In order, they belong to the signing log model, the L1 model and the state
 /// machine.
-const PLACES: [&str; 3] = ["", "l1/", "state/"];
+const HISTORY_DIRECTORIES: [&str; 3] = ["", "l1/", "state/"];
 
 /// Returns the Markdown table rows, one for each safety rule and one for each invariant that a planted fault breaks.
 pub(crate) fn rows() -> anyhow::Result<Vec<String>> {
@@ -42,7 +42,7 @@ fn row(rule: &str, histories: &[(String, String)]) -> String {
 fn histories() -> anyhow::Result<Vec<(String, String)>> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let mut files = BTreeSet::new();
-    for place in PLACES {
+    for place in HISTORY_DIRECTORIES {
         let directory = directory.join(place);
         for entry in fs::read_dir(&directory).with_context(|| format!("cannot read {}", directory.display()))? {
             let file = entry?.file_name().to_string_lossy().into_owned();

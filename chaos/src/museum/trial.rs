@@ -12,9 +12,9 @@ use super::exhibit::{Catcher, Seeds};
 
 /// The time limit for one test or simulation, because a planted fault may make it hang. The tests' own timeouts are 30 s for each
 /// wait.
-const PATIENCE: Duration = Duration::from_secs(100);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(100);
 /// The maximum number of lines shown from a test's output.
-const SHOWN: usize = 12;
+const MAX_SHOWN_LINES: usize = 12;
 
 /// The raw result of running one test or simulation.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Trial {
 
 /// The museum's verdict on whether a test caught a planted fault. Each variant holds the test's output or an error message.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum TrialOutcome {
     /// The test failed with the expected text.
     Caught(String),
     /// The test passed despite the fault.
@@ -33,12 +33,12 @@ pub(crate) enum Outcome {
     /// The test failed, but without the expected text.
     OtherReason(String),
     /// The test fails even without the fault.
-    RedWithout(String),
+    FailsWithoutFault(String),
     /// The test could not be run.
     NotRun(String),
 }
 
-impl Outcome {
+impl TrialOutcome {
     /// Classifies a run with a planted fault. The fault counts as caught only if the run failed and its output contains `says`.
     pub(crate) fn of(trial: Trial, says: &str) -> Self {
         match trial {
@@ -52,23 +52,27 @@ impl Outcome {
         matches!(self, Self::Caught(_))
     }
 
-    pub(crate) const fn word(&self) -> &'static str {
+    pub(crate) const fn label(&self) -> &'static str {
         match self {
             Self::Caught(_) => "caught",
             Self::Missed(_) => "NOT CAUGHT",
             Self::OtherReason(_) => "OTHER REASON",
-            Self::RedWithout(_) => "RED WITHOUT",
+            Self::FailsWithoutFault(_) => "RED WITHOUT",
             Self::NotRun(_) => "NOT RUN",
         }
     }
 
     /// Returns a few lines of the test's output, starting at the panic message. Without a panic, returns the last lines.
     pub(crate) fn details(&self) -> String {
-        let (Self::Caught(text) | Self::Missed(text) | Self::OtherReason(text) | Self::RedWithout(text) | Self::NotRun(text)) =
-            self;
+        let (Self::Caught(text)
+        | Self::Missed(text)
+        | Self::OtherReason(text)
+        | Self::FailsWithoutFault(text)
+        | Self::NotRun(text)) = self;
         let lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-        let told = lines.iter().position(|line| line.contains("panicked at")).unwrap_or(lines.len().saturating_sub(SHOWN));
-        lines.iter().skip(told).take(SHOWN).copied().collect::<Vec<_>>().join("\n")
+        let told =
+            lines.iter().position(|line| line.contains("panicked at")).unwrap_or(lines.len().saturating_sub(MAX_SHOWN_LINES));
+        lines.iter().skip(told).take(MAX_SHOWN_LINES).copied().collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -91,8 +95,8 @@ pub(crate) async fn run(catcher: &Catcher, fault: Option<Fault>, artifacts: &Art
     if let Some(fault) = fault {
         command.env("OLLIN_PLANTED", fault.name());
     }
-    let Ok(ended) = tokio::time::timeout(PATIENCE, command.output()).await else {
-        return Ok(Trial { passed: false, output: format!("did not end within {} s", PATIENCE.as_secs()) });
+    let Ok(ended) = tokio::time::timeout(TRIAL_TIMEOUT, command.output()).await else {
+        return Ok(Trial { passed: false, output: format!("did not end within {} s", TRIAL_TIMEOUT.as_secs()) });
     };
     let ended = ended.with_context(|| format!("{command:?}"))?;
     let output = [ended.stdout, ended.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
@@ -109,14 +113,14 @@ mod tests {
     #[test]
     fn only_red_for_the_named_reason_is_caught() {
         let trial = |passed, output: &str| Trial { passed, output: output.to_owned() };
-        assert!(Outcome::of(trial(false, "seed 3: S1: two roots"), "S1:").is_caught());
-        assert!(!Outcome::of(trial(true, "S1:"), "S1:").is_caught());
-        assert_eq!(Outcome::of(trial(false, "no such file"), "S1:").word(), "OTHER REASON");
+        assert!(TrialOutcome::of(trial(false, "seed 3: S1: two roots"), "S1:").is_caught());
+        assert!(!TrialOutcome::of(trial(true, "S1:"), "S1:").is_caught());
+        assert_eq!(TrialOutcome::of(trial(false, "no such file"), "S1:").label(), "OTHER REASON");
     }
 
     #[test]
     fn what_is_shown_begins_with_the_panic() {
         let said = "running 1 test\n\nthread 'x' panicked at a.rs:1:2:\nassertion failed\ntest x ... FAILED";
-        assert!(Outcome::Caught(said.to_owned()).details().starts_with("thread 'x' panicked"));
+        assert!(TrialOutcome::Caught(said.to_owned()).details().starts_with("thread 'x' panicked"));
     }
 }

@@ -6,159 +6,159 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ollin_consensus::Timers;
-use ollin_consensus::simulation::{MemoryDisk, ProcessId, SyncTimes, World};
+use ollin_consensus::RaftTimers;
+use ollin_consensus::simulation::{MemoryDisk, ProcessId, SimulatedWorld, SyncTimes};
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use super::duties::{Site, live};
-use super::evidence::Disks;
-use super::fault::Fault;
-use super::host::{Calendar, Host, L1_SLOT, Slotted, address, fingerprint, floor, slot_at};
-use super::l1::L1;
-use super::look::LOOK;
-use super::network::{Network, Plug};
-use super::operator::Desk;
+use super::duties::{ProcessContext, run_replica};
+use super::evidence::DiskRegistry;
+use super::fault::SimulatedFault;
+use super::host::{L1_SLOT, SharedLogCell, SimulatedHost, TrueTime, address, fingerprint, floor, slot_at};
+use super::l1::SimulatedL1;
+use super::network::{SimulatedNetwork, SimulatedWire};
+use super::operator::OperatorView;
 use super::payload::{KINDS, duty};
-use super::plan::Plan;
-use super::story::{Event, HostId, Lines, Recorder, Story};
-use super::{END, HEALED_AT};
+use super::plan::SimulationPlan;
+use super::supervisor::POLL_INTERVAL;
+use super::trace::{HostId, SimulationEvent, SimulationTrace, SlotLimits, TraceRecorder};
+use super::{HEALED_AT, RUN_ENDS_AT};
 
 /// The simulated machines and their environment, with the schedule of steps that have yet to run.
-pub(super) struct Cluster {
-    pub(super) world: World,
-    pub(super) network: Network,
-    pub(super) recorder: Recorder,
-    pub(super) desk: Desk,
-    pub(super) disks: Disks,
-    pub(super) l1: L1,
-    pub(super) calendar: Calendar,
+pub(super) struct SimulatedCluster {
+    pub(super) world: SimulatedWorld,
+    pub(super) network: SimulatedNetwork,
+    pub(super) recorder: TraceRecorder,
+    pub(super) operator_view: OperatorView,
+    pub(super) disks: DiskRegistry,
+    pub(super) l1: SimulatedL1,
+    pub(super) calendar: TrueTime,
     replicas: Vec<ReplicaId>,
-    pub(super) hosts: BTreeMap<HostId, Host>,
+    pub(super) hosts: BTreeMap<HostId, SimulatedHost>,
     /// The pending steps, ordered by time. Steps with equal times run in the order in which they were scheduled.
-    agenda: BTreeMap<(Duration, u64), Step>,
+    agenda: BTreeMap<(Duration, u64), ScheduledStep>,
     /// A counter that gives each scheduled step and network outage a unique number.
     pub(super) next: u64,
-    pub(super) looks: u64,
+    pub(super) polls: u64,
     pub(super) sync: Duration,
-    pub(super) way: Duration,
-    timers: Timers,
+    pub(super) latency: Duration,
+    timers: RaftTimers,
 }
 
-pub(super) enum Step {
-    Look,
+pub(super) enum ScheduledStep {
+    Poll,
     Start(HostId),
-    Strike(Fault),
+    Inject(SimulatedFault),
     Resume(HostId, ProcessId),
-    Mend(u64),
-    Clear,
-    QuickDisk(HostId),
-    Vanish(HostId),
+    EndOutage(u64),
+    RestoreNetwork,
+    RestoreDiskSpeed(HostId),
+    RemoveClone(HostId),
     MakeBlock,
-    MendL1(HostId),
-    CalmL1,
+    RepairL1Connection(HostId),
+    StopL1Drops,
     Heal,
 }
 
-impl Cluster {
-    pub(super) fn new(seed: u64, plan: &Plan) -> Self {
-        let (recorder, calendar) = (Recorder::default(), Calendar::default());
+impl SimulatedCluster {
+    pub(super) fn new(seed: u64, plan: &SimulationPlan) -> Self {
+        let (recorder, calendar) = (TraceRecorder::default(), TrueTime::default());
         let mut cluster = Self {
-            world: World::new(seed),
-            network: Network::new(plan.way, recorder.clone()),
+            world: SimulatedWorld::new(seed),
+            network: SimulatedNetwork::new(plan.latency, recorder.clone()),
             recorder,
-            desk: Desk::default(),
-            disks: Disks::default(),
-            l1: L1::new(calendar.clone()),
+            operator_view: OperatorView::default(),
+            disks: DiskRegistry::default(),
+            l1: SimulatedL1::new(calendar.clone()),
             calendar,
             replicas: plan.hosts.iter().map(|host| ReplicaId::new(host.0)).collect(),
             hosts: BTreeMap::new(),
             agenda: BTreeMap::new(),
             next: 0,
-            looks: 0,
+            polls: 0,
             sync: plan.sync,
-            way: plan.way,
+            latency: plan.latency,
             timers: plan.timers,
         };
         for id in &plan.hosts {
             cluster.add_host(*id, ReplicaId::new(id.0));
             cluster.hosts.get_mut(id).into_iter().for_each(|host| host.is_member = true);
-            cluster.at(Duration::ZERO, Step::Start(*id));
+            cluster.at(Duration::ZERO, ScheduledStep::Start(*id));
         }
         cluster
     }
 
-    pub(super) fn run(mut self, plan: &Plan) -> Story {
+    pub(super) fn run(mut self, plan: &SimulationPlan) -> SimulationTrace {
         for (at, fault) in &plan.faults {
-            self.at(*at, Step::Strike(fault.clone()));
+            self.at(*at, ScheduledStep::Inject(fault.clone()));
         }
-        self.at(HEALED_AT, Step::Heal);
-        self.at(LOOK, Step::Look);
-        self.at(L1_SLOT, Step::MakeBlock);
+        self.at(HEALED_AT, ScheduledStep::Heal);
+        self.at(POLL_INTERVAL, ScheduledStep::Poll);
+        self.at(L1_SLOT, ScheduledStep::MakeBlock);
         while let Some(((at, _), step)) = self.agenda.pop_first() {
-            if let Err(livelock) = self.world.run_until(at.min(END)) {
-                self.tell(Event::Stuck { reason: livelock.to_string() });
+            if let Err(livelock) = self.world.run_until(at.min(RUN_ENDS_AT)) {
+                self.record(SimulationEvent::Stuck { reason: livelock.to_string() });
                 break;
             }
-            if at >= END {
+            if at >= RUN_ENDS_AT {
                 self.conclude();
                 break;
             }
             let world = self.world.clone();
             world.enter(|| self.step(step));
         }
-        let story = Story { slowness: plan.slowness, slept: self.calendar.slept(), ..self.recorder.take() };
+        let story = SimulationTrace { timer_scale: plan.timer_scale, slept: self.calendar.slept(), ..self.recorder.take() };
         // Drop the cluster inside its simulated runtime, which also ends any tasks that still run.
         let ended = catch_unwind(AssertUnwindSafe(|| self.world.clone().enter(|| drop(self))));
         assert!(ended.is_ok(), "the end of a world panicked");
         story
     }
 
-    fn at(&mut self, time: Duration, step: Step) {
+    fn at(&mut self, time: Duration, step: ScheduledStep) {
         self.next += 1;
         self.agenda.insert((time, self.next), step);
     }
 
-    pub(super) fn after(&mut self, wait: Duration, step: Step) {
+    pub(super) fn after(&mut self, wait: Duration, step: ScheduledStep) {
         self.at(self.world.elapsed() + wait, step);
     }
 
-    pub(super) fn tell(&self, event: Event) {
-        self.recorder.tell(self.world.elapsed(), event);
+    pub(super) fn record(&self, event: SimulationEvent) {
+        self.recorder.record(self.world.elapsed(), event);
     }
 
     /// Adds a machine with an empty disk.
     pub(super) fn add_host(&mut self, id: HostId, replica: ReplicaId) {
         let disk = MemoryDisk::new(id.to_string());
-        self.hosts.insert(id, Host::new(id, replica, disk, self.sync, self.calendar.clone()));
+        self.hosts.insert(id, SimulatedHost::new(id, replica, disk, self.sync, self.calendar.clone()));
     }
 
-    fn step(&mut self, step: Step) {
+    fn step(&mut self, step: ScheduledStep) {
         match step {
-            Step::Look => self.look(),
-            Step::Start(host) => self.start(host),
-            Step::Strike(fault) => self.strike(fault),
-            Step::Resume(host, process) => {
+            ScheduledStep::Poll => self.poll(),
+            ScheduledStep::Start(host) => self.start(host),
+            ScheduledStep::Inject(fault) => self.inject(fault),
+            ScheduledStep::Resume(host, process) => {
                 if self.hosts.get(&host).is_some_and(|host| host.process == Some(process)) {
                     self.world.resume(process);
                 }
             }
-            Step::Mend(number) => self.network.mend(number),
-            Step::Clear => self.network.set_weather(self.way, 0),
-            Step::QuickDisk(host) => self.set_sync(host, self.sync),
-            Step::Vanish(copy) => self.vanish(copy),
-            Step::MakeBlock => {
+            ScheduledStep::EndOutage(number) => self.network.end_outage(number),
+            ScheduledStep::RestoreNetwork => self.network.set_conditions(self.latency, 0),
+            ScheduledStep::RestoreDiskSpeed(host) => self.set_sync(host, self.sync),
+            ScheduledStep::RemoveClone(copy) => self.remove_clone(copy),
+            ScheduledStep::MakeBlock => {
                 for attempt in self.l1.make_block(&self.world) {
-                    self.tell(Event::Included { attempt });
+                    self.record(SimulationEvent::Included { attempt });
                 }
-                self.after(L1_SLOT, Step::MakeBlock);
+                self.after(L1_SLOT, ScheduledStep::MakeBlock);
             }
-            Step::MendL1(host) => self.l1.set_trouble(host, None),
-            Step::CalmL1 => self.l1.set_dropped(0),
-            Step::Heal => self.heal(),
+            ScheduledStep::RepairL1Connection(host) => self.l1.set_trouble(host, None),
+            ScheduledStep::StopL1Drops => self.l1.set_dropped(0),
+            ScheduledStep::Heal => self.heal(),
         }
     }
 
-    pub(super) fn with_host(&self, id: HostId, act: impl FnOnce(&Host)) {
+    pub(super) fn with_host(&self, id: HostId, act: impl FnOnce(&SimulatedHost)) {
         if let Some(host) = self.hosts.get(&id) {
             act(host);
         }
@@ -174,12 +174,12 @@ impl Cluster {
         let process = world.process();
         host.process = Some(process);
         host.halted = false;
-        host.log = Slotted::default();
+        host.log = SharedLogCell::default();
         let replica = host.replica;
         // A replica that was added later is configured with the founding replicas and itself.
         let mut replicas = self.replicas.clone();
         replicas.extend((!replicas.contains(&replica)).then_some(replica));
-        let site = Arc::new(Site {
+        let site = Arc::new(ProcessContext {
             host: id,
             replica,
             replicas,
@@ -192,26 +192,26 @@ impl Cluster {
             recorder: self.recorder.clone(),
             log: Arc::clone(&host.log),
             refused: Arc::clone(&host.refused),
-            outlived: Arc::clone(&host.outlived),
+            clone_acks: Arc::clone(&host.clone_acks),
         });
-        self.desk.started(id, process, Arc::clone(&site.log));
-        let plug = Plug {
+        self.operator_view.started(id, process, Arc::clone(&site.log));
+        let plug = SimulatedWire {
             socket: self.network.socket(),
             host: id,
             process,
             address: address(replica),
             fingerprint: fingerprint(replica),
         };
-        self.network.light_up(&plug.address);
-        self.tell(Event::Started { host: id, replica });
-        drop(world.spawn_in(process, live(site, plug)));
+        self.network.power_on(&plug.address);
+        self.record(SimulationEvent::Started { host: id, replica });
+        drop(world.spawn_in(process, run_replica(site, plug)));
     }
 
     /// Kills a host's process. Its written data and the anchor in the machine's memory survive.
     pub(super) fn kill(&mut self, id: HostId) {
         let Some(process) = self.end_process(id) else { return };
         self.network.unplug(&self.world, process);
-        self.tell(Event::Killed { host: id, lost_batches: 0 });
+        self.record(SimulationEvent::Killed { host: id, lost_batches: 0 });
     }
 
     /// Cuts a machine's power. Its disk keeps the synced data and the first `kept` unsynced write batches.
@@ -222,8 +222,8 @@ impl Cluster {
         host.disk.crash(kept);
         host.anchor.reboot();
         if let Some(process) = process {
-            self.network.go_dark(process, &address(host.replica));
-            self.tell(Event::Killed { host: id, lost_batches });
+            self.network.power_off(process, &address(host.replica));
+            self.record(SimulationEvent::Killed { host: id, lost_batches });
         }
     }
 
@@ -231,14 +231,14 @@ impl Cluster {
         let host = self.hosts.get_mut(&id)?;
         let process = host.process.take()?;
         drop(host.log.lock().take());
-        self.desk.ended(id);
+        self.operator_view.ended(id);
         self.world.kill(process);
         Some(process)
     }
 
     pub(super) fn crash(&mut self, id: HostId, kept: usize, down: Duration) {
         self.power_off(id, kept);
-        self.after(down, Step::Start(id));
+        self.after(down, ScheduledStep::Start(id));
     }
 
     pub(super) fn ids(&self) -> Vec<HostId> {
@@ -246,12 +246,12 @@ impl Cluster {
     }
 
     fn heal(&mut self) {
-        self.network.mend_all();
+        self.network.end_all_outages();
         self.l1.heal();
-        self.network.set_weather(self.way, 0);
+        self.network.set_conditions(self.latency, 0);
         let copies: Vec<HostId> = self.hosts.values().filter(|host| host.is_copy()).map(|host| host.id).collect();
         for copy in copies {
-            self.step(Step::Vanish(copy));
+            self.step(ScheduledStep::RemoveClone(copy));
         }
         for id in self.ids() {
             if self.hosts.get(&id).is_some_and(|host| host.disk.is_failing()) {
@@ -264,7 +264,7 @@ impl Cluster {
             });
             self.start(id);
         }
-        self.tell(Event::Healed);
+        self.record(SimulationEvent::Healed);
     }
 
     /// Records the active leader's final state and the slots whose checkpoints reached L1.
@@ -272,7 +272,7 @@ impl Cluster {
     /// A recently deposed leader may still consider itself active, so the leader with the highest term is used.
     fn conclude(&mut self) {
         let first = floor().get();
-        let last = slot_at(END + self.calendar.slept()).get() + 10;
+        let last = slot_at(RUN_ENDS_AT + self.calendar.slept()).get() + 10;
         let acting = self.hosts.values().filter_map(|host| {
             let log = host.log()?;
             let term = log.role().borrow().active_term()?;
@@ -283,8 +283,8 @@ impl Cluster {
         let duties = slots.flat_map(|slot| KINDS.map(|kind| duty(kind, slot)));
         let bound = duties.filter_map(|duty| log.bound(&duty).map(|bound| (duty, bound.root))).collect();
         let view = self.world.enter(|| log.view());
-        self.tell(Event::Final { host, phase: view.phase, bound, lines: Lines::of(&view) });
-        self.tell(Event::Landed { slots: self.l1.landed() });
+        self.record(SimulationEvent::Final { host, phase: view.phase, bound, lines: SlotLimits::of(&view) });
+        self.record(SimulationEvent::Landed { slots: self.l1.landed() });
     }
 }
 

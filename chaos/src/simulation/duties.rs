@@ -7,71 +7,76 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_builder::claims::{Asked, Claims};
-use ollin_clock::{begun_slot, latest_slot};
-use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, World};
-use ollin_consensus::{ClaimError, ClaimRequest, CreateError, Grant, OpenError, Parts, Promise, SigningLog, Timers, in_full};
+use ollin_builder::claims::{PendingClaim, SlotClaims};
+use ollin_clock::{last_begun_slot, latest_slot};
+use ollin_consensus::simulation::{MemoryAnchor, MemoryDisk, SimulatedWorld};
+use ollin_consensus::{
+    ClaimError, ClaimRequest, CreateError, DurableState, Grant, OpenError, RaftTimers, SigningLog, SigningLogParts,
+    format_error_chain,
+};
 use ollin_guard::{Binding, Duty, DutyKind};
 use ollin_protocol::payload::{CheckpointPayload, DutyPayload};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_sequencer::decide::{Decision, SlotFacts, decide};
+use ollin_sequencer::decide::{SlotDecision, SlotFacts, decide};
 
-use super::evidence::Disks;
-use super::host::{Clock, L1_SLOT, Outlived, SLOT, Slotted, cluster_file, config, schedule, slot_at, start_of, timestamp};
-use super::l1::L1;
-use super::lead::Lead;
-use super::network::{Plug, world};
+use super::evidence::DiskRegistry;
+use super::host::{
+    CloneAcks, HostClock, L1_SLOT, SLOT, SharedLogCell, cluster_file, config, schedule, slot_at, start_of, timestamp,
+};
+use super::l1::SimulatedL1;
+use super::leader_policy::SimulatedLeaderPolicy;
+use super::network::{SimulatedWire, world};
 use super::payload::{ATTESTER, KINDS, build, duty};
-use super::publish::Publisher;
-use super::story::{Event, HostId, Recorder};
+use super::publish::SimulatedPublisher;
+use super::trace::{HostId, SimulationEvent, TraceRecorder};
 
 /// The interval at which a simulated replica checks whether it has work in the current slot.
-const TICK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of a claim, after which its outcome is unknown.
-const CLAIM: Duration = Duration::from_millis(400);
+const CLAIM_TIMEOUT: Duration = Duration::from_millis(400);
 /// The maximum time that the simulated signer takes, in milliseconds.
-const SIGNING_MS: u64 = 30;
+const MAX_SIGNING_MS: u64 = 30;
 
 /// The environment of one simulated process: its identity, clock, disk, anchor, L1 and event recorder.
-pub(super) struct Site {
+pub(super) struct ProcessContext {
     pub(super) host: HostId,
     pub(super) replica: ReplicaId,
     pub(super) replicas: Vec<ReplicaId>,
-    pub(super) clock: Clock,
-    pub(super) timers: Timers,
+    pub(super) clock: HostClock,
+    pub(super) timers: RaftTimers,
     pub(super) disk: MemoryDisk,
     pub(super) anchor: MemoryAnchor,
-    pub(super) disks: Disks,
-    pub(super) l1: L1,
-    pub(super) recorder: Recorder,
-    pub(super) log: Slotted,
+    pub(super) disks: DiskRegistry,
+    pub(super) l1: SimulatedL1,
+    pub(super) recorder: TraceRecorder,
+    pub(super) log: SharedLogCell,
     /// True while the replica refuses to start because its store has lost data.
     pub(super) refused: Arc<AtomicBool>,
     /// The votes and entries that clones of this machine acknowledged and that its own disk may lack.
-    pub(super) outlived: Outlived,
+    pub(super) clone_acks: CloneAcks,
 }
 
 /// The payloads that a process has submitted in claims. A claim with an unknown outcome may have committed, so a retry must use
 /// the same payload.
 #[derive(Default)]
-struct Drafts {
-    proposal: Option<(Slot, Asked)>,
+struct SubmittedPayloads {
+    proposal: Option<(Slot, PendingClaim)>,
     later: BTreeMap<Duty, DutyPayload>,
 }
 
-impl Drafts {
+impl SubmittedPayloads {
     /// Returns the checkpoint payload to claim for `slot`. As in the real sequencer, a bound or already submitted payload is
     /// reused before a new payload is built.
     fn checkpoint(&mut self, log: &SigningLog, slot: Slot) -> Option<CheckpointPayload> {
         let asked = self.proposal.as_ref().filter(|(drafted, _)| *drafted == slot).map(|(_, asked)| asked);
-        let claims = Claims::bound(|kind| log.bound(&duty(kind, slot)))?.or_asked(asked);
+        let claims = SlotClaims::from_log(|kind| log.bound(&duty(kind, slot)))?.or_pending(asked);
         if !claims.is_empty() {
             return claims.checkpoint;
         }
         let built = build(DutyKind::CheckpointProposal, slot, world().random());
         let Some(DutyPayload::Checkpoint(checkpoint)) = built else { return None };
-        self.proposal = Some((slot, Asked { after: 0, claims: Claims::single(checkpoint.clone()) }));
+        self.proposal = Some((slot, PendingClaim { bound_blocks: 0, claims: SlotClaims::single(checkpoint.clone()) }));
         Some(checkpoint)
     }
 
@@ -89,8 +94,8 @@ impl Drafts {
 
 /// Runs one simulated replica process. It opens the signing log, spawns the background tasks, and then works on slots until it is
 /// killed.
-pub(super) async fn live(site: Arc<Site>, plug: Plug) {
-    let parts = Parts {
+pub(super) async fn run_replica(site: Arc<ProcessContext>, plug: SimulatedWire) {
+    let parts = SigningLogParts {
         cluster: cluster_file(&site.replicas),
         disk: Box::new(site.disk.clone()),
         wire: Arc::new(plug),
@@ -101,7 +106,7 @@ pub(super) async fn live(site: Arc<Site>, plug: Plug) {
         Ok(log) => log,
         Err(error) => {
             site.refused.store(matches!(error, OpenError::Start(_)), Ordering::Relaxed);
-            site.tell(Event::Stopped { host: site.host, reason: in_full(&error) });
+            site.record(SimulationEvent::Stopped { host: site.host, reason: format_error_chain(&error) });
             return;
         }
     };
@@ -109,17 +114,17 @@ pub(super) async fn live(site: Arc<Site>, plug: Plug) {
     *site.log.lock() = Some(log.clone());
     let raft_id = log.view().raft_id.get();
     site.disks.opened(raft_id, site.host, site.disk.clone());
-    site.tell(Event::Opened { host: site.host, raft_id, memory: *log.memory().borrow() });
+    site.record(SimulationEvent::Opened { host: site.host, raft_id, memory: *log.recovery_status().borrow() });
     drop(world().spawn(watch_role(Arc::clone(&site), log.clone())));
     drop(world().spawn(watch_memory(Arc::clone(&site), log.clone())));
-    drop(world().spawn(Lead::new(Arc::clone(&site), log.clone()).run()));
-    drop(world().spawn(Publisher::new(Arc::clone(&site), log.clone()).run()));
+    drop(world().spawn(SimulatedLeaderPolicy::new(Arc::clone(&site), log.clone()).run()));
+    drop(world().spawn(SimulatedPublisher::new(Arc::clone(&site), log.clone()).run()));
     if site.replicas.first() == Some(&site.replica) {
         drop(world().spawn(create(Arc::clone(&site), log.clone())));
     }
-    let mut drafts = Drafts::default();
+    let mut drafts = SubmittedPayloads::default();
     loop {
-        pause(TICK).await;
+        pause(POLL_INTERVAL).await;
         site.work(&log, &mut drafts).await;
     }
 }
@@ -128,11 +133,11 @@ pub(super) async fn live(site: Arc<Site>, plug: Plug) {
 ///
 /// The floor is the current slot at each try. All disks may have been rolled back to before an earlier creation, and that floor
 /// covers everything signed since then.
-async fn create(site: Arc<Site>, log: SigningLog) {
+async fn create(site: Arc<ProcessContext>, log: SigningLog) {
     let rollup = Address::repeat_byte(0xcc);
     loop {
-        pause(TICK).await;
-        let Some(floor) = site.present(begun_slot) else { continue };
+        pause(POLL_INTERVAL).await;
+        let Some(floor) = site.current_slot(last_begun_slot) else { continue };
         let binding = Binding::native(31337, rollup, [ATTESTER]);
         if let Ok(()) | Err(CreateError::Exists { .. }) = log.create_cluster(binding, floor).await {
             return;
@@ -140,54 +145,54 @@ async fn create(site: Arc<Site>, log: SigningLog) {
     }
 }
 
-async fn watch_role(site: Arc<Site>, log: SigningLog) {
+async fn watch_role(site: Arc<ProcessContext>, log: SigningLog) {
     let mut role = log.role();
     while role.changed().await.is_ok() {
         let role = *role.borrow_and_update();
-        site.make_good();
-        site.tell(Event::Role { host: site.host, replica: site.replica, role });
+        site.record_if_caught_up();
+        site.record(SimulationEvent::Role { host: site.host, replica: site.replica, role });
     }
 }
 
-async fn watch_memory(site: Arc<Site>, log: SigningLog) {
-    let mut memory = log.memory();
+async fn watch_memory(site: Arc<ProcessContext>, log: SigningLog) {
+    let mut memory = log.recovery_status();
     memory.mark_unchanged();
     while memory.changed().await.is_ok() {
         let memory = *memory.borrow_and_update();
-        site.tell(Event::Memory { host: site.host, memory });
+        site.record(SimulationEvent::Memory { host: site.host, memory });
     }
 }
 
-impl Site {
-    pub(super) fn tell(&self, event: Event) {
-        self.recorder.tell(world().elapsed(), event);
+impl ProcessContext {
+    pub(super) fn record(&self, event: SimulationEvent) {
+        self.recorder.record(world().elapsed(), event);
     }
 
     /// Records a `GivenBack` event once this machine's disk holds every vote and entry that its clones had acknowledged.
     ///
     /// The disk can catch up because the leader's log contains the entries that the clones acknowledged, and a later vote
     /// supersedes their votes.
-    fn make_good(&self) {
-        let mut outlived = self.outlived.lock();
-        let is_kept = |own: Promise| outlived.iter().all(|promised| own.keeps(promised));
+    fn record_if_caught_up(&self) {
+        let mut outlived = self.clone_acks.lock();
+        let is_kept = |own: DurableState| outlived.iter().all(|promised| own.keeps(promised));
         if !outlived.is_empty() && self.disk.image().promise().is_some_and(is_kept) {
             outlived.clear();
-            self.tell(Event::GivenBack { host: self.host, replica: self.replica });
+            self.record(SimulationEvent::DiskRestored { host: self.host, replica: self.replica });
         }
     }
 
     /// Computes the current slot with the function `slot`, from this host's clock and L1 head. Returns `None` if the host has no
     /// L1 head.
-    fn present(&self, slot: fn(&Schedule, u64, u64) -> Option<Slot>) -> Option<Slot> {
+    fn current_slot(&self, slot: fn(&Schedule, u64, u64) -> Option<Slot>) -> Option<Slot> {
         let head = self.l1.head(self.host)?;
         slot(&schedule(), timestamp(self.clock.now(&world())), timestamp(head.at))
     }
 
     /// Runs one iteration of the sequencer's logic for the slot that is currently being built.
-    async fn work(&self, log: &SigningLog, drafts: &mut Drafts) {
+    async fn work(&self, log: &SigningLog, drafts: &mut SubmittedPayloads) {
         let now = self.clock.now(&world());
         let slot = slot_at(now + L1_SLOT);
-        if let Some(latest) = self.present(latest_slot) {
+        if let Some(latest) = self.current_slot(latest_slot) {
             log.set_slot_horizon(latest);
         }
         if log.role().borrow().active_term().is_none() {
@@ -207,13 +212,13 @@ impl Site {
             tip_slot: self.l1.tip(self.host),
             synced: self.l1.head(self.host).is_some(),
         };
-        if matches!(decide(&facts), Decision::Start | Decision::Finish) {
+        if matches!(decide(&facts), SlotDecision::Start | SlotDecision::Finish) {
             self.propose(log, slot, drafts).await;
         }
     }
 
     /// Claims and signs the slot's duties in order, until one is not granted.
-    async fn propose(&self, log: &SigningLog, slot: Slot, drafts: &mut Drafts) {
+    async fn propose(&self, log: &SigningLog, slot: Slot, drafts: &mut SubmittedPayloads) {
         let Some(checkpoint) = drafts.checkpoint(log, slot) else { return };
         let proposals = [DutyPayload::Block(checkpoint.last_block.clone()), DutyPayload::Checkpoint(checkpoint)];
         let [block, whole, later @ ..] = KINDS.map(|kind| duty(kind, slot));
@@ -232,7 +237,7 @@ impl Site {
     async fn claim(&self, log: &SigningLog, wanted: Vec<(Duty, DutyPayload)>) -> bool {
         let duties: Vec<Duty> = wanted.iter().map(|(duty, _)| *duty).collect();
         let requests = wanted.into_iter().map(|(duty, payload)| ClaimRequest { duties: vec![duty], payload }).collect();
-        let (asked_at, deadline) = (world().elapsed(), world().now() + CLAIM);
+        let (asked_at, deadline) = (world().elapsed(), world().now() + CLAIM_TIMEOUT);
         let answers = match log.claim(requests, deadline).await {
             Ok(answers) => answers,
             Err(ClaimError::NotLeader { .. }) => return false,
@@ -254,27 +259,27 @@ impl Site {
     }
 
     async fn sign(&self, log: &SigningLog, grant: Grant, asked_at: Duration) {
-        let takes = Duration::from_millis(world().below(SIGNING_MS));
+        let takes = Duration::from_millis(world().below(MAX_SIGNING_MS));
         pause(takes).await;
         let (duty, root) = (*grant.duty(), *grant.root());
         let is_bound = log.bound(&duty).is_some_and(|bound| bound.root == root);
         // The process may have been paused since the grant, in which case the watermark may have passed the slot and its record
         // is gone.
         let applied = is_bound || log.view().watermark >= Some(duty.slot);
-        self.make_good();
+        self.record_if_caught_up();
         let voters = log.voters().map(|sets| sets.iter().map(|set| set.iter().map(|id| id.get()).collect()).collect());
         let evidence = self.disks.evidence(&root, &voters, applied);
         let took = world().elapsed().saturating_sub(asked_at);
-        self.tell(Event::Signed { host: self.host, replica: self.replica, duty, root, took, evidence });
+        self.record(SimulationEvent::Signed { host: self.host, replica: self.replica, duty, root, took, evidence });
     }
 
     fn not_granted(&self, duty: Duty, why: &dyn std::error::Error) {
-        self.tell(Event::NotGranted { host: self.host, duty, why: in_full(why) });
+        self.record(SimulationEvent::NotGranted { host: self.host, duty, why: format_error_chain(why) });
     }
 }
 
 pub(super) async fn pause(duration: Duration) {
-    let sleep = World::current().map(|world| world.sleep(duration));
+    let sleep = SimulatedWorld::current().map(|world| world.sleep(duration));
     if let Some(sleep) = sleep {
         sleep.await;
     }

@@ -3,35 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ollin_consensus::Table;
-use ollin_consensus::simulation::{Image, MemoryDisk};
+use ollin_consensus::StoreTable;
+use ollin_consensus::simulation::{DiskImage, MemoryDisk};
 use ollin_protocol::units::SigningRoot;
 use parking_lot::Mutex;
 
-use super::story::{Evidence, HostId};
+use super::trace::{DurabilityEvidence, HostId};
 
 /// A registry of the simulated disks, by Raft id. Clones of this value share the same registry.
 #[derive(Clone, Default)]
-pub(super) struct Disks {
-    stores: Arc<Mutex<BTreeMap<u64, Store>>>,
+pub(super) struct DiskRegistry {
+    stores: Arc<Mutex<BTreeMap<u64, RegisteredStore>>>,
 }
 
 #[derive(Default)]
-struct Store {
+struct RegisteredStore {
     /// The disks in use under this Raft id. There are several while a cloned machine runs beside the original.
     disks: BTreeMap<HostId, MemoryDisk>,
     /// The disks that a fault removed, with the contents that they had at that moment.
     taken: Vec<MemoryDisk>,
 }
 
-impl Disks {
+impl DiskRegistry {
     /// Registers that `host` has opened its store on `disk` under `raft_id`.
     pub(super) fn opened(&self, raft_id: u64, host: HostId, disk: MemoryDisk) {
         self.stores.lock().entry(raft_id).or_default().disks.insert(host, disk);
     }
 
     /// Records that a fault removed the disk of `host`. Its old contents still count as evidence.
-    pub(super) fn taken(&self, host: HostId) {
+    pub(super) fn record_removal(&self, host: HostId) {
         for store in self.stores.lock().values_mut() {
             store.taken.extend(store.disks.remove(&host));
         }
@@ -41,26 +41,26 @@ impl Disks {
     ///
     /// For a joint membership, the voter set that is furthest from its quorum is reported. Among several `memberships`, the
     /// membership that is closest to its quorum is reported.
-    pub(super) fn evidence(&self, root: &SigningRoot, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> Evidence {
+    pub(super) fn evidence(&self, root: &SigningRoot, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> DurabilityEvidence {
         let stores = self.stores.lock();
         let holds = |id: &&u64| stores.get(id).is_some_and(|store| store.holds(root));
         let count = |voters: &BTreeSet<u64>| (voters.iter().filter(holds).count(), voters.len() / 2 + 1);
         let lacking = |(durable, quorum): &(usize, usize)| quorum.saturating_sub(*durable);
         let under = |membership: &Vec<BTreeSet<u64>>| membership.iter().map(count).max_by_key(lacking);
         let (durable, quorum) = memberships.iter().filter_map(under).min_by_key(lacking).unwrap_or((0, 1));
-        Evidence { durable, quorum, applied }
+        DurabilityEvidence { durable, quorum, applied }
     }
 }
 
-impl Store {
+impl RegisteredStore {
     fn holds(&self, root: &SigningRoot) -> bool {
         self.disks.values().chain(&self.taken).any(|disk| holds(&disk.image(), root))
     }
 }
 
-fn holds(image: &Image, root: &SigningRoot) -> bool {
+fn holds(image: &DiskImage, root: &SigningRoot) -> bool {
     let needle = root.get().as_slice();
-    let tables = [Table::Log, Table::State];
+    let tables = [StoreTable::Log, StoreTable::State];
     // Search backwards, because the root is usually in one of the last entries.
     tables.iter().any(|table| image.table(*table).values().rev().any(|value| contains(value, needle)))
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::l1::Trouble;
-use super::operator::Change;
-use super::story::HostId;
+use super::l1::L1EndpointFault;
+use super::operator::SimulatedMemberChange;
+use super::trace::HostId;
 
 /// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired at `HEALED_AT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each variant says what its fields are")]
-pub enum Fault {
+pub enum SimulatedFault {
     /// A process is killed. Its machine stays up, so written data and the anchor survive.
     Kill { host: HostId, down: Duration },
     /// A machine loses power. It loses its anchor and all unsynced write batches except the first `kept`.
@@ -42,7 +42,7 @@ pub enum Fault {
     /// An operator requests a hand-over of leadership to the host `to`.
     Transfer { to: HostId },
     /// A machine's connection to L1 has the problem given in `trouble`.
-    L1 { host: HostId, trouble: Trouble, down: Duration },
+    L1 { host: HostId, trouble: L1EndpointFault, down: Duration },
     /// Transactions are lost on the way to L1 or in its pool, with a probability of `percent` percent.
     L1Drops { percent: u64, down: Duration },
     /// A reorg removes the last `depth` L1 blocks.
@@ -50,7 +50,7 @@ pub enum Fault {
     /// All machines and L1 are suspended for `slots` slots. Wall clocks jump forward, while monotonic timers do not advance.
     Standstill { slots: u64 },
     /// An operator changes the cluster's membership. This is not a fault, but it is scheduled in the same way.
-    Members(Change),
+    Members(SimulatedMemberChange),
 }
 
 /// The power state of a machine while its disk is replaced, which decides whether the anchor in its memory survives.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ollin_consensus::simulation::{Image, MemoryAnchor, MemoryDisk, ProcessId, SyncTimes, World};
-use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Promise, ReplicaAddress, SigningLog, Timers};
+use ollin_consensus::simulation::{DiskImage, MemoryAnchor, MemoryDisk, ProcessId, SimulatedWorld, SyncTimes};
+use ollin_consensus::{ClusterFile, ConsensusConfig, DurableState, MemberKind, RaftTimers, ReplicaAddress, SigningLog};
 use ollin_link::Fingerprint;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::Mutex;
 
-use super::story::HostId;
+use super::trace::HostId;
 
 /// The number of the slot in which a simulated run starts.
 const FIRST_SLOT: u64 = 100;
@@ -23,47 +23,47 @@ pub(super) const SLOT: Duration = Duration::from_secs(1);
 /// The length of an L1 slot. Building for a rollup slot starts this long before that slot.
 pub(super) const L1_SLOT: Duration = Duration::from_millis(250);
 /// The number of past disk images that each machine keeps for rollback faults.
-const BACKUPS: usize = 24;
+const MAX_BACKUPS: usize = 24;
 
 /// The vote and log position that a disk's contents commit a replica to, or `None` if the contents cannot be opened.
-type Promised = Option<Promise>;
+type AcknowledgedState = Option<DurableState>;
 
 /// A record of the data that a disk lost when a fault replaced its contents.
 #[derive(Clone, Copy)]
-struct Owed {
+struct DiskLoss {
     /// The vote and log position that the replica had acknowledged before the fault.
-    promised: Promised,
+    promised: AcknowledgedState,
     /// The vote and log position in the contents that the fault removed.
-    held: Promised,
+    held: AcknowledgedState,
     /// The vote and log position in the replacement contents.
-    given: Promised,
+    given: AcknowledgedState,
     /// The last process that was active on the removed contents. Contents that do not list this process come from a different
     /// history of the store.
     process: Option<u64>,
 }
 
 /// A shared list of the votes and log positions that clones of a machine acknowledged.
-pub(super) type Outlived = Arc<Mutex<Vec<Promise>>>;
+pub(super) type CloneAcks = Arc<Mutex<Vec<DurableState>>>;
 
 /// A simulated machine that runs one replica.
-pub(super) struct Host {
+pub(super) struct SimulatedHost {
     pub(super) id: HostId,
     pub(super) replica: ReplicaId,
     pub(super) disk: MemoryDisk,
     pub(super) anchor: MemoryAnchor,
-    pub(super) clock: Clock,
+    pub(super) clock: HostClock,
     pub(super) process: Option<ProcessId>,
-    pub(super) log: Slotted,
+    pub(super) log: SharedLogCell,
     /// Past images of the disk's durable contents, with the time of each, oldest first.
-    pub(super) backups: VecDeque<(Duration, Image)>,
+    pub(super) backups: VecDeque<(Duration, DiskImage)>,
     pub(super) halted: bool,
     /// The disk's initial contents.
-    pub(super) began: Image,
+    pub(super) initial_image: DiskImage,
     /// The data that the disk has lost. It is set while the disk's contents differ from what the machine's last process left.
-    owed: Option<Owed>,
+    loss: Option<DiskLoss>,
     /// The votes and log positions that stopped clones of this machine had acknowledged. They are kept until this machine's disk
     /// has caught up.
-    pub(super) outlived: Outlived,
+    pub(super) clone_acks: CloneAcks,
     /// True if the machine's last process refused to start because its store has lost data.
     pub(super) refused: Arc<AtomicBool>,
     /// True if the machine's replica has been a member of the cluster.
@@ -74,36 +74,36 @@ pub(super) struct Host {
 
 /// The effect of replacing a disk's contents on the votes and entries that its replica had acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Given {
+pub(super) enum DiskReplacement {
     /// The replacement neither loses nor restores any acknowledged vote or entry.
-    Same,
+    Unchanged,
     /// The new contents lack some acknowledged vote or entry.
-    Less,
+    LostData,
     /// The new contents restore all acknowledged votes and entries, some of which had been lost.
-    Back,
+    RestoredData,
 }
 
 /// A shared cell in which a simulated process stores its signing log once it has opened it.
-pub(super) type Slotted = Arc<Mutex<Option<SigningLog>>>;
+pub(super) type SharedLogCell = Arc<Mutex<Option<SigningLog>>>;
 
 /// The true wall-clock time since the start of the run. It includes periods in which all machines were suspended, which their
 /// monotonic clocks do not count.
 ///
 /// Clones of this value share the same time.
 #[derive(Clone, Default)]
-pub(super) struct Calendar {
+pub(super) struct TrueTime {
     slots_slept: Arc<AtomicU64>,
 }
 
 /// A machine's wall clock, which shows the true time plus an injected error.
 #[derive(Clone)]
-pub(super) struct Clock {
-    calendar: Calendar,
+pub(super) struct HostClock {
+    calendar: TrueTime,
     wrong_by_ms: Arc<AtomicI64>,
 }
 
-impl Host {
-    pub(super) fn new(id: HostId, replica: ReplicaId, disk: MemoryDisk, sync: Duration, calendar: Calendar) -> Self {
+impl SimulatedHost {
+    pub(super) fn new(id: HostId, replica: ReplicaId, disk: MemoryDisk, sync: Duration, calendar: TrueTime) -> Self {
         disk.set_sync_times(SyncTimes { least: sync / 8, most: sync });
         let began = disk.image();
         Self {
@@ -111,14 +111,14 @@ impl Host {
             replica,
             disk,
             anchor: MemoryAnchor::default(),
-            clock: Clock { calendar, wrong_by_ms: Arc::default() },
+            clock: HostClock { calendar, wrong_by_ms: Arc::default() },
             process: None,
-            log: Slotted::default(),
+            log: SharedLogCell::default(),
             backups: VecDeque::new(),
             halted: false,
-            began,
-            owed: None,
-            outlived: Outlived::default(),
+            initial_image: began,
+            loss: None,
+            clone_acks: CloneAcks::default(),
             refused: Arc::default(),
             is_member: false,
             out_since: None,
@@ -126,14 +126,14 @@ impl Host {
     }
 
     pub(super) fn back_up(&mut self, at: Duration) {
-        if self.backups.len() == BACKUPS {
+        if self.backups.len() == MAX_BACKUPS {
             self.backups.pop_front();
         }
         self.backups.push_back((at, self.disk.image()));
     }
 
     /// Returns the disk's contents from `by` ago, or the oldest backup if none is that old.
-    pub(super) fn backup(&self, now: Duration, by: Duration) -> Image {
+    pub(super) fn backup(&self, now: Duration, by: Duration) -> DiskImage {
         let then = now.saturating_sub(by);
         let kept = self.backups.iter().rev().find(|(at, _)| *at <= then).or(self.backups.front());
         kept.map(|(_, image)| image.clone()).unwrap_or_default()
@@ -142,39 +142,39 @@ impl Host {
     /// Returns the vote and log position that the last process to write to this disk may have acknowledged.
     ///
     /// This can be less than the disk holds, because the last write may have become durable without being acknowledged.
-    pub(super) fn promised(&self) -> Promised {
+    pub(super) fn acknowledged(&self) -> AcknowledgedState {
         let held = self.disk.image().promise();
-        match &self.owed {
+        match &self.loss {
             Some(owed) if owed.given == held => owed.promised,
             Some(_) | None => held.map(|held| self.anchor.promise().filter(|said| held.keeps(said)).unwrap_or(held)),
         }
     }
 
     /// Replaces the disk's contents with `image`. Returns whether that loses or restores acknowledged data.
-    pub(super) fn give(&mut self, image: Image) -> Given {
+    pub(super) fn replace_disk(&mut self, image: DiskImage) -> DiskReplacement {
         let old = self.disk.image();
-        let (before, promised, given) = (old.promise(), self.promised(), image.promise());
-        let owed = self.owed.filter(|owed| owed.given == before);
+        let (before, promised, given) = (old.promise(), self.acknowledged(), image.promise());
+        let owed = self.loss.filter(|owed| owed.given == before);
         let was_whole = owed.is_none() && holds(before, promised);
         let (held, process) = owed.map_or_else(|| (before, old.last_process()), |owed| (owed.held, owed.process));
         // Contents that are ahead of the removed contents are not the same store. They can be the log of an earlier cluster.
         let is_same_store = holds(held, given) && process.is_none_or(|process| image.was_of(process));
         let is_whole = holds(given, promised) && is_same_store;
-        self.owed = (!is_whole).then_some(Owed { promised, held, given, process });
+        self.loss = (!is_whole).then_some(DiskLoss { promised, held, given, process });
         self.disk = MemoryDisk::of(self.id.to_string(), image);
         match (was_whole, is_whole) {
             // The disk had already lost exactly this data, so a replica that has completed a roll call since then may continue
             // with it.
-            (false, false) if given == before => Given::Same,
-            (_, false) => Given::Less,
-            (false, true) => Given::Back,
-            (true, true) => Given::Same,
+            (false, false) if given == before => DiskReplacement::Unchanged,
+            (_, false) => DiskReplacement::LostData,
+            (false, true) => DiskReplacement::RestoredData,
+            (true, true) => DiskReplacement::Unchanged,
         }
     }
 
     /// Checks whether this machine has acknowledged a vote or entry that `contents` lacks.
-    pub(super) fn exceeds(&self, contents: &Image) -> bool {
-        !holds(contents.promise(), self.promised())
+    pub(super) fn exceeds(&self, contents: &DiskImage) -> bool {
+        !holds(contents.promise(), self.acknowledged())
     }
 
     /// Checks whether this machine is a clone of another machine.
@@ -187,8 +187,8 @@ impl Host {
     }
 }
 
-impl Calendar {
-    pub(super) fn now(&self, world: &World) -> Duration {
+impl TrueTime {
+    pub(super) fn now(&self, world: &SimulatedWorld) -> Duration {
         world.elapsed() + self.slept()
     }
 
@@ -202,13 +202,13 @@ impl Calendar {
     }
 }
 
-impl Clock {
+impl HostClock {
     pub(super) fn set_wrong_by(&self, ms: i64) {
         self.wrong_by_ms.store(ms, Ordering::Relaxed);
     }
 
     /// Returns the time since the start of the run as this clock shows it, including its error.
-    pub(super) fn now(&self, world: &World) -> Duration {
+    pub(super) fn now(&self, world: &SimulatedWorld) -> Duration {
         let wrong_by = self.wrong_by_ms.load(Ordering::Relaxed);
         let by = Duration::from_millis(wrong_by.unsigned_abs());
         let now = self.calendar.now(world);
@@ -216,7 +216,7 @@ impl Clock {
     }
 }
 
-fn holds(held: Promised, promised: Promised) -> bool {
+fn holds(held: AcknowledgedState, promised: AcknowledgedState) -> bool {
     match (held, promised) {
         (Some(held), Some(promised)) => held.keeps(&promised),
         (held, promised) => held == promised,
@@ -273,7 +273,7 @@ pub(super) fn cluster_file(replicas: &[ReplicaId]) -> ClusterFile {
     ClusterFile { cluster_id: "00112233445566778899aabbccddeeff".to_owned(), replicas: replicas.iter().map(replica).collect() }
 }
 
-pub(super) fn config(replica: ReplicaId, timers: Timers) -> ConsensusConfig {
+pub(super) fn config(replica: ReplicaId, timers: RaftTimers) -> ConsensusConfig {
     let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 9000));
     let mut config = ConsensusConfig::new(PathBuf::new(), PathBuf::new(), replica, listen);
     config.set_timers(timers);

@@ -7,36 +7,36 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256, keccak256};
 use ollin_consensus::RecordedAttempt;
-use ollin_consensus::simulation::World;
+use ollin_consensus::simulation::SimulatedWorld;
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use parking_lot::Mutex;
 
-use super::host::{Calendar, slot_at};
-use super::story::HostId;
+use super::host::{TrueTime, slot_at};
+use super::trace::HostId;
 
 /// The address of the simulated cluster's only publisher.
 pub(super) const PUBLISHER: Address = Address::repeat_byte(0xb2);
 /// The number of later blocks after which a block is final.
-const FINAL_AFTER: u64 = 6;
+const FINALITY_DEPTH_BLOCKS: u64 = 6;
 /// The probability, in percent, that the next block includes a pooled transaction. It rises to 100 once the faults are repaired.
-const TAKEN_PERCENT: u64 = 80;
+const INCLUSION_PERCENT: u64 = 80;
 /// The maximum time that a transaction takes to reach L1's pool. It is shortened once the faults are repaired.
-const WAY: Duration = Duration::from_millis(400);
+const MAX_SUBMISSION_DELAY: Duration = Duration::from_millis(400);
 
 /// The true state of the simulated L1. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct L1 {
+pub(super) struct SimulatedL1 {
     inner: Arc<Mutex<Inner>>,
 }
 
 struct Inner {
-    calendar: Calendar,
+    calendar: TrueTime,
     /// The blocks of the chain, indexed by block number.
-    blocks: Vec<Block>,
+    blocks: Vec<SimulatedL1Block>,
     /// The pending transactions by nonce. The pool keeps at most one transaction per nonce.
-    pool: BTreeMap<u64, Transaction>,
+    pool: BTreeMap<u64, SimulatedL1Transaction>,
     /// The active problem with each machine's L1 connection, if it has one.
-    trouble: BTreeMap<HostId, Trouble>,
+    trouble: BTreeMap<HostId, L1EndpointFault>,
     /// The number of blocks ever produced, including reorged blocks. It gives every block a unique hash.
     made: u64,
     /// The percentage of transactions that are lost on the way to the pool or in it.
@@ -48,22 +48,22 @@ struct Inner {
 }
 
 #[derive(Clone)]
-struct Block {
+struct SimulatedL1Block {
     at: Duration,
     hash: B256,
-    mined: Vec<Transaction>,
+    mined: Vec<SimulatedL1Transaction>,
 }
 
 /// A transaction on the simulated L1, with the attempt that it was built from.
 #[derive(Clone, Copy)]
-struct Transaction {
+struct SimulatedL1Transaction {
     attempt: RecordedAttempt,
     hash: B256,
 }
 
 /// A problem with a simulated machine's L1 endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum L1EndpointFault {
     /// The endpoint lags this many blocks behind the chain.
     Lags(u64),
     /// The endpoint falsely reports every block as final.
@@ -76,32 +76,32 @@ pub enum Trouble {
 
 /// The number and timestamp of a simulated L1 block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct SimulatedL1Head {
     pub(super) number: u64,
     pub(super) at: Duration,
 }
 
 /// The receipt of a transaction that the simulated L1 has mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Receipt {
+pub(super) struct SimulatedReceipt {
     pub(super) block: L1BlockNumber,
     pub(super) block_hash: B256,
     /// True if the rollup accepted the transaction's checkpoint.
-    pub(super) took: bool,
+    pub(super) accepted: bool,
 }
 
-impl L1 {
+impl SimulatedL1 {
     /// Creates a chain that has only its genesis block.
-    pub(super) fn new(calendar: Calendar) -> Self {
-        let genesis = Block { at: Duration::ZERO, hash: B256::ZERO, mined: Vec::new() };
+    pub(super) fn new(calendar: TrueTime) -> Self {
+        let genesis = SimulatedL1Block { at: Duration::ZERO, hash: B256::ZERO, mined: Vec::new() };
         let (pool, trouble) = (BTreeMap::new(), BTreeMap::new());
-        let (blocks, taken_percent, way) = (vec![genesis], TAKEN_PERCENT, WAY);
+        let (blocks, taken_percent, way) = (vec![genesis], INCLUSION_PERCENT, MAX_SUBMISSION_DELAY);
         let inner = Inner { calendar, blocks, pool, trouble, made: 0, dropped_percent: 0, taken_percent, way };
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
     /// Mines the next block from the pooled transactions, in nonce order. Returns the attempts that it included.
-    pub(super) fn make_block(&self, world: &World) -> Vec<RecordedAttempt> {
+    pub(super) fn make_block(&self, world: &SimulatedWorld) -> Vec<RecordedAttempt> {
         let mut inner = self.inner.lock();
         let mut mined = Vec::new();
         let mut next = inner.spent();
@@ -117,15 +117,15 @@ impl L1 {
         let hash = keccak256(inner.made.to_be_bytes());
         let attempts = mined.iter().map(|transaction| transaction.attempt).collect();
         let at = inner.calendar.now(world);
-        inner.blocks.push(Block { at, hash, mined });
+        inner.blocks.push(SimulatedL1Block { at, hash, mined });
         attempts
     }
 
     /// Removes up to `depth` blocks that are not yet final. Each of their transactions returns to the pool with a probability of
     /// one half.
-    pub(super) fn reorg(&self, world: &World, depth: u64) {
+    pub(super) fn reorg(&self, world: &SimulatedWorld, depth: u64) {
         let mut inner = self.inner.lock();
-        let final_height = inner.height().saturating_sub(FINAL_AFTER);
+        let final_height = inner.height().saturating_sub(FINALITY_DEPTH_BLOCKS);
         for _ in 0..depth.min(inner.height() - final_height) {
             for transaction in inner.blocks.pop().map(|block| block.mined).unwrap_or_default() {
                 if world.below(2) == 0 {
@@ -135,7 +135,7 @@ impl L1 {
         }
     }
 
-    pub(super) fn set_trouble(&self, host: HostId, trouble: Option<Trouble>) {
+    pub(super) fn set_trouble(&self, host: HostId, trouble: Option<L1EndpointFault>) {
         let mut inner = self.inner.lock();
         inner.trouble.remove(&host);
         inner.trouble.extend(trouble.map(|trouble| (host, trouble)));
@@ -150,41 +150,41 @@ impl L1 {
     pub(super) fn heal(&self) {
         let mut inner = self.inner.lock();
         inner.trouble.clear();
-        (inner.dropped_percent, inner.taken_percent, inner.way) = (0, 100, WAY / 20);
+        (inner.dropped_percent, inner.taken_percent, inner.way) = (0, 100, MAX_SUBMISSION_DELAY / 20);
     }
 
     /// Returns the maximum time that a transaction takes to reach the pool.
-    pub(super) fn way(&self) -> Duration {
+    pub(super) fn max_submission_delay(&self) -> Duration {
         self.inner.lock().way
     }
 
     /// Adds a transaction to the pool, unless it is dropped. It replaces a transaction with the same nonce only if all three of
     /// its fees are at least doubled.
-    pub(super) fn arrive(&self, world: &World, attempt: RecordedAttempt) {
+    pub(super) fn arrive(&self, world: &SimulatedWorld, attempt: RecordedAttempt) {
         let mut inner = self.inner.lock();
         let is_dropped = world.below(100) < inner.dropped_percent;
         let nonce = attempt.request.nonce;
         let replaces = inner.pool.get(&nonce).is_none_or(|held| pays_twice(&attempt, &held.attempt));
         if !is_dropped && replaces && nonce >= inner.spent() {
-            inner.pool.insert(nonce, Transaction { attempt, hash: transaction_hash(&attempt) });
+            inner.pool.insert(nonce, SimulatedL1Transaction { attempt, hash: transaction_hash(&attempt) });
         }
     }
 
     /// Returns the newest block that `host` sees, or `None` if its endpoint does not respond.
-    pub(super) fn head(&self, host: HostId) -> Option<Head> {
+    pub(super) fn head(&self, host: HostId) -> Option<SimulatedL1Head> {
         let inner = self.inner.lock();
         let number = inner.seen_by(host)?;
-        Some(Head { number, at: inner.block(number)?.at })
+        Some(SimulatedL1Head { number, at: inner.block(number)?.at })
     }
 
     /// Returns the publisher's transaction count as the endpoint of `host` reports it.
     ///
     /// A faulty endpoint misreports the count only after the first transaction was mined. In production all endpoints must agree
     /// on a publisher's first nonce, but a simulated host has only one endpoint.
-    pub(super) fn count(&self, host: HostId) -> Option<u64> {
+    pub(super) fn transaction_count(&self, host: HostId) -> Option<u64> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
-        let lies = inner.trouble.get(&host) == Some(&Trouble::AllSpent) && inner.spent() > 0;
+        let lies = inner.trouble.get(&host) == Some(&L1EndpointFault::AllSpent) && inner.spent() > 0;
         let told = if lies { inner.spent() + 1 } else { 0 };
         Some(inner.spent_at(height).max(told))
     }
@@ -193,30 +193,30 @@ impl L1 {
     /// of all machines are consulted.
     pub(super) fn is_unspent_for_all(&self, nonce: u64) -> bool {
         let inner = self.inner.lock();
-        let is_lied_about = inner.trouble.values().any(|trouble| *trouble == Trouble::AllSpent);
+        let is_lied_about = inner.trouble.values().any(|trouble| *trouble == L1EndpointFault::AllSpent);
         inner.spent() <= nonce && !is_lied_about
     }
 
     /// Returns the newest block that the endpoint of `host` reports as final.
-    pub(super) fn finalized(&self, host: HostId) -> Option<Head> {
+    pub(super) fn finalized(&self, host: HostId) -> Option<SimulatedL1Head> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
-        let lies = inner.trouble.get(&host) == Some(&Trouble::AllFinal);
-        let number = if lies { height } else { height.saturating_sub(FINAL_AFTER) };
-        Some(Head { number, at: inner.block(number)?.at })
+        let lies = inner.trouble.get(&host) == Some(&L1EndpointFault::AllFinal);
+        let number = if lies { height } else { height.saturating_sub(FINALITY_DEPTH_BLOCKS) };
+        Some(SimulatedL1Head { number, at: inner.block(number)?.at })
     }
 
     /// Returns the receipt of the transaction `hash`, if `host` sees the block that contains it.
-    pub(super) fn receipt(&self, host: HostId, hash: B256) -> Option<Receipt> {
+    pub(super) fn receipt(&self, host: HostId, hash: B256) -> Option<SimulatedReceipt> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
         let blocks = (0..=height).rev().filter_map(|number| Some((number, inner.block(number)?)));
         blocks.into_iter().find_map(|(number, block)| {
-            let Transaction { attempt, .. } = block.mined.iter().find(|mined| mined.hash == hash)?;
-            Some(Receipt {
+            let SimulatedL1Transaction { attempt, .. } = block.mined.iter().find(|mined| mined.hash == hash)?;
+            Some(SimulatedReceipt {
                 block: L1BlockNumber::new(number),
                 block_hash: block.hash,
-                took: attempt.request.slot == slot_at(block.at),
+                accepted: attempt.request.slot == slot_at(block.at),
             })
         })
     }
@@ -240,19 +240,19 @@ impl Inner {
         (self.blocks.len() as u64).saturating_sub(1)
     }
 
-    fn block(&self, number: u64) -> Option<&Block> {
+    fn block(&self, number: u64) -> Option<&SimulatedL1Block> {
         self.blocks.get(usize::try_from(number).ok()?)
     }
 
     fn seen_by(&self, host: HostId) -> Option<u64> {
         match self.trouble.get(&host) {
-            Some(Trouble::Gone) => None,
-            Some(Trouble::Lags(blocks)) => Some(self.height().saturating_sub(*blocks)),
-            Some(Trouble::AllFinal | Trouble::AllSpent) | None => Some(self.height()),
+            Some(L1EndpointFault::Gone) => None,
+            Some(L1EndpointFault::Lags(blocks)) => Some(self.height().saturating_sub(*blocks)),
+            Some(L1EndpointFault::AllFinal | L1EndpointFault::AllSpent) | None => Some(self.height()),
         }
     }
 
-    fn mined(&self, height: u64) -> impl Iterator<Item = (&Block, &RecordedAttempt)> {
+    fn mined(&self, height: u64) -> impl Iterator<Item = (&SimulatedL1Block, &RecordedAttempt)> {
         let blocks = (0..=height).filter_map(|number| self.block(number));
         blocks.flat_map(|block| block.mined.iter().map(move |mined| (block, &mined.attempt)))
     }
@@ -302,7 +302,7 @@ mod tests {
         RecordedAttempt { number, request, holds_blobs: false, root: None }
     }
 
-    fn mined(l1: &L1, world: &World) -> Vec<u32> {
+    fn mined(l1: &SimulatedL1, world: &SimulatedWorld) -> Vec<u32> {
         // Mine 20 blocks, because any one block may leave a transaction in the pool.
         (0..20).flat_map(|_| l1.make_block(world)).map(|attempt| attempt.number).collect()
     }
@@ -310,14 +310,14 @@ mod tests {
     #[test]
     fn of_two_attempts_the_dearer_one_is_mined_in_whatever_order_they_arrive() {
         for order in [[0, 1], [1, 0]] {
-            let (world, l1) = (World::new(1), L1::new(Calendar::default()));
+            let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
             for number in order {
                 l1.arrive(&world, attempt(0, number, 1 << number));
             }
             assert_eq!(mined(&l1, &world), [1], "{order:?}");
-            assert_eq!(l1.count(HOST), Some(1));
+            assert_eq!(l1.transaction_count(HOST), Some(1));
         }
-        let (world, l1) = (World::new(1), L1::new(Calendar::default()));
+        let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         l1.arrive(&world, attempt(0, 0, 10));
         l1.arrive(&world, attempt(0, 1, 19));
         assert_eq!(mined(&l1, &world), [0], "not twice as much: the pool refuses it");
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn a_nonce_waits_for_those_before_it_and_a_spent_one_is_not_taken() {
-        let (world, l1) = (World::new(1), L1::new(Calendar::default()));
+        let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         l1.arrive(&world, attempt(1, 0, 1));
         assert_eq!(mined(&l1, &world), [0_u32; 0]);
         l1.arrive(&world, attempt(0, 7, 1));
@@ -336,33 +336,33 @@ mod tests {
 
     #[test]
     fn what_a_reorg_takes_back_has_no_receipt_until_it_is_mined_again() {
-        let (world, l1) = (World::new(1), L1::new(Calendar::default()));
+        let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         let one = attempt(0, 0, 1);
         while l1.receipt(HOST, transaction_hash(&one)).is_none() {
             l1.arrive(&world, one);
             l1.make_block(&world);
         }
-        assert_eq!(l1.receipt(HOST, transaction_hash(&one)).map(|receipt| receipt.took), Some(true));
+        assert_eq!(l1.receipt(HOST, transaction_hash(&one)).map(|receipt| receipt.accepted), Some(true));
         assert_eq!(l1.tip(HOST), Some(one.request.slot));
         l1.reorg(&world, 1);
-        assert_eq!((l1.receipt(HOST, transaction_hash(&one)), l1.count(HOST), l1.tip(HOST)), (None, Some(0), None));
+        assert_eq!((l1.receipt(HOST, transaction_hash(&one)), l1.transaction_count(HOST), l1.tip(HOST)), (None, Some(0), None));
     }
 
     #[test]
     fn a_machine_in_trouble_sees_less_or_is_lied_to_and_others_are_not() {
-        let (world, l1) = (World::new(1), L1::new(Calendar::default()));
+        let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         l1.arrive(&world, attempt(0, 0, 1));
         (0..10).for_each(|_| drop(l1.make_block(&world)));
         let seen = |trouble| {
             l1.set_trouble(HOST, trouble);
-            (l1.head(HOST).map(|head| head.number), l1.finalized(HOST).map(|head| head.number), l1.count(HOST))
+            (l1.head(HOST).map(|head| head.number), l1.finalized(HOST).map(|head| head.number), l1.transaction_count(HOST))
         };
-        let honest = (Some(10), Some(10 - FINAL_AFTER), Some(1));
+        let honest = (Some(10), Some(10 - FINALITY_DEPTH_BLOCKS), Some(1));
         assert_eq!(seen(None), honest);
-        assert_eq!(seen(Some(Trouble::Lags(3))), (Some(7), Some(7 - FINAL_AFTER), Some(1)));
-        assert_eq!(seen(Some(Trouble::AllFinal)), (Some(10), Some(10), Some(1)));
-        assert_eq!(seen(Some(Trouble::AllSpent)), (Some(10), Some(10 - FINAL_AFTER), Some(2)));
-        assert_eq!(seen(Some(Trouble::Gone)), (None, None, None));
+        assert_eq!(seen(Some(L1EndpointFault::Lags(3))), (Some(7), Some(7 - FINALITY_DEPTH_BLOCKS), Some(1)));
+        assert_eq!(seen(Some(L1EndpointFault::AllFinal)), (Some(10), Some(10), Some(1)));
+        assert_eq!(seen(Some(L1EndpointFault::AllSpent)), (Some(10), Some(10 - FINALITY_DEPTH_BLOCKS), Some(2)));
+        assert_eq!(seen(Some(L1EndpointFault::Gone)), (None, None, None));
         assert_eq!(l1.head(HostId(2)).map(|head| head.number), Some(10));
         l1.heal();
         assert_eq!(seen(None), honest);

@@ -7,28 +7,28 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_consensus::simulation::{ProcessId, Sleep, World};
-use ollin_link::{Fingerprint, Handler, Outgoing, Route, Serving, Wire, WireError};
+use ollin_consensus::simulation::{ProcessId, SimulatedSleep, SimulatedWorld};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest, WireRoute};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::fault::Outage;
-use super::story::{HostId, Recorder};
+use super::trace::{HostId, TraceRecorder};
 
 /// The percentage of frames that are delivered twice.
-const DOUBLED_PERCENT: u64 = 1;
+const DUPLICATED_PERCENT: u64 = 1;
 
 /// The simulated network between all machines. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct Network {
+pub(super) struct SimulatedNetwork {
     inner: Arc<Mutex<Inner>>,
-    recorder: Recorder,
+    recorder: TraceRecorder,
 }
 
 struct Inner {
     /// The listeners at each address. The most recently added listener receives the frames.
-    listening: BTreeMap<String, Vec<Listener>>,
+    listening: BTreeMap<String, Vec<SimulatedListener>>,
     /// The addresses of machines that are switched off. A frame sent there is lost silently instead of being refused.
     dark: BTreeSet<String>,
     /// The active network partitions, keyed by a unique number.
@@ -40,7 +40,7 @@ struct Inner {
 }
 
 #[derive(Clone)]
-struct Listener {
+struct SimulatedListener {
     host: HostId,
     process: ProcessId,
     fingerprint: Fingerprint,
@@ -48,65 +48,65 @@ struct Listener {
 }
 
 /// One process's connection to the simulated network.
-pub(super) struct Plug {
-    pub(super) socket: Socket,
+pub(super) struct SimulatedWire {
+    pub(super) socket: WeakNetwork,
     pub(super) host: HostId,
     pub(super) process: ProcessId,
     pub(super) address: String,
     pub(super) fingerprint: Fingerprint,
 }
 
-/// A weak reference to the network, held by each `Plug`. A strong reference would form a cycle, because the network owns the
-/// listening servers and each server owns its `Plug`.
-pub(super) struct Socket {
+/// A weak reference to the network, held by each `SimulatedWire`. A strong reference would form a cycle, because the network owns the
+/// listening servers and each server owns its `SimulatedWire`.
+pub(super) struct WeakNetwork {
     inner: Weak<Mutex<Inner>>,
-    recorder: Recorder,
+    recorder: TraceRecorder,
 }
 
-impl Socket {
-    fn network(&self) -> Network {
+impl WeakNetwork {
+    fn network(&self) -> SimulatedNetwork {
         let inner = self.inner.upgrade().expect("the network is there as long as its world runs");
-        Network { inner, recorder: self.recorder.clone() }
+        SimulatedNetwork { inner, recorder: self.recorder.clone() }
     }
 }
 
-impl Network {
-    pub(super) fn new(way: Duration, recorder: Recorder) -> Self {
+impl SimulatedNetwork {
+    pub(super) fn new(way: Duration, recorder: TraceRecorder) -> Self {
         let (listening, dark, outages) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         let inner = Inner { listening, dark, outages, way, lost_percent: 0 };
         Self { inner: Arc::new(Mutex::new(inner)), recorder }
     }
 
-    pub(super) fn socket(&self) -> Socket {
-        Socket { inner: Arc::downgrade(&self.inner), recorder: self.recorder.clone() }
+    pub(super) fn socket(&self) -> WeakNetwork {
+        WeakNetwork { inner: Arc::downgrade(&self.inner), recorder: self.recorder.clone() }
     }
 
     pub(super) fn cut(&self, number: u64, outage: Outage) {
         self.inner.lock().outages.insert(number, outage);
     }
 
-    pub(super) fn mend(&self, number: u64) {
+    pub(super) fn end_outage(&self, number: u64) {
         self.inner.lock().outages.remove(&number);
     }
 
-    pub(super) fn mend_all(&self) {
+    pub(super) fn end_all_outages(&self) {
         self.inner.lock().outages.clear();
     }
 
-    pub(super) fn set_weather(&self, way: Duration, lost_percent: u64) {
+    pub(super) fn set_conditions(&self, way: Duration, lost_percent: u64) {
         let mut inner = self.inner.lock();
         (inner.way, inner.lost_percent) = (way, lost_percent);
     }
 
     /// Disconnects a killed process as its kernel would. Peers see their connections close, and new connections are refused.
-    pub(super) fn unplug(&self, world: &World, process: ProcessId) {
+    pub(super) fn unplug(&self, world: &SimulatedWorld, process: ProcessId) {
         let gone = self.take_away(process);
         for gone in gone {
-            let others: Vec<Listener> = self.inner.lock().listening.values().flatten().cloned().collect();
+            let others: Vec<SimulatedListener> = self.inner.lock().listening.values().flatten().cloned().collect();
             for other in others.into_iter().filter(|other| other.host != gone.host) {
                 let (network, from, fingerprint) = (self.clone(), gone.host, gone.fingerprint);
                 drop(world.spawn_in(other.process, async move {
-                    let travel = network.travel(&self::world());
+                    let travel = network.random_delay(&self::world());
                     travel.await;
                     if network.arrives(&self::world(), from, other.host) {
                         other.server.connection_ended(&fingerprint);
@@ -117,17 +117,17 @@ impl Network {
     }
 
     /// Disconnects the process of a machine that lost power. Peers get neither responses nor errors from its address.
-    pub(super) fn go_dark(&self, process: ProcessId, address: &str) {
+    pub(super) fn power_off(&self, process: ProcessId, address: &str) {
         self.take_away(process);
         self.inner.lock().dark.insert(address.to_owned());
     }
 
     /// Marks the machine at `address` as switched on again.
-    pub(super) fn light_up(&self, address: &str) {
+    pub(super) fn power_on(&self, address: &str) {
         self.inner.lock().dark.remove(address);
     }
 
-    fn take_away(&self, process: ProcessId) -> Vec<Listener> {
+    fn take_away(&self, process: ProcessId) -> Vec<SimulatedListener> {
         let mut gone = Vec::new();
         for listeners in self.inner.lock().listening.values_mut() {
             gone.extend(listeners.extract_if(.., |listener| listener.process == process));
@@ -136,7 +136,7 @@ impl Network {
     }
 
     /// Decides whether a frame in transit arrives, given the active partitions and the random loss rate.
-    fn arrives(&self, world: &World, from: HostId, to: HostId) -> bool {
+    fn arrives(&self, world: &SimulatedWorld, from: HostId, to: HostId) -> bool {
         let inner = self.inner.lock();
         let cut = inner.outages.values().any(|outage| outage.cuts(from, to));
         !cut && world.below(100) >= inner.lost_percent
@@ -144,7 +144,7 @@ impl Network {
 
     /// Returns a random delay for one frame. It is usually short but sometimes up to the maximum, so that later frames overtake
     /// earlier frames.
-    fn travel(&self, world: &World) -> Sleep {
+    fn random_delay(&self, world: &SimulatedWorld) -> SimulatedSleep {
         let way = u64::try_from(self.inner.lock().way.as_micros()).unwrap_or(u64::MAX);
         let span = if world.below(10) == 0 { way } else { way / 4 };
         world.sleep(Duration::from_micros(50 + world.below(span)))
@@ -154,10 +154,10 @@ impl Network {
     async fn deliver(
         self,
         from: (HostId, Fingerprint),
-        to: Listener,
-        outgoing: (Route, Bytes),
+        to: SimulatedListener,
+        outgoing: (WireRoute, Bytes),
     ) -> Option<Result<Bytes, WireError>> {
-        let travel = self.travel(&world());
+        let travel = self.random_delay(&world());
         travel.await;
         let answering = {
             let world = world();
@@ -168,7 +168,7 @@ impl Network {
             world.spawn_in(to.process, answer(to.server, from.1, outgoing))
         };
         let answer = answering.await?;
-        let travel = self.travel(&world());
+        let travel = self.random_delay(&world());
         travel.await;
         let world = world();
         if !self.arrives(&world, to.host, from.0) {
@@ -181,21 +181,21 @@ impl Network {
 }
 
 /// Dispatches a frame to the receiving process's handler by route, as the production listener does.
-async fn answer(server: Arc<dyn Handler>, sender: Fingerprint, (route, frame): (Route, Bytes)) -> Option<Bytes> {
+async fn answer(server: Arc<dyn Handler>, sender: Fingerprint, (route, frame): (WireRoute, Bytes)) -> Option<Bytes> {
     match route {
-        Route::Admission => Some(server.testify(&sender)),
-        Route::Envelope => server.deliver(&sender, frame).await,
-        Route::Frame | Route::Snapshot if server.admits(&sender) => server.answer(sender, &frame).await,
-        Route::Frame | Route::Snapshot => server.turn_away(&sender),
+        WireRoute::Admission => Some(server.testify(&sender)),
+        WireRoute::Envelope => server.deliver(&sender, frame).await,
+        WireRoute::Frame | WireRoute::Snapshot if server.admits(&sender) => server.answer(sender, &frame).await,
+        WireRoute::Frame | WireRoute::Snapshot => server.turn_away(&sender),
     }
 }
 
-impl Wire for Plug {
+impl Wire for SimulatedWire {
     fn fingerprint(&self) -> Fingerprint {
         self.fingerprint
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let (world, network) = (world(), self.socket.network());
         let (listener, is_dark) = {
             let inner = network.inner.lock();
@@ -207,14 +207,14 @@ impl Wire for Plug {
             return Box::pin(std::future::pending());
         }
         let Some(listener) = listener.filter(|listener| listener.fingerprint == outgoing.fingerprint) else {
-            let refused = network.travel(&world);
+            let refused = network.random_delay(&world);
             return Box::pin(async move {
                 refused.await;
                 Err(WireError::Unreachable { reason: "nobody listens there".to_owned() })
             });
         };
         let (answer, answered) = oneshot::channel();
-        let copies = if world.below(100) < DOUBLED_PERCENT { 2 } else { 1 };
+        let copies = if world.below(100) < DUPLICATED_PERCENT { 2 } else { 1 };
         let mut answer = Some(answer);
         for _ in 0..copies {
             let content = (outgoing.route, outgoing.frame.clone());
@@ -236,15 +236,15 @@ impl Wire for Plug {
         })
     }
 
-    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>> {
         let Self { host, process, fingerprint, .. } = *self;
-        let listener = Listener { host, process, fingerprint, server };
+        let listener = SimulatedListener { host, process, fingerprint, server };
         self.socket.network().inner.lock().listening.entry(self.address.clone()).or_default().push(listener);
-        let serving: Serving = Box::pin(async move { stop.cancelled().await });
+        let serving: ServeFuture = Box::pin(async move { stop.cancelled().await });
         Box::pin(async move { Ok(serving) })
     }
 }
 
-pub(super) fn world() -> World {
-    World::current().expect("frames travel only while the world runs")
+pub(super) fn world() -> SimulatedWorld {
+    SimulatedWorld::current().expect("frames travel only while the world runs")
 }

@@ -2,75 +2,75 @@
 
 use std::time::Duration;
 
-use ollin_consensus::Timers;
+use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::fault::{Fault, Outage, Power};
-use super::l1::Trouble;
-use super::operator::Change;
-use super::story::HostId;
-use super::{CALM_AT_FIRST, HEALED_AT};
+use super::fault::{Outage, Power, SimulatedFault};
+use super::l1::L1EndpointFault;
+use super::operator::SimulatedMemberChange;
+use super::trace::HostId;
+use super::{FAULTS_START_AT, HEALED_AT};
 
 /// The number of machines that a simulated cluster starts with.
-const HOSTS: u64 = 3;
+const HOST_COUNT: u64 = 3;
 
 /// The options that restrict which faults a generated plan may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Switches {
+pub struct SimulationOptions {
     /// True if no fault may roll back, copy or wipe a disk.
     pub honest_disks: bool,
 }
 
 /// The schedule of faults for one simulated run, with the run's machines and timing parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct SimulationPlan {
     /// The machines of the cluster.
     pub hosts: Vec<HostId>,
     /// The faults with their start times, in chronological order.
-    pub faults: Vec<(Duration, Fault)>,
+    pub faults: Vec<(Duration, SimulatedFault)>,
     /// The maximum duration of a sync on a healthy disk.
     pub sync: Duration,
     /// The maximum one-way delay of a frame on a healthy network.
-    pub way: Duration,
+    pub latency: Duration,
     /// The Raft heartbeat interval and election timeouts.
-    pub timers: Timers,
+    pub timers: RaftTimers,
     /// The factor by which `timers` exceeds the timers of a single-region cluster.
-    pub slowness: u32,
+    pub timer_scale: u32,
 }
 
 /// The machines whose disks may lose durable data in a run. Most oracles apply in full only while at most one of the three disks
 /// has lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Dishonest {
+enum LossyDisks {
     Nobody,
     One(HostId),
     Anybody,
 }
 
-impl Plan {
+impl SimulationPlan {
     /// Generates a random plan from `seed`.
-    pub fn draw(seed: u64, switches: Switches) -> Self {
+    pub fn generate(seed: u64, switches: SimulationOptions) -> Self {
         let random = StdRng::seed_from_u64(seed ^ 0x6f6c_6c69_6e00_0000);
-        let mut draw = Draw { random, dishonest: Dishonest::Nobody };
+        let mut draw = FaultGenerator { random, dishonest: LossyDisks::Nobody };
         if !switches.honest_disks {
             draw.dishonest = draw.dishonest();
         }
         let count = draw.random.random_range(1..=8);
         let mut faults = Vec::new();
         for _ in 0..count {
-            let at = draw.between(CALM_AT_FIRST, HEALED_AT);
+            let at = draw.between(FAULTS_START_AT, HEALED_AT);
             draw.fault(at, &mut faults);
         }
         if draw.random.random_range(0..4) == 0 {
-            let at = draw.between(CALM_AT_FIRST, HEALED_AT / 2);
-            faults.push((at, Fault::Members(draw.change())));
+            let at = draw.between(FAULTS_START_AT, HEALED_AT / 2);
+            faults.push((at, SimulatedFault::Members(draw.change())));
         }
         faults.sort_by_key(|(at, _)| *at);
         let sync = draw.ms(1, 12);
         let way = draw.ms(1, 12);
-        let mut timers = Timers::ONE_REGION;
+        let mut timers = RaftTimers::ONE_REGION;
         // Simulated slots are short, so relative to a slot the longer timers resemble those of a multi-region cluster. The
         // shortest timers are chosen least often, because they produce the most frames and so cost the most to simulate.
         let slowness = [1, 2, 2, 3, 3, 4, 4, 4][draw.random.random_range(0..8)];
@@ -78,45 +78,45 @@ impl Plan {
             *timer *= slowness;
         }
         if draw.random.random_range(0..8) == 0 {
-            let at = draw.between(CALM_AT_FIRST, HEALED_AT);
-            faults.push((at, Fault::Standstill { slots: draw.random.random_range(1..100) }));
+            let at = draw.between(FAULTS_START_AT, HEALED_AT);
+            faults.push((at, SimulatedFault::Standstill { slots: draw.random.random_range(1..100) }));
             faults.sort_by_key(|(at, _)| *at);
         }
-        Self { hosts: (1..=HOSTS).map(HostId).collect(), faults, sync, way, timers, slowness }
+        Self { hosts: (1..=HOST_COUNT).map(HostId).collect(), faults, sync, latency: way, timers, timer_scale: slowness }
     }
 }
 
 #[cfg(test)]
-impl Plan {
+impl SimulationPlan {
     /// Returns a plan with the same machines, but with fast disks, network and timers, and without faults.
-    pub(crate) fn calm(self) -> Self {
+    pub(crate) fn without_faults(self) -> Self {
         let (sync, way) = (Duration::from_millis(1), Duration::from_millis(1));
-        Self { faults: Vec::new(), sync, way, timers: Timers::ONE_REGION, slowness: 1, ..self }
+        Self { faults: Vec::new(), sync, latency: way, timers: RaftTimers::ONE_REGION, timer_scale: 1, ..self }
     }
 }
 
-struct Draw {
+struct FaultGenerator {
     random: StdRng,
-    dishonest: Dishonest,
+    dishonest: LossyDisks,
 }
 
-impl Draw {
-    fn dishonest(&mut self) -> Dishonest {
+impl FaultGenerator {
+    fn dishonest(&mut self) -> LossyDisks {
         match self.random.random_range(0..10) {
-            0..4 => Dishonest::Nobody,
-            4..8 => Dishonest::One(self.host()),
-            _ => Dishonest::Anybody,
+            0..4 => LossyDisks::Nobody,
+            4..8 => LossyDisks::One(self.host()),
+            _ => LossyDisks::Anybody,
         }
     }
 
     /// Adds one random fault to `faults`. A fault that loses disk data sometimes gets a second fault on another machine, which
     /// makes recovery harder.
-    fn fault(&mut self, at: Duration, faults: &mut Vec<(Duration, Fault)>) {
+    fn fault(&mut self, at: Duration, faults: &mut Vec<(Duration, SimulatedFault)>) {
         let forgets = self.random.random_range(0..3) == 0;
         let host = match self.dishonest {
-            Dishonest::One(host) if forgets => host,
-            Dishonest::Anybody if forgets => self.host(),
-            Dishonest::Nobody | Dishonest::One(_) | Dishonest::Anybody => {
+            LossyDisks::One(host) if forgets => host,
+            LossyDisks::Anybody if forgets => self.host(),
+            LossyDisks::Nobody | LossyDisks::One(_) | LossyDisks::Anybody => {
                 faults.push((at, self.honest()));
                 return;
             }
@@ -130,72 +130,72 @@ impl Draw {
         faults.push((at, self.forgetting(host)));
     }
 
-    fn honest(&mut self) -> Fault {
+    fn honest(&mut self) -> SimulatedFault {
         let host = self.host();
         let down = self.ms(20, 3000);
         match self.random.random_range(0..18) {
-            0 | 1 => Fault::Kill { host, down },
+            0 | 1 => SimulatedFault::Kill { host, down },
             2 | 3 => self.crash(host),
-            4 | 5 => Fault::Pause { host, down },
+            4 | 5 => SimulatedFault::Pause { host, down },
             6 | 7 => {
                 let outage = self.outage();
                 self.outage_of(outage)
             }
-            8 => Fault::Weather { lost_percent: self.random.random_range(1..50), late: self.ms(1, 400), down },
-            9 => Fault::SlowDisk { host, sync: self.ms(20, 1500), down },
-            10 => Fault::FailingDisk { host, down },
-            11 => Fault::WrongClock { host, by_ms: self.random.random_range(-5000..5000) },
-            12 => Fault::Transfer { to: host },
-            13 => Fault::PowerCut { kept: self.kept(), down },
+            8 => SimulatedFault::Weather { lost_percent: self.random.random_range(1..50), late: self.ms(1, 400), down },
+            9 => SimulatedFault::SlowDisk { host, sync: self.ms(20, 1500), down },
+            10 => SimulatedFault::FailingDisk { host, down },
+            11 => SimulatedFault::WrongClock { host, by_ms: self.random.random_range(-5000..5000) },
+            12 => SimulatedFault::Transfer { to: host },
+            13 => SimulatedFault::PowerCut { kept: self.kept(), down },
             14 | 15 => self.l1(host),
-            16 => Fault::L1Drops { percent: self.random.random_range(10..90), down },
-            _ => Fault::Reorg { depth: self.random.random_range(1..4) },
+            16 => SimulatedFault::L1Drops { percent: self.random.random_range(10..90), down },
+            _ => SimulatedFault::Reorg { depth: self.random.random_range(1..4) },
         }
     }
 
-    fn forgetting(&mut self, host: HostId) -> Fault {
+    fn forgetting(&mut self, host: HostId) -> SimulatedFault {
         let (by, down) = (self.ms(50, 4000), self.ms(20, 3000));
         let power = if self.coin() { Power::Stays } else { Power::Lost };
-        let kinds = if self.dishonest == Dishonest::Anybody { 5 } else { 4 };
+        let kinds = if self.dishonest == LossyDisks::Anybody { 5 } else { 4 };
         match self.random.random_range(0..kinds) {
-            0 | 1 => Fault::RolledBack { host, by, down, power },
+            0 | 1 => SimulatedFault::RolledBack { host, by, down, power },
             2 => {
                 let by = self.ms(0, 4000);
                 let paused = if self.coin() { Some(self.ms(0, 500)) } else { None };
-                Fault::Cloned { host, by, lives: down, paused }
+                SimulatedFault::Cloned { host, by, lives: down, paused }
             }
-            3 => Fault::Wiped { host, down, power },
-            _ => Fault::AllRolledBack { by, down },
+            3 => SimulatedFault::Wiped { host, down, power },
+            _ => SimulatedFault::AllRolledBack { by, down },
         }
     }
 
-    fn change(&mut self) -> Change {
+    fn change(&mut self) -> SimulatedMemberChange {
         let (replica, time) = (ReplicaId::new(self.host().0), self.ms(100, 2000));
         match self.random.random_range(0..3) {
-            0 => Change::Visit(time),
-            1 => Change::Replace(replica),
-            _ => Change::Rest(replica, time),
+            0 => SimulatedMemberChange::Visit(time),
+            1 => SimulatedMemberChange::Replace(replica),
+            _ => SimulatedMemberChange::Rest(replica, time),
         }
     }
 
-    fn l1(&mut self, host: HostId) -> Fault {
+    fn l1(&mut self, host: HostId) -> SimulatedFault {
         let (trouble, most_ms) = match self.random.random_range(0..4) {
-            0 => (Trouble::Gone, 3000),
-            1 => (Trouble::Lags(self.random.random_range(1..12)), 3000),
-            2 => (Trouble::AllFinal, 3000),
+            0 => (L1EndpointFault::Gone, 3000),
+            1 => (L1EndpointFault::Lags(self.random.random_range(1..12)), 3000),
+            2 => (L1EndpointFault::AllFinal, 3000),
             // Keep this fault short. If a nonce is reported as spent for long, the publisher reasonably concludes that someone
             // else spent it and gives it up.
-            _ => (Trouble::AllSpent, 2000),
+            _ => (L1EndpointFault::AllSpent, 2000),
         };
-        Fault::L1 { host, trouble, down: self.ms(20, most_ms) }
+        SimulatedFault::L1 { host, trouble, down: self.ms(20, most_ms) }
     }
 
-    fn crash(&mut self, host: HostId) -> Fault {
-        Fault::Crash { host, kept: self.kept(), down: self.ms(20, 3000) }
+    fn crash(&mut self, host: HostId) -> SimulatedFault {
+        SimulatedFault::Crash { host, kept: self.kept(), down: self.ms(20, 3000) }
     }
 
-    fn outage_of(&mut self, outage: Outage) -> Fault {
-        Fault::Cut { outage, down: self.ms(20, 3000) }
+    fn outage_of(&mut self, outage: Outage) -> SimulatedFault {
+        SimulatedFault::Cut { outage, down: self.ms(20, 3000) }
     }
 
     fn outage(&mut self) -> Outage {
@@ -209,11 +209,11 @@ impl Draw {
     }
 
     fn host(&mut self) -> HostId {
-        HostId(self.random.random_range(1..=HOSTS))
+        HostId(self.random.random_range(1..=HOST_COUNT))
     }
 
     fn other(&mut self, than: HostId) -> HostId {
-        HostId((than.0 + self.random.random_range(0..HOSTS - 1)) % HOSTS + 1)
+        HostId((than.0 + self.random.random_range(0..HOST_COUNT - 1)) % HOST_COUNT + 1)
     }
 
     fn kept(&mut self) -> usize {
@@ -237,32 +237,34 @@ impl Draw {
 mod tests {
     use super::*;
 
-    fn forgets(fault: &Fault) -> Option<HostId> {
+    fn forgets(fault: &SimulatedFault) -> Option<HostId> {
         match *fault {
-            Fault::RolledBack { host, .. } | Fault::Wiped { host, .. } | Fault::Cloned { host, .. } => Some(host),
-            Fault::AllRolledBack { .. } => Some(HostId(0)),
-            Fault::Kill { .. }
-            | Fault::Crash { .. }
-            | Fault::Pause { .. }
-            | Fault::Cut { .. }
-            | Fault::Weather { .. }
-            | Fault::SlowDisk { .. }
-            | Fault::FailingDisk { .. }
-            | Fault::WrongClock { .. }
-            | Fault::PowerCut { .. }
-            | Fault::Transfer { .. }
-            | Fault::L1 { .. }
-            | Fault::L1Drops { .. }
-            | Fault::Reorg { .. }
-            | Fault::Standstill { .. }
-            | Fault::Members(_) => None,
+            SimulatedFault::RolledBack { host, .. }
+            | SimulatedFault::Wiped { host, .. }
+            | SimulatedFault::Cloned { host, .. } => Some(host),
+            SimulatedFault::AllRolledBack { .. } => Some(HostId(0)),
+            SimulatedFault::Kill { .. }
+            | SimulatedFault::Crash { .. }
+            | SimulatedFault::Pause { .. }
+            | SimulatedFault::Cut { .. }
+            | SimulatedFault::Weather { .. }
+            | SimulatedFault::SlowDisk { .. }
+            | SimulatedFault::FailingDisk { .. }
+            | SimulatedFault::WrongClock { .. }
+            | SimulatedFault::PowerCut { .. }
+            | SimulatedFault::Transfer { .. }
+            | SimulatedFault::L1 { .. }
+            | SimulatedFault::L1Drops { .. }
+            | SimulatedFault::Reorg { .. }
+            | SimulatedFault::Standstill { .. }
+            | SimulatedFault::Members(_) => None,
         }
     }
 
     #[test]
     fn runs_with_one_forgetful_disk_and_with_more_are_drawn_and_none_where_disks_are_to_be_honest() {
         let forgetful = |seed, honest_disks| {
-            let plan = Plan::draw(seed, Switches { honest_disks });
+            let plan = SimulationPlan::generate(seed, SimulationOptions { honest_disks });
             plan.faults.iter().filter_map(|(_, fault)| forgets(fault)).collect::<std::collections::BTreeSet<_>>().len()
         };
         let counts: Vec<usize> = (0..200).map(|seed| forgetful(seed, false)).collect();

@@ -5,45 +5,45 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::simulation::{ProcessId, World};
+use ollin_consensus::simulation::{ProcessId, SimulatedWorld};
 use ollin_consensus::{
-    AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, CommandError, LogError, Outcome, PublisherState,
-    SigningLog,
+    AttemptContent, AttemptError, AttemptGrant, AttemptRefusal, AttemptRequest, CommandError, LogError, NonceOutcome,
+    PublisherState, SigningLog,
 };
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, Slot};
-use ollin_publisher::decide::{Action, Facts, decide};
-use ollin_publisher::fees::{AboveCap, FeeCaps, Market, next_fees};
-use ollin_publisher::follow::{Look, Standing, follow};
+use ollin_publisher::decide::{PublishAction, PublishFacts, decide};
+use ollin_publisher::fees::{AboveCap, FeeCaps, L1GasPrices, next_fees};
+use ollin_publisher::finality::{NonceObservation, NonceStatus, follow};
 
-use super::duties::{Site, pause};
+use super::duties::{ProcessContext, pause};
 use super::host::{L1_SLOT, schedule, slot_at, timestamp};
-use super::l1::{Head, PUBLISHER, transaction_hash};
+use super::l1::{PUBLISHER, SimulatedL1Head, transaction_hash};
 use super::network::world;
-use super::story::Event;
+use super::trace::SimulationEvent;
 
 /// The interval between iterations of the publisher's loop.
-const TICK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of loop iterations between calls to `settle`, which tracks mined attempts and advances the watermark.
-const LOOKS_PER_SETTLING: u64 = 5;
+const POLLS_PER_SETTLE: u64 = 5;
 /// The timeout of a log command, after which its outcome is unknown.
-const COMMAND: Duration = Duration::from_millis(400);
+const COMMAND_TIMEOUT: Duration = Duration::from_millis(400);
 /// The L1 time after which an attempt that has not been mined is replaced with higher fees.
-const STALL: Duration = Duration::from_millis(400);
+const STALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// The maximum number of attempts for one slot at one nonce.
 const MAX_ATTEMPTS: usize = 4;
 /// The number of polls that may find none of our receipts for a spent nonce before it is recorded as spent by someone else.
-const FOREIGN_AFTER_LOOKS: u32 = 30;
-const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
+const FOREIGN_SPEND_AFTER_POLLS: u32 = 30;
+const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 
 /// The simulated publisher of one process. It keeps no state that a new leader could not rebuild from the log.
-pub(super) struct Publisher {
-    site: Arc<Site>,
+pub(super) struct SimulatedPublisher {
+    site: Arc<ProcessContext>,
     log: SigningLog,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     sent_at: BTreeMap<(u64, u32), u64>,
     unresolved: u32,
-    looks: u64,
+    polls: u64,
     /// The slot up to which this process last had the log drop payloads.
     dropped: Option<Slot>,
     /// The slot to which this process last had the log raise the watermark.
@@ -52,7 +52,7 @@ pub(super) struct Publisher {
 
 /// An error from one iteration of the publisher's loop. The next iteration retries.
 #[derive(Debug, thiserror::Error)]
-enum StepError {
+enum SimulatedPublishError {
     #[error(transparent)]
     Attempt(#[from] AttemptError),
     #[error(transparent)]
@@ -65,29 +65,29 @@ enum StepError {
     L1Gone,
 }
 
-impl Publisher {
-    pub(super) fn new(site: Arc<Site>, log: SigningLog) -> Self {
-        Self { site, log, sent_at: BTreeMap::new(), unresolved: 0, looks: 0, dropped: None, raised: None }
+impl SimulatedPublisher {
+    pub(super) fn new(site: Arc<ProcessContext>, log: SigningLog) -> Self {
+        Self { site, log, sent_at: BTreeMap::new(), unresolved: 0, polls: 0, dropped: None, raised: None }
     }
 
     pub(super) async fn run(mut self) {
         loop {
-            pause(TICK).await;
+            pause(POLL_INTERVAL).await;
             if self.log.role().borrow().active_term().is_none() {
                 continue;
             }
             // Errors are ignored, because the next iteration retries.
             drop(self.publish().await);
-            self.looks += 1;
-            if self.looks.is_multiple_of(LOOKS_PER_SETTLING) {
+            self.polls += 1;
+            if self.polls.is_multiple_of(POLLS_PER_SETTLE) {
                 drop(self.settle().await);
             }
         }
     }
 
     /// Takes the next publishing action, if any, for the slot of the next L1 block.
-    async fn publish(&mut self) -> Result<(), StepError> {
-        let head = self.site.l1.head(self.site.host).ok_or(StepError::L1Gone)?;
+    async fn publish(&mut self) -> Result<(), SimulatedPublishError> {
+        let head = self.site.l1.head(self.site.host).ok_or(SimulatedPublishError::L1Gone)?;
         let now = self.site.clock.now(&world());
         let slot = slot_at((head.at + L1_SLOT).max(now));
         let Some(duty) = self.bundle(slot) else { return Ok(()) };
@@ -95,15 +95,15 @@ impl Publisher {
             return Ok(());
         }
         let state = self.log.publisher_state(PUBLISHER);
-        let count = self.site.l1.count(self.site.host).ok_or(StepError::L1Gone)?;
+        let count = self.site.l1.transaction_count(self.site.host).ok_or(SimulatedPublishError::L1Gone)?;
         let open = state.at_next_nonce();
         let newest = open.last();
         let schedule = schedule();
-        let facts = Facts {
+        let facts = PublishFacts {
             slot,
             open,
-            spent: state.is_spent(count),
-            behind_gap: state.is_behind_gap(count),
+            spent: state.has_spent_open_nonce(count),
+            behind_gap: state.has_nonce_gap(count),
             sent_at: newest.and_then(|attempt| self.sent_at.get(&(attempt.request.nonce, attempt.number))).copied(),
             outpriced: false,
             head_time: timestamp(head.at),
@@ -111,19 +111,19 @@ impl Publisher {
             slot_end: schedule.slot_end(slot),
             now: timestamp(now),
             l1_slot_duration: schedule.ethereum_slot_duration,
-            stall: u64::try_from(STALL.as_millis()).unwrap_or(u64::MAX),
+            stall: u64::try_from(STALL_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
             max_attempts: MAX_ATTEMPTS,
         };
         match (decide(&facts), newest) {
-            (Action::Wait | Action::SlotOver, _) | (Action::Send, None) => Ok(()),
-            (Action::Resolve, _) => self.resolve(&state).await,
-            (Action::CloseGap, _) => self.close_gap(&state, count).await,
-            (Action::Record, _) => {
+            (PublishAction::Wait | PublishAction::SlotOver, _) | (PublishAction::Send, None) => Ok(()),
+            (PublishAction::Resolve, _) => self.resolve(&state).await,
+            (PublishAction::CloseGap, _) => self.close_gap(&state, count).await,
+            (PublishAction::Record, _) => {
                 let grant = self.record(duty, state.next_nonce.unwrap_or(count), &state).await?;
                 self.send(head, grant);
                 Ok(())
             }
-            (Action::Send, Some(newest)) => {
+            (PublishAction::Send, Some(newest)) => {
                 let grant = self.log.reissue_attempt(PUBLISHER, newest.request.nonce, newest.number).await?;
                 self.send(head, grant);
                 Ok(())
@@ -135,7 +135,7 @@ impl Publisher {
         self.log.duties_in_slot(slot).into_iter().find(|duty| duty.kind == DutyKind::AttestationsAndSigners)
     }
 
-    async fn record(&self, duty: Duty, nonce: u64, state: &PublisherState) -> Result<AttemptGrant, StepError> {
+    async fn record(&self, duty: Duty, nonce: u64, state: &PublisherState) -> Result<AttemptGrant, SimulatedPublishError> {
         let earlier: Vec<_> = state.at_next_nonce().iter().map(|attempt| attempt.request.fees).collect();
         let request = AttemptRequest {
             slot: duty.slot,
@@ -149,7 +149,7 @@ impl Publisher {
     }
 
     /// Sends a recorded attempt to L1. It arrives after a random delay, so attempts may arrive in any order.
-    fn send(&mut self, head: Head, grant: AttemptGrant) {
+    fn send(&mut self, head: SimulatedL1Head, grant: AttemptGrant) {
         let attempt = *grant.attempt();
         let world = world();
         // The process may have been paused since the attempt was recorded. Never send a transaction for a slot that has ended.
@@ -157,51 +157,51 @@ impl Publisher {
             return;
         }
         self.sent_at.insert((attempt.request.nonce, attempt.number), timestamp(head.at));
-        self.site.tell(Event::Sent { host: self.site.host, attempt });
+        self.site.record(SimulationEvent::Sent { host: self.site.host, attempt });
         let l1 = self.site.l1.clone();
-        let way = Duration::from_micros(world.below(u64::try_from(l1.way().as_micros()).unwrap_or(u64::MAX)));
+        let way = Duration::from_micros(world.below(u64::try_from(l1.max_submission_delay().as_micros()).unwrap_or(u64::MAX)));
         drop(world.spawn_in(ProcessId::default(), async move {
             pause(way).await;
-            if let Some(world) = World::current() {
+            if let Some(world) = SimulatedWorld::current() {
                 l1.arrive(&world, attempt);
             }
         }));
     }
 
     /// Reopens a nonce that the log treats as spent although L1 reports it as unspent. L1 would otherwise mine no later nonce.
-    async fn close_gap(&self, state: &PublisherState, nonce: u64) -> Result<(), StepError> {
+    async fn close_gap(&self, state: &PublisherState, nonce: u64) -> Result<(), SimulatedPublishError> {
         let is_followed = state.mined.iter().any(|mined| mined.nonce == nonce);
         if !is_followed && self.site.l1.is_unspent_for_all(nonce) {
-            self.log.record_outcome(Outcome::Reorged { publisher: PUBLISHER, nonce }, deadline()).await?;
+            self.log.record_outcome(NonceOutcome::Reorged { publisher: PUBLISHER, nonce }, deadline()).await?;
         }
         Ok(())
     }
 
     /// Finds out which attempt was mined at a spent nonce, and records it.
-    async fn resolve(&mut self, state: &PublisherState) -> Result<(), StepError> {
+    async fn resolve(&mut self, state: &PublisherState) -> Result<(), SimulatedPublishError> {
         let Some((nonce, open)) = state.lowest_open() else { return Ok(()) };
         for attempt in open.iter().rev() {
             let tx_hash = transaction_hash(attempt);
             let Some(receipt) = self.site.l1.receipt(self.site.host, tx_hash) else { continue };
             self.unresolved = 0;
             let (l1_block, l1_block_hash) = (receipt.block, receipt.block_hash);
-            let mined = Outcome::Mined { publisher: PUBLISHER, nonce, tx_hash, l1_block, l1_block_hash };
+            let mined = NonceOutcome::Mined { publisher: PUBLISHER, nonce, tx_hash, l1_block, l1_block_hash };
             return Ok(self.log.record_outcome(mined, deadline()).await?);
         }
         self.unresolved += 1;
-        if self.unresolved >= FOREIGN_AFTER_LOOKS {
+        if self.unresolved >= FOREIGN_SPEND_AFTER_POLLS {
             self.unresolved = 0;
-            self.log.record_outcome(Outcome::ForeignSpend { publisher: PUBLISHER, nonce }, deadline()).await?;
+            self.log.record_outcome(NonceOutcome::ForeignSpend { publisher: PUBLISHER, nonce }, deadline()).await?;
         }
         Ok(())
     }
 
     /// Tracks mined attempts until they are final, and resolves open nonces that L1 has spent. Then drops the payloads of
     /// finalized slots and raises the watermark.
-    async fn settle(&mut self) -> Result<(), StepError> {
+    async fn settle(&mut self) -> Result<(), SimulatedPublishError> {
         let (l1, host) = (self.site.l1.clone(), self.site.host);
-        let count = l1.count(host).ok_or(StepError::L1Gone)?;
-        let finalized = l1.finalized(host).ok_or(StepError::L1Gone)?;
+        let count = l1.transaction_count(host).ok_or(SimulatedPublishError::L1Gone)?;
+        let finalized = l1.finalized(host).ok_or(SimulatedPublishError::L1Gone)?;
         let state = self.log.publisher_state(PUBLISHER);
         if state.lowest_open().is_some_and(|(nonce, _)| count > nonce) {
             self.resolve(&state).await?;
@@ -209,10 +209,11 @@ impl Publisher {
         for mined in &state.mined {
             let nonce = mined.nonce;
             let block = l1.receipt(host, mined.at.tx_hash).map(|receipt| receipt.block);
-            let outcome = match follow(mined, &Look { block, count, finalized: L1BlockNumber::new(finalized.number) }) {
-                Standing::Spent => continue,
-                Standing::Final => Outcome::Settled { publisher: PUBLISHER, nonce },
-                Standing::Gone => Outcome::Reorged { publisher: PUBLISHER, nonce },
+            let outcome = match follow(mined, &NonceObservation { block, count, finalized: L1BlockNumber::new(finalized.number) })
+            {
+                NonceStatus::Spent => continue,
+                NonceStatus::Final => NonceOutcome::Settled { publisher: PUBLISHER, nonce },
+                NonceStatus::Gone => NonceOutcome::Reorged { publisher: PUBLISHER, nonce },
             };
             self.log.record_outcome(outcome, deadline()).await?;
         }
@@ -234,5 +235,5 @@ impl Publisher {
 }
 
 fn deadline() -> Instant {
-    world().now() + COMMAND
+    world().now() + COMMAND_TIMEOUT
 }

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use ollin_consensus::Term;
 use ollin_guard::Duty;
-use ollin_lead::fitness::Class;
+use ollin_lead::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
-use super::story::{HostId, Story};
+use super::trace::{HostId, SimulationTrace};
 
 pub use committed_before::committed_before;
 pub use determinism::determinism;
@@ -35,7 +35,7 @@ pub use resume::resume;
 /// A violation that an oracle found in a simulated run, with the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum Finding {
+pub enum SimulationViolation {
     /// Two different roots were signed for one duty, which violates S1.
     #[error("S1: {duty} left as {first} from {first_host} at {first_at:?} and as {second} from {second_host} at {second_at:?}")]
     TwoRoots {
@@ -55,7 +55,7 @@ pub enum Finding {
     Forgotten { duty: Duty, root: SigningRoot, bound: Option<SigningRoot> },
     /// The floor, watermark or closed slot decreased, which violates S3.
     #[error("S3: the {line} falls from {before:?} at entry {earlier} to {after:?} at entry {later}")]
-    LineFell { line: &'static str, earlier: u64, before: Option<Slot>, later: u64, after: Option<Slot> },
+    SlotLimitDecreased { line: &'static str, earlier: u64, before: Option<Slot>, later: u64, after: Option<Slot> },
     /// One attempt was sent as two different transactions, which violates S4.
     #[error("S4: attempt {number} at nonce {nonce} left {first} as one transaction and {second} as another one")]
     TwoTransactions { nonce: u64, number: u32, first: HostId, second: HostId },
@@ -99,17 +99,17 @@ pub enum Finding {
     UnfitLeader { host: HostId, since: Duration, limit: Duration },
     /// A leader handed over to a replica whose fitness class was no better than its own, which violates the liveness property V3.
     #[error("V3: {host}, which is {own}, hands over at {at:?} to replica {to}, which is {class}")]
-    HandedDown { host: HostId, at: Duration, own: Class, to: ReplicaId, class: Class },
+    HandedDown { host: HostId, at: Duration, own: FitnessClass, to: ReplicaId, class: FitnessClass },
     /// There were more fitness-based hand-overs than the leader policy allows, which violates the liveness property V3.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
-    ToAndFro { count: usize },
+    LeadershipFlapped { count: usize },
     /// The simulation itself stopped making progress.
     #[error("the run is stuck at {at:?}: {reason}")]
     Livelock { at: Duration, reason: String },
 }
 
 /// Runs every oracle on the event trace of a simulated run and returns all violations.
-pub fn judge_story(story: &Story) -> Vec<Finding> {
+pub fn judge_trace(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let oracles =
         [one_root, committed_before, no_forgetting, one_live_attempt, determinism, no_amnesia, resume, no_stuck_duty, fit_leader];
     oracles.iter().flat_map(|oracle| oracle(story)).collect()

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::run::*;
 
-fn written(run: &Run) -> TempDir {
+fn written(run: &DoctoredRun) -> TempDir {
     let directory = TempDir::new().expect("a temporary directory");
     fs::create_dir(directory.path().join("outlets")).expect("a writable directory");
     for (position, (name, _)) in run.files.iter().enumerate() {
@@ -26,7 +26,7 @@ fn chaos_judge(directory: &Path, more: &[&str]) -> Output {
 
 #[test]
 fn the_binary_ends_with_0_on_a_clean_run_and_with_1_on_a_violation() {
-    let clean = written(&Run::clean());
+    let clean = written(&DoctoredRun::clean());
     let judged_with = |wakes: &str| {
         let file = clean.path().join("wakes.json");
         fs::write(&file, wakes).unwrap();
@@ -34,7 +34,7 @@ fn the_binary_ends_with_0_on_a_clean_run_and_with_1_on_a_violation() {
     };
     let output = judged_with(r#"[{"replica": 1, "woke_at_ms": 150, "until_ms": 400}]"#);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let twice = written(&Run::clean().with(2, signature(2, 250, "attestation", B256::repeat_byte(9))));
+    let twice = written(&DoctoredRun::clean().with(2, signature(2, 250, "attestation", B256::repeat_byte(9))));
     let output = chaos_judge(twice.path(), &[]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains("S1: attestation of 0x"), "{output:?}");
@@ -48,18 +48,18 @@ fn the_binary_ends_with_0_on_a_clean_run_and_with_1_on_a_violation() {
 
 #[test]
 fn evidence_that_cannot_be_read_is_no_clean_run() {
-    let empty = written(&Run { files: vec![], ..Run::clean() });
+    let empty = written(&DoctoredRun { files: vec![], ..DoctoredRun::clean() });
     assert_eq!(chaos_judge(empty.path(), &[]).status.code(), Some(2), "nothing recorded");
 
-    let garbled = written(&Run::clean());
+    let garbled = written(&DoctoredRun::clean());
     fs::write(garbled.path().join("outlets/replica-3.jsonl"), "{\"outlet\":\n").unwrap();
     assert_eq!(chaos_judge(garbled.path(), &[]).status.code(), Some(2), "a torn line in the middle");
 
-    let nested = written(&Run::clean());
+    let nested = written(&DoctoredRun::clean());
     fs::create_dir(nested.path().join("outlets/more")).unwrap();
     assert_eq!(chaos_judge(nested.path(), &[]).status.code(), Some(2), "records may hide in a directory");
 
-    let factless = written(&Run::clean());
+    let factless = written(&DoctoredRun::clean());
     fs::write(factless.path().join("chain.json"), "{}").unwrap();
     assert_eq!(chaos_judge(factless.path(), &[]).status.code(), Some(2), "no chain facts");
 }

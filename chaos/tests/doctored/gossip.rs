@@ -7,7 +7,7 @@ use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::ReplicaId;
 use serde_json::{Value, json};
 
-use crate::run::{Run, SLOT, attestation_root, signature};
+use crate::run::{DoctoredRun, SLOT, attestation_root, signature};
 
 const OTHER_ROOT: B256 = B256::repeat_byte(0x99);
 
@@ -19,8 +19,8 @@ fn gossip(replica: u64, time_ms: u64, root: B256) -> Value {
 
 /// Returns the valid baseline run with one more line, in which the follower gossips an attestation of `root` at `time_ms`. The
 /// leader's keystore released its attestation at 120 ms.
-fn with_follower(time_ms: u64, root: B256) -> Run {
-    let mut run = Run::clean();
+fn with_follower(time_ms: u64, root: B256) -> DoctoredRun {
+    let mut run = DoctoredRun::clean();
     run.files.insert(0, ("follower.jsonl", vec![gossip(3, time_ms, root)]));
     run
 }
@@ -56,7 +56,7 @@ fn gossip_of_other_signature_bytes_is_found_even_if_the_signer_varies() {
 fn the_records_of_followers_alone_are_judged_for_one_root() {
     let roots_violated = |second_root| {
         let files = vec![("a", vec![gossip(2, 300, attestation_root())]), ("b", vec![gossip(3, 300, second_root)])];
-        one_root(&Run { files, ..Run::clean() }.read().unwrap(), SignerKind::Deterministic)
+        one_root(&DoctoredRun { files, ..DoctoredRun::clean() }.read().unwrap(), SignerKind::Deterministic)
     };
     assert_eq!(roots_violated(attestation_root()), []);
     assert!(matches!(roots_violated(OTHER_ROOT)[..], [Violation::TwoRoots { .. }]));

@@ -4,7 +4,7 @@
 //! last two signatures, resends the same transaction, and then sends a replacement with higher fees. The replacement is mined.
 
 use alloy_primitives::{Address, B256, eip191_hash_message};
-use ollin_chaos::{ChainFact, History, Judgement, ReadError, SignerKind, Wake, judge};
+use ollin_chaos::{ChainFact, EvidenceReadError, Judgement, OutletHistory, SignerKind, Wake, judge};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
 use serde_json::{Value, json};
 
@@ -19,14 +19,14 @@ pub(crate) const BUMP: B256 = B256::repeat_byte(0xe1);
 
 /// The evidence of a test run: its outlet records, its checkpoints on L1, its pauses and the kind of signer.
 #[derive(Clone)]
-pub(crate) struct Run {
+pub(crate) struct DoctoredRun {
     pub(crate) files: Vec<(&'static str, Vec<Value>)>,
     pub(crate) facts: Vec<ChainFact>,
     pub(crate) wakes: Vec<Wake>,
     pub(crate) signer: SignerKind,
 }
 
-impl Run {
+impl DoctoredRun {
     pub(crate) fn clean() -> Self {
         let first = vec![
             signature(1, 100, "block_proposal", B256::repeat_byte(1)),
@@ -72,8 +72,8 @@ impl Run {
         self.files[file].1.iter().map(|line| format!("{line}\n")).collect()
     }
 
-    pub(crate) fn read(&self) -> Result<History, ReadError> {
-        let mut history = History::default();
+    pub(crate) fn read(&self) -> Result<OutletHistory, EvidenceReadError> {
+        let mut history = OutletHistory::default();
         for (position, (name, _)) in self.files.iter().enumerate() {
             history.add_record(name, self.text_of(position).as_bytes())?;
         }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use ollin_chaos::model::{Script, ScriptError, Switch};
+use ollin_chaos::model::{Counterexample, CounterexampleParseError, RuleExperiment};
 
 /// Returns the contents of the files in the subdirectory `place` of `chaos/histories`, keyed by file name without extension.
 pub(crate) fn files(place: &str) -> BTreeMap<String, String> {
@@ -18,7 +18,7 @@ pub(crate) fn files(place: &str) -> BTreeMap<String, String> {
 }
 
 /// Parses the counterexample files in the subdirectory `place` of `chaos/histories`, keyed by file name without extension.
-pub(crate) fn kept<T: FromStr<Err = ScriptError>>(place: &str) -> BTreeMap<String, T> {
+pub(crate) fn kept<T: FromStr<Err = CounterexampleParseError>>(place: &str) -> BTreeMap<String, T> {
     let parse = |(name, text): (String, String)| {
         let script = text.parse().unwrap_or_else(|error| panic!("{name}: {error}"));
         (name, script)
@@ -28,8 +28,8 @@ pub(crate) fn kept<T: FromStr<Err = ScriptError>>(place: &str) -> BTreeMap<Strin
 
 #[test]
 fn every_switch_that_breaks_something_has_its_history() {
-    let histories = kept::<Script>("");
-    for switch in Switch::ALL {
+    let histories = kept::<Counterexample>("");
+    for switch in RuleExperiment::ALL {
         let history = histories.get(&switch.name()).map(|script| (script.without.as_slice(), script.violates));
         assert_eq!(history, switch.violates.map(|violates| (switch.rules, violates)), "{}", switch.name());
     }
@@ -37,13 +37,13 @@ fn every_switch_that_breaks_something_has_its_history() {
 
 #[test]
 fn a_history_violates_its_property_without_its_rules_and_is_not_possible_with_any_of_them() {
-    let histories = kept::<Script>("");
+    let histories = kept::<Counterexample>("");
     assert!(!histories.is_empty());
     for (name, script) in histories {
-        assert_eq!(script.play(&script.without), Ok(true), "{name}");
+        assert_eq!(script.replay(&script.without), Ok(true), "{name}");
         for kept in &script.without {
             let others: Vec<_> = script.without.iter().copied().filter(|rule| rule != kept).collect();
-            let played = script.play(&others);
+            let played = script.replay(&others);
             assert_ne!(played, Ok(true), "{name}: {kept} does not prevent it");
             println!(
                 "{name}: with {kept}: {}",
@@ -55,16 +55,16 @@ fn a_history_violates_its_property_without_its_rules_and_is_not_possible_with_an
 
 #[test]
 fn a_history_is_written_as_it_is_read() {
-    for (name, script) in kept::<Script>("") {
+    for (name, script) in kept::<Counterexample>("") {
         assert_eq!(script.to_string().parse(), Ok(script), "{name}");
     }
 }
 
 #[test]
 fn a_file_that_is_no_history_is_refused() {
-    let read = |text: &str| text.parse::<Script>().unwrap_err();
-    assert_eq!(read("violates: S1 one root\n"), ScriptError::Missing("world: ..."));
-    assert_eq!(read("world: quiet\n"), ScriptError::Missing("violates: ..."));
+    let read = |text: &str| text.parse::<Counterexample>().unwrap_err();
+    assert_eq!(read("violates: S1 one root\n"), CounterexampleParseError::Missing("world: ..."));
+    assert_eq!(read("world: quiet\n"), CounterexampleParseError::Missing("violates: ..."));
     for (line, fault) in [
         ("world: loud", "no world is called \"loud\""),
         ("without: r99", "no rule is called \"r99\""),

@@ -1,8 +1,8 @@
 //! Runs hand-written scripts against the production state machine. Each script line gives a command and the expected response.
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::command::{Command, Envelope, Origin, Reply};
-use ollin_consensus::simulation::LoneState;
+use ollin_consensus::command::{Command, CommandEnvelope, ProposalId, StateMachineReply};
+use ollin_consensus::simulation::StandaloneState;
 use ollin_consensus::{Duty, DutyKind, Incarnation, RaftId, Refusal, RulesVersion, Sighting};
 use ollin_guard::{Binding, Claim, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_protocol::signature::Signature;
@@ -20,7 +20,7 @@ const SIGNATURES: [(&str, B256); 2] = [("S1", B256::repeat_byte(0x31)), ("S2", B
 fn the_state_machine_answers_as_the_histories_say() {
     let mut differing = Vec::new();
     for (name, text) in files("state") {
-        let mut replica = LoneState::default();
+        let mut replica = StandaloneState::default();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (asked, expected) = line.split_once(" -> ").unwrap_or_else(|| panic!("{name}: no answer in {line:?}"));
             let answered = if let Some(duty) = question(asked) {
@@ -31,7 +31,7 @@ fn the_state_machine_answers_as_the_histories_say() {
                 let command = command(asked).unwrap_or_else(|| panic!("{name}: {asked:?} is no command"));
                 replica.apply(command).map_or_else(|error| format!("stops: {error}"), answer)
             };
-            let answered = told(answered);
+            let answered = with_script_names(answered);
             if answered != expected {
                 differing.push(format!("{name}: {asked} -> {answered}"));
             }
@@ -97,15 +97,23 @@ fn command(text: &str) -> Option<Vec<u8>> {
         ["watermark", number] => Command::Guard(GuardCommand::RaiseWatermark { slot: slot(number)? }),
         _ => return None,
     };
-    Some(Envelope { origin: Origin { process: Incarnation { raft_id: RaftId::new(1), boot: 1 }, sequence: 1 }, command }.encode())
+    Some(
+        CommandEnvelope {
+            origin: ProposalId { process: Incarnation { raft_id: RaftId::new(1), boot: 1 }, sequence: 1 },
+            command,
+        }
+        .encode(),
+    )
 }
 
-fn answer(reply: Option<Reply>) -> String {
+fn answer(reply: Option<StateMachineReply>) -> String {
     match reply {
-        Some(Reply::Guard(GuardReply::Done)) => "done".to_owned(),
-        Some(Reply::Guard(GuardReply::Rejected(rejection))) => format!("rejected: {rejection}"),
-        Some(Reply::Guard(GuardReply::Verdicts(verdicts))) => verdicts.iter().map(verdict).collect::<Vec<_>>().join(", "),
-        Some(Reply::Upgraded(version)) => format!("version {version}"),
+        Some(StateMachineReply::Guard(GuardReply::Done)) => "done".to_owned(),
+        Some(StateMachineReply::Guard(GuardReply::Rejected(rejection))) => format!("rejected: {rejection}"),
+        Some(StateMachineReply::Guard(GuardReply::Verdicts(verdicts))) => {
+            verdicts.iter().map(verdict).collect::<Vec<_>>().join(", ")
+        }
+        Some(StateMachineReply::Upgraded(version)) => format!("version {version}"),
         reply => format!("{reply:?}"),
     }
 }
@@ -122,7 +130,7 @@ fn verdict(verdict: &Verdict) -> String {
 }
 
 /// Replaces the addresses, roots and signatures in a response with the names that the scripts use.
-fn told(answer: String) -> String {
+fn with_script_names(answer: String) -> String {
     let attesters = ATTESTERS.iter().map(|(name, address)| (name, address.to_string()));
     let signatures = SIGNATURES.iter().map(|(name, r)| (name, r.to_string()));
     let names = attesters.chain(ROOTS.iter().map(|(name, root)| (name, root.to_string()))).chain(signatures);

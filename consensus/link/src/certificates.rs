@@ -94,7 +94,7 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     write(&out.join("ca-key.pem"), SECRET, &ca_key.serialize_pem())?;
     write(&out.join(CA), PUBLIC, &ca)?;
     write(&out.join(CLUSTER), PUBLIC, &json(&cluster))?;
-    hand_out(out, &cluster, &ca, leaves)?;
+    write_replica_directories(out, &cluster, &ca, leaves)?;
     Ok(cluster)
 }
 
@@ -108,7 +108,7 @@ pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
     let authority = authority()?;
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
-    hand_out(out, &cluster, &ca, leaves)?;
+    write_replica_directories(out, &cluster, &ca, leaves)?;
     let (path, fresh) = (out.join(CLUSTER), out.join("cluster.json.new"));
     write(&fresh, PUBLIC, &json(&cluster))?;
     fs::rename(&fresh, &path).map_err(|source| CertificatesError::Write { path, source })?;
@@ -137,14 +137,14 @@ pub fn for_ports(out: &Path, replica: &ReplicaAddress, names: &[String]) -> Resu
 }
 
 /// A replica's number, certificate and private key, the last two in PEM format.
-type Leaf = (ReplicaId, String, String);
+type IssuedCertificate = (ReplicaId, String, String);
 
 /// Adds replicas to the cluster file and signs their certificates.
 fn issue(
     cluster: &mut ClusterFile,
     replicas: &[NewReplica],
     issuer: &Issuer<'_, &KeyPair>,
-) -> Result<Vec<Leaf>, CertificatesError> {
+) -> Result<Vec<IssuedCertificate>, CertificatesError> {
     let mut leaves = Vec::new();
     for new in replicas {
         new.check()?;
@@ -159,7 +159,12 @@ fn issue(
     Ok(leaves)
 }
 
-fn hand_out(out: &Path, cluster: &ClusterFile, ca: &str, leaves: Vec<Leaf>) -> Result<(), CertificatesError> {
+fn write_replica_directories(
+    out: &Path,
+    cluster: &ClusterFile,
+    ca: &str,
+    leaves: Vec<IssuedCertificate>,
+) -> Result<(), CertificatesError> {
     for (replica, certificate, key) in leaves {
         let directory = out.join(format!("replica-{replica}"));
         if directory.exists() {

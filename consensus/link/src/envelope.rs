@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 /// A service's message, with the cluster and the service that it is addressed to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Envelope {
+pub struct ServiceEnvelope {
     /// The sender's cluster id. The certificate alone does not identify the cluster, because a certificate can outlive the
     /// cluster that it was made for.
     pub cluster: [u8; 16],
@@ -14,7 +14,7 @@ pub struct Envelope {
     pub message: Bytes,
 }
 
-impl Envelope {
+impl ServiceEnvelope {
     /// Encodes the envelope for sending.
     pub fn encode(&self) -> Bytes {
         [&self.cluster[..], &[self.service], &self.message].concat().into()

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::ReplicaId;
 
-use crate::{ClusterFile, Envelope, MemberKind, ReplicaAddress};
+use crate::{ClusterFile, MemberKind, ReplicaAddress, ServiceEnvelope};
 
 #[test]
 fn a_cluster_file_that_is_accepted_has_distinct_members() {
@@ -17,7 +17,7 @@ fn a_cluster_file_that_is_accepted_has_distinct_members() {
     let file =
         ClusterFile { cluster_id: "00112233445566778899aabbccddeeff".to_owned(), replicas: (1..=3).map(replica).collect() };
     let seeds = [serde_json::to_vec(&file).unwrap(), serde_json::to_vec_pretty(&file).unwrap()];
-    Fuzz::new("cluster-file").seeds(seeds).words(&["\"kind\":\"witness\"", "\"id\":", "\"replicas\":["]).run(|bytes| {
+    Fuzz::new("cluster-file").seeds(seeds).dictionary(&["\"kind\":\"witness\"", "\"id\":", "\"replicas\":["]).run(|bytes| {
         let Ok(file) = ClusterFile::parse(bytes, String::new()) else { return };
         assert_eq!(ClusterFile::parse(&serde_json::to_vec(&file).unwrap(), String::new()).unwrap(), file);
         assert_eq!(file.members().unwrap().len(), file.replicas.len());
@@ -27,7 +27,7 @@ fn a_cluster_file_that_is_accepted_has_distinct_members() {
 #[test]
 fn an_envelope_is_read_as_it_is_written() {
     Fuzz::new("envelope").seeds([vec![7; 17], vec![1; 40]]).run(|bytes| {
-        let read = Envelope::decode(&Bytes::copy_from_slice(bytes));
+        let read = ServiceEnvelope::decode(&Bytes::copy_from_slice(bytes));
         assert_eq!(read.map(|envelope| envelope.encode()).as_deref(), Some(bytes).filter(|bytes| bytes.len() > 16));
     });
 }

@@ -7,14 +7,14 @@
 //!
 //! A service's request travels as follows:
 //!
-//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in an [`Envelope`] and addresses it to a
-//!    [`Member`] as an [`Outgoing`].
+//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in an [`ServiceEnvelope`] and addresses it to a
+//!    [`Member`] as an [`WireRequest`].
 //! 2. A [`Wire`] carries it to that member. The real implementation is [`TlsWire`], which uses HTTP/2 over mutual TLS with one
 //!    connection for each [`Lane`]. It accepts only the member's pinned certificate (safety rule R24).
 //! 3. The receiver's wire checks with its [`Handler`] that the sender's certificate is a member's, and only then reads the body
 //!    and passes it to the handler.
-//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a [`Question`].
-//! 5. The receiving crate replies to the [`Question`], and the reply returns as the result of [`Wire::carry`].
+//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a [`ServiceRequest`].
+//! 5. The receiving crate replies to the [`ServiceRequest`], and the reply returns as the result of [`Wire::carry`].
 //!
 //! A frame of the signing log takes steps 2 and 3 too, and is then served by [`Handler::answer`].
 
@@ -30,9 +30,9 @@ mod tls_wire;
 mod wire;
 
 pub use cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
-pub use envelope::Envelope;
+pub use envelope::ServiceEnvelope;
 pub use member::{Member, MemberKind, is_address};
-pub use service::{Audience, Question, Service, Services};
+pub use service::{Audience, Service, ServiceRequest, Services};
 pub use tls::{Fingerprint, TlsError, TlsIdentity, server_name};
 pub use tls_wire::TlsWire;
-pub use wire::{Handler, Lane, MAX_ENVELOPE_BYTES, Outgoing, Route, Serving, Wire, WireError, way_time};
+pub use wire::{Handler, Lane, MAX_ENVELOPE_BYTES, ServeFuture, Wire, WireError, WireRequest, WireRoute, transfer_timeout};

@@ -37,7 +37,7 @@ pub enum Audience {
 
 /// A request from another replica to a service, with a channel for the response. Dropping it refuses the request.
 #[derive(Debug)]
-pub struct Question {
+pub struct ServiceRequest {
     /// The sending replica, as identified by its certificate.
     pub from: ReplicaId,
     /// The encoded request.
@@ -52,7 +52,7 @@ pub struct Services(Arc<Mutex<BTreeMap<u8, Inbox>>>);
 
 struct Inbox {
     audience: Audience,
-    questions: mpsc::Sender<Question>,
+    questions: mpsc::Sender<ServiceRequest>,
 }
 
 impl Service {
@@ -73,7 +73,7 @@ impl Service {
 impl Services {
     /// Registers a service and returns the receiver for its requests. Any earlier receiver for the same service gets no further
     /// requests.
-    pub fn open(&self, service: Service) -> mpsc::Receiver<Question> {
+    pub fn open(&self, service: Service) -> mpsc::Receiver<ServiceRequest> {
         let (questions, opened) = mpsc::channel(service.queue);
         self.0.lock().insert(service.number, Inbox { audience: service.audience, questions });
         opened
@@ -84,7 +84,7 @@ impl Services {
     pub async fn deliver(&self, from: &Member, service: u8, bytes: Bytes) -> Option<Bytes> {
         let (reply, answer) = oneshot::channel();
         let may_ask = |inbox: &&Inbox| inbox.audience == Audience::Members || from.kind == MemberKind::Full;
-        self.0.lock().get(&service).filter(may_ask)?.questions.try_send(Question { from: from.name, bytes, reply }).ok()?;
+        self.0.lock().get(&service).filter(may_ask)?.questions.try_send(ServiceRequest { from: from.name, bytes, reply }).ok()?;
         answer.await.ok()
     }
 }

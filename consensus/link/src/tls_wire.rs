@@ -15,7 +15,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::tls::{Fingerprint, TlsError, TlsIdentity};
-use crate::wire::{Handler, Outgoing, Serving, Wire, WireError};
+use crate::wire::{Handler, ServeFuture, Wire, WireError, WireRequest};
 use dialer::Dialer;
 
 const WINDOW_BYTES: u32 = 4 << 20;
@@ -44,14 +44,14 @@ impl Wire for TlsWire {
         self.fingerprint
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         Box::pin(self.dialer.carry(outgoing))
     }
 
-    fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>> {
         Box::pin(async move {
             let listener = TcpListener::bind(self.listen).await?;
-            let serving: Serving = Box::pin(listener::serve(listener, self.acceptor.clone(), handler, stop));
+            let serving: ServeFuture = Box::pin(listener::serve(listener, self.acceptor.clone(), handler, stop));
             Ok(serving)
         })
     }

@@ -19,17 +19,17 @@ pub(crate) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
 /// The maximum size in bytes of an envelope that carries a request. The response may be as large as a frame.
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;
 /// The lowest network throughput that the timeouts allow for, in bytes per second.
-const LEAST_BYTES_PER_SECOND: usize = 128 << 10;
+const MIN_BYTES_PER_SECOND: usize = 128 << 10;
 /// The minimum timeout for a transfer. openraft gives an append only one heartbeat interval, which is too short for a slow sync
 /// at the receiver or for several MiB over a slow network. Heartbeats use a separate connection, so the longer timeout does not
 /// delay them.
-const LEAST_TIME: Duration = Duration::from_secs(2);
+const MIN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the timeout for transferring `bytes` bytes to another replica. A shorter timeout would only cause the same data to be
 /// sent again.
-pub fn way_time(bytes: usize) -> Duration {
-    let carried = u64::try_from(bytes / LEAST_BYTES_PER_SECOND).unwrap_or(u64::MAX);
-    LEAST_TIME.saturating_add(Duration::from_secs(carried))
+pub fn transfer_timeout(bytes: usize) -> Duration {
+    let carried = u64::try_from(bytes / MIN_BYTES_PER_SECOND).unwrap_or(u64::MAX);
+    MIN_TRANSFER_TIMEOUT.saturating_add(Duration::from_secs(carried))
 }
 
 /// A class of traffic between replicas. Each lane has its own connection, so that one class cannot delay another.
@@ -49,7 +49,7 @@ pub enum Lane {
 
 /// The kind of a request's body, which selects its size limit and its handler method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Route {
+pub enum WireRoute {
     /// The body is an encoded frame of the signing log.
     Frame,
     /// The body is an encoded frame that carries a snapshot, which has a higher size limit.
@@ -63,7 +63,7 @@ pub enum Route {
 
 /// An encoded request with the member that it is addressed to.
 #[derive(Clone, Debug)]
-pub struct Outgoing {
+pub struct WireRequest {
     /// The member's replica number, which must match the name in its certificate.
     pub name: ReplicaId,
     /// The member's address, as `host:port`.
@@ -74,7 +74,7 @@ pub struct Outgoing {
     /// The lane whose pooled connection is used, or `None` to open a connection for this request alone.
     pub lane: Option<Lane>,
     /// The kind of body in `frame`.
-    pub route: Route,
+    pub route: WireRoute,
     /// The encoded request body.
     pub frame: Bytes,
 }
@@ -92,7 +92,7 @@ pub enum WireError {
 }
 
 /// A future that serves incoming requests until it is stopped.
-pub type Serving = BoxFuture<'static, ()>;
+pub type ServeFuture = BoxFuture<'static, ()>;
 
 /// A transport that carries requests between this replica and the others. The caller is responsible for timeouts. It may drop the
 /// future from [`Wire::carry`] at any time, and the request may still arrive.
@@ -101,11 +101,11 @@ pub trait Wire: Send + Sync + 'static {
     fn fingerprint(&self) -> Fingerprint;
 
     /// Sends a request to a member and returns the response.
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>>;
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>>;
 
     /// Binds this replica's listening address and returns a future that serves it until `stop` is cancelled. Each request is
     /// passed to `handler` with the fingerprint of its sender's authenticated certificate.
-    fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>>;
+    fn listen(&self, handler: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>>;
 }
 
 /// The server side of a `Wire`, which responds to incoming requests. In each method, `sender` is the fingerprint of the peer's

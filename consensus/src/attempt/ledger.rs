@@ -28,30 +28,30 @@ pub const MAX_ATTEMPTS: usize = 64;
 /// The record of all L1 transaction attempts that may still matter, by publisher and nonce.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AttemptLedger {
-    publishers: BTreeMap<Address, Publisher>,
+    publishers: BTreeMap<Address, PublisherRecord>,
 }
 
 /// The ledger's record of one publisher. It is kept after all entries in `nonces` are removed, because it still determines the
 /// next nonce.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Publisher {
+struct PublisherRecord {
     /// The first nonce that was never used.
     unused: u64,
     /// The newest slot an attempt was recorded for.
     newest_slot: Slot,
-    nonces: BTreeMap<u64, Nonce>,
+    nonces: BTreeMap<u64, NonceRecord>,
 }
 
 /// The attempts recorded at one nonce, and the nonce's status on L1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Nonce {
+struct NonceRecord {
     attempts: Vec<RecordedAttempt>,
-    fate: Fate,
+    fate: SpendStatus,
 }
 
 /// The status of a publisher's nonce on L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-enum Fate {
+enum SpendStatus {
     /// The nonce is not known to be spent.
     #[default]
     Open,
@@ -85,7 +85,7 @@ impl AttemptLedger {
             {
                 return Ok(newest.number);
             }
-            publisher.check_room(request.nonce)?;
+            publisher.check_capacity(request.nonce)?;
         } else if self.publishers.len() >= MAX_PUBLISHERS {
             return Err(full("publishers", self.publishers.len(), MAX_PUBLISHERS));
         }
@@ -96,7 +96,7 @@ impl AttemptLedger {
         let held_blobs = earlier.iter().any(|attempt| attempt.holds_blobs) && !planted(Fault::BlobsDropped);
         let holds_blobs = root.is_some() || held_blobs;
 
-        let publisher = self.publishers.entry(request.publisher).or_insert(Publisher {
+        let publisher = self.publishers.entry(request.publisher).or_insert(PublisherRecord {
             unused,
             newest_slot: request.slot,
             nonces: BTreeMap::new(),
@@ -105,7 +105,7 @@ impl AttemptLedger {
         publisher.newest_slot = request.slot;
         let nonce = publisher.nonces.entry(request.nonce).or_default();
         nonce.attempts.push(RecordedAttempt { number, request: *request, holds_blobs, root });
-        publisher.forget();
+        publisher.prune_final_nonces();
         Ok(number)
     }
 
@@ -116,7 +116,7 @@ impl AttemptLedger {
         };
         let open = publisher.open().flat_map(|(_, nonce)| nonce.attempts.iter().copied()).collect();
         let mined = publisher.nonces.iter().filter_map(|(nonce, entry)| {
-            let Fate::Mined(at) = entry.fate else { return None };
+            let SpendStatus::Mined(at) = entry.fate else { return None };
             Some(MinedNonce { nonce: *nonce, at, attempts: entry.attempts.clone() })
         });
         PublisherState { next_nonce: Some(publisher.next()), open, mined: mined.collect() }
@@ -126,7 +126,7 @@ impl AttemptLedger {
     /// be spent.
     pub fn open_attempt(&self, publisher: Address, nonce: u64, number: u32) -> Option<&RecordedAttempt> {
         let entry = self.publishers.get(&publisher)?.nonces.get(&nonce)?;
-        if entry.fate != Fate::Open {
+        if entry.fate != SpendStatus::Open {
             return None;
         }
         entry.attempts.get(usize::try_from(number).ok()?)
@@ -137,17 +137,17 @@ impl AttemptLedger {
         self.publishers.keys().copied()
     }
 
-    pub(super) fn mine(&mut self, publisher: Address, nonce: u64, at: MinedAt) -> Result<(), AttemptRefusal> {
+    pub(super) fn mark_mined(&mut self, publisher: Address, nonce: u64, at: MinedAt) -> Result<(), AttemptRefusal> {
         let unknown = AttemptRefusal::Unknown { publisher, nonce };
         let known = self.publishers.get_mut(&publisher).ok_or(unknown.clone())?;
         let entry = known.nonces.get_mut(&nonce).filter(|entry| !entry.attempts.is_empty()).ok_or(unknown)?;
-        if entry.fate != Fate::Closed {
-            entry.fate = Fate::Mined(at);
+        if entry.fate != SpendStatus::Closed {
+            entry.fate = SpendStatus::Mined(at);
         }
         if planted(Fault::OutcomeTakenAsFinal) {
             known.nonces.remove(&nonce);
         }
-        known.forget();
+        known.prune_final_nonces();
         Ok(())
     }
 
@@ -155,12 +155,12 @@ impl AttemptLedger {
         let unknown = AttemptRefusal::Unknown { publisher, nonce };
         let known = self.publishers.get_mut(&publisher).filter(|known| nonce < known.unused).ok_or(unknown)?;
         if let Some(entry) = known.nonces.get_mut(&nonce) {
-            if entry.fate == Fate::Open {
+            if entry.fate == SpendStatus::Open {
                 return Err(AttemptRefusal::NotMined { publisher, nonce });
             }
-            entry.fate = Fate::Closed;
+            entry.fate = SpendStatus::Closed;
         }
-        known.forget();
+        known.prune_final_nonces();
         Ok(())
     }
 
@@ -171,14 +171,14 @@ impl AttemptLedger {
             if !known.is_remembered(nonce) {
                 return Err(unknown);
             }
-            known.check_room(nonce)?;
+            known.check_capacity(nonce)?;
         }
         // A nonce that only a foreign transaction has used has no entry yet, so one is created.
-        known.nonces.entry(nonce).or_default().fate = Fate::Open;
+        known.nonces.entry(nonce).or_default().fate = SpendStatus::Open;
         Ok(())
     }
 
-    pub(super) fn abandon(&mut self, publisher: Address, nonce: u64) -> Result<(), AttemptRefusal> {
+    pub(super) fn mark_foreign_spend(&mut self, publisher: Address, nonce: u64) -> Result<(), AttemptRefusal> {
         let unknown = AttemptRefusal::Unknown { publisher, nonce };
         let known = self.publishers.get_mut(&publisher).ok_or(unknown.clone())?;
         let unused = nonce.checked_add(1).ok_or(unknown)?;
@@ -186,11 +186,11 @@ impl AttemptLedger {
             known
                 .nonces
                 .range_mut(..=nonce)
-                .filter(|(_, entry)| entry.fate == Fate::Open)
-                .for_each(|(_, entry)| entry.fate = Fate::Closed);
+                .filter(|(_, entry)| entry.fate == SpendStatus::Open)
+                .for_each(|(_, entry)| entry.fate = SpendStatus::Closed);
         }
         known.unused = known.unused.max(unused);
-        known.forget();
+        known.prune_final_nonces();
         Ok(())
     }
 
@@ -200,9 +200,9 @@ impl AttemptLedger {
     }
 }
 
-impl Publisher {
-    fn open(&self) -> impl Iterator<Item = (&u64, &Nonce)> {
-        self.nonces.iter().filter(|(_, nonce)| nonce.fate == Fate::Open)
+impl PublisherRecord {
+    fn open(&self) -> impl Iterator<Item = (&u64, &NonceRecord)> {
+        self.nonces.iter().filter(|(_, nonce)| nonce.fate == SpendStatus::Open)
     }
 
     fn oldest_remembered(&self) -> u64 {
@@ -214,12 +214,12 @@ impl Publisher {
         (self.oldest_remembered()..self.unused).contains(&nonce)
     }
 
-    fn forget(&mut self) {
-        let mined = |nonce: &Nonce| matches!(nonce.fate, Fate::Mined(_));
+    fn prune_final_nonces(&mut self) {
+        let mined = |nonce: &NonceRecord| matches!(nonce.fate, SpendStatus::Mined(_));
         let surplus = self.nonces.values().filter(|nonce| mined(nonce)).count().saturating_sub(MAX_NONCES);
-        self.nonces.values_mut().filter(|nonce| mined(nonce)).take(surplus).for_each(|nonce| nonce.fate = Fate::Closed);
+        self.nonces.values_mut().filter(|nonce| mined(nonce)).take(surplus).for_each(|nonce| nonce.fate = SpendStatus::Closed);
         let oldest = self.oldest_remembered();
-        self.nonces.retain(|nonce, entry| *nonce >= oldest || entry.fate != Fate::Closed);
+        self.nonces.retain(|nonce, entry| *nonce >= oldest || entry.fate != SpendStatus::Closed);
     }
 
     fn next(&self) -> u64 {
@@ -236,7 +236,7 @@ impl Publisher {
         Err(AttemptRefusal::Nonce { publisher: request.publisher, requested: request.nonce, expected })
     }
 
-    fn check_room(&self, nonce: u64) -> Result<(), AttemptRefusal> {
+    fn check_capacity(&self, nonce: u64) -> Result<(), AttemptRefusal> {
         match self.nonces.get(&nonce) {
             Some(entry) if entry.attempts.len() >= MAX_ATTEMPTS => Err(full("attempts", entry.attempts.len(), MAX_ATTEMPTS)),
             None if self.open().count() >= MAX_NONCES => Err(full("nonces", self.open().count(), MAX_NONCES)),
@@ -245,22 +245,22 @@ impl Publisher {
     }
 
     fn unsettled(&self) -> usize {
-        self.nonces.values().filter(|entry| entry.fate != Fate::Closed).count()
+        self.nonces.values().filter(|entry| entry.fate != SpendStatus::Closed).count()
     }
 
     fn is_consistent(&self, address: Address) -> bool {
         // Up to `MAX_NONCES` nonces may be open, and the same number may be mined but not final.
         self.unsettled() <= 2 * MAX_NONCES
             && self.nonces.iter().all(|(number, nonce)| {
-                let is_known = *number < self.unused && (nonce.fate != Fate::Closed || self.is_remembered(*number));
+                let is_known = *number < self.unused && (nonce.fate != SpendStatus::Closed || self.is_remembered(*number));
                 is_known && nonce.is_consistent(address, *number)
             })
     }
 }
 
-impl Nonce {
+impl NonceRecord {
     fn is_consistent(&self, publisher: Address, number: u64) -> bool {
-        if self.attempts.is_empty() && matches!(self.fate, Fate::Mined(_)) {
+        if self.attempts.is_empty() && matches!(self.fate, SpendStatus::Mined(_)) {
             return false;
         }
         let mut earlier: &[RecordedAttempt] = &[];

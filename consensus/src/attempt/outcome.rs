@@ -8,9 +8,9 @@ use super::{AttemptLedger, AttemptRefusal, MinedAt};
 
 /// An L1 event that the leader has observed for a publisher's nonce. Recording the same outcome twice changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum NonceOutcome {
     /// One of our attempts was included in an L1 block that is not final yet. The nonce's attempts are kept until
-    /// [`Outcome::Settled`].
+    /// [`NonceOutcome::Settled`].
     Mined {
         /// The L1 account that sent the transaction.
         publisher: Address,
@@ -53,14 +53,14 @@ impl AttemptLedger {
     /// # Errors
     /// [`AttemptRefusal`] if the publisher or nonce is not, or no longer, in the ledger, or if the nonce is settled before it was
     /// mined.
-    pub fn conclude(&mut self, outcome: &Outcome) -> Result<(), AttemptRefusal> {
+    pub fn record_outcome(&mut self, outcome: &NonceOutcome) -> Result<(), AttemptRefusal> {
         match *outcome {
-            Outcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash } => {
-                self.mine(publisher, nonce, MinedAt { tx_hash, l1_block, l1_block_hash })
+            NonceOutcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash } => {
+                self.mark_mined(publisher, nonce, MinedAt { tx_hash, l1_block, l1_block_hash })
             }
-            Outcome::Settled { publisher, nonce } => self.settle(publisher, nonce),
-            Outcome::Reorged { publisher, nonce } => self.reopen(publisher, nonce),
-            Outcome::ForeignSpend { publisher, nonce } => self.abandon(publisher, nonce),
+            NonceOutcome::Settled { publisher, nonce } => self.settle(publisher, nonce),
+            NonceOutcome::Reorged { publisher, nonce } => self.reopen(publisher, nonce),
+            NonceOutcome::ForeignSpend { publisher, nonce } => self.mark_foreign_spend(publisher, nonce),
         }
     }
 }

@@ -33,8 +33,8 @@ fn record(ledger: &mut AttemptLedger, request: &AttemptRequest) -> Result<u32, A
     ledger.record(request, root)
 }
 
-fn mined(nonce: u64) -> Outcome {
-    Outcome::Mined {
+fn mined(nonce: u64) -> NonceOutcome {
+    NonceOutcome::Mined {
         publisher: PUBLISHER,
         nonce,
         tx_hash: B256::repeat_byte(1),
@@ -51,7 +51,7 @@ fn the_first_attempt_sets_the_base_nonce_and_the_next_opens_after_mined() {
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(40), "an open nonce is replaced, not passed over");
     let skipped = AttemptRefusal::Nonce { publisher: PUBLISHER, requested: 41, expected: 40 };
     assert_eq!(record(&mut ledger, &bundle(6, 41, 1)), Err(skipped));
-    ledger.conclude(&mined(40)).unwrap();
+    ledger.record_outcome(&mined(40)).unwrap();
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(41));
     assert_eq!(record(&mut ledger, &bundle(6, 41, 1)), Ok(0));
     let spent = AttemptRefusal::Nonce { publisher: PUBLISHER, requested: 40, expected: 41 };
@@ -114,7 +114,7 @@ fn a_transaction_of_a_past_slot_is_not_started_and_a_later_slot_replaces_at_the_
     assert_eq!(record(&mut ledger, &bundle(6, 0, 2)), Ok(1));
     let past = AttemptRefusal::PastSlot { requested: Slot::new(5), newest: Slot::new(6) };
     assert_eq!(record(&mut ledger, &bundle(5, 0, 4)), Err(past.clone()));
-    ledger.conclude(&mined(0)).unwrap();
+    ledger.record_outcome(&mined(0)).unwrap();
     assert_eq!(record(&mut ledger, &bundle(5, 1, 4)), Err(past), "also at the next nonce");
 }
 
@@ -137,20 +137,20 @@ fn mined_is_not_final() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 1)).unwrap();
     let not_mined = AttemptRefusal::NotMined { publisher: PUBLISHER, nonce: 0 };
-    assert_eq!(ledger.conclude(&Outcome::Settled { publisher: PUBLISHER, nonce: 0 }), Err(not_mined));
-    ledger.conclude(&mined(0)).unwrap();
+    assert_eq!(ledger.record_outcome(&NonceOutcome::Settled { publisher: PUBLISHER, nonce: 0 }), Err(not_mined));
+    ledger.record_outcome(&mined(0)).unwrap();
     record(&mut ledger, &bundle(6, 1, 1)).unwrap();
     assert_eq!(ledger.open_attempt(PUBLISHER, 0, 0), None, "a spent nonce is not sent again");
 
-    ledger.conclude(&Outcome::Reorged { publisher: PUBLISHER, nonce: 0 }).unwrap();
+    ledger.record_outcome(&NonceOutcome::Reorged { publisher: PUBLISHER, nonce: 0 }).unwrap();
     assert!(ledger.open_attempt(PUBLISHER, 0, 0).is_some());
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(0), "the gap is closed first");
     assert_eq!(record(&mut ledger, &cancellation(6, 0, 2)), Ok(1));
     assert_eq!(record(&mut ledger, &bundle(6, 1, 2)), Ok(1), "both open nonces may be raised");
 
-    ledger.conclude(&mined(0)).unwrap();
+    ledger.record_outcome(&mined(0)).unwrap();
     for _ in 0..2 {
-        ledger.conclude(&Outcome::Settled { publisher: PUBLISHER, nonce: 0 }).unwrap();
+        ledger.record_outcome(&NonceOutcome::Settled { publisher: PUBLISHER, nonce: 0 }).unwrap();
     }
     let state = ledger.publisher(PUBLISHER);
     assert_eq!((state.mined.len(), state.open.len(), state.next_nonce), (0, 2, Some(1)));
@@ -160,16 +160,16 @@ fn mined_is_not_final() {
 fn what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 40, 7)).unwrap();
-    ledger.conclude(&mined(40)).unwrap();
-    ledger.conclude(&Outcome::Settled { publisher: PUBLISHER, nonce: 40 }).unwrap();
+    ledger.record_outcome(&mined(40)).unwrap();
+    ledger.record_outcome(&NonceOutcome::Settled { publisher: PUBLISHER, nonce: 40 }).unwrap();
     record(&mut ledger, &bundle(6, 41, 1)).unwrap();
-    ledger.conclude(&Outcome::ForeignSpend { publisher: PUBLISHER, nonce: 43 }).unwrap();
+    ledger.record_outcome(&NonceOutcome::ForeignSpend { publisher: PUBLISHER, nonce: 43 }).unwrap();
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(44));
 
     // Reorg three nonces. Only a foreign transaction used 43, our attempt lost 41 to a foreign transaction, and our own attempt
     // spent 40.
     for (nonce, least, number) in [(43, 1, 0), (41, 2, 1), (40, 14, 1)] {
-        ledger.conclude(&Outcome::Reorged { publisher: PUBLISHER, nonce }).unwrap();
+        ledger.record_outcome(&NonceOutcome::Reorged { publisher: PUBLISHER, nonce }).unwrap();
         assert_eq!(ledger.publisher(PUBLISHER).next_nonce, Some(nonce), "L1 mines nothing behind it");
         let cheap = record(&mut ledger, &bundle(7, nonce, least - 1));
         assert!(matches!(cheap, Err(AttemptRefusal::FeeTooLow { .. })), "{cheap:?}");
@@ -184,12 +184,12 @@ fn a_nonce_that_is_final_is_forgotten_after_so_many_others() {
     let newest = 40 + REMEMBERED_NONCES;
     for nonce in 40..=newest {
         record(&mut ledger, &bundle(5, nonce, 1)).unwrap();
-        ledger.conclude(&mined(nonce)).unwrap();
-        ledger.conclude(&Outcome::Settled { publisher: PUBLISHER, nonce }).unwrap();
+        ledger.record_outcome(&mined(nonce)).unwrap();
+        ledger.record_outcome(&NonceOutcome::Settled { publisher: PUBLISHER, nonce }).unwrap();
     }
-    let forgotten = ledger.conclude(&Outcome::Reorged { publisher: PUBLISHER, nonce: 40 });
+    let forgotten = ledger.record_outcome(&NonceOutcome::Reorged { publisher: PUBLISHER, nonce: 40 });
     assert_eq!(forgotten, Err(AttemptRefusal::Unknown { publisher: PUBLISHER, nonce: 40 }));
-    ledger.conclude(&Outcome::Reorged { publisher: PUBLISHER, nonce: 41 }).unwrap();
+    ledger.record_outcome(&NonceOutcome::Reorged { publisher: PUBLISHER, nonce: 41 }).unwrap();
     assert_eq!(ledger.publisher(PUBLISHER).open.len(), 1);
 }
 
@@ -197,14 +197,14 @@ fn a_nonce_that_is_final_is_forgotten_after_so_many_others() {
 fn a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 3, 1)).unwrap();
-    ledger.conclude(&mined(3)).unwrap();
+    ledger.record_outcome(&mined(3)).unwrap();
     record(&mut ledger, &bundle(6, 4, 1)).unwrap();
-    ledger.conclude(&Outcome::ForeignSpend { publisher: PUBLISHER, nonce: 6 }).unwrap();
+    ledger.record_outcome(&NonceOutcome::ForeignSpend { publisher: PUBLISHER, nonce: 6 }).unwrap();
     let state = ledger.publisher(PUBLISHER);
     assert_eq!((state.open.len(), state.mined.len(), state.next_nonce), (0, 1, Some(7)));
     assert_eq!(record(&mut ledger, &bundle(6, 7, 1)), Ok(0), "the same bundle goes under the next nonce");
     let other = Address::repeat_byte(0x99);
-    assert!(ledger.conclude(&Outcome::ForeignSpend { publisher: other, nonce: 0 }).is_err());
+    assert!(ledger.record_outcome(&NonceOutcome::ForeignSpend { publisher: other, nonce: 0 }).is_err());
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn an_l1_that_does_not_finalize_keeps_nobody_from_publishing() {
     let count = u64::try_from(MAX_NONCES).unwrap() + 9;
     for nonce in 0..count {
         assert_eq!(record(&mut ledger, &bundle(5, nonce, 1)), Ok(0));
-        ledger.conclude(&mined(nonce)).unwrap();
+        ledger.record_outcome(&mined(nonce)).unwrap();
         assert!(ledger.is_consistent());
     }
     let unsettled = ledger.publisher(PUBLISHER).mined;
@@ -308,11 +308,11 @@ proptest! {
                     let publisher = PUBLISHER;
                     let outcome = match kind {
                         0 => mined(nonce),
-                        1 => Outcome::Settled { publisher, nonce },
-                        2 => Outcome::Reorged { publisher, nonce },
-                        _ => Outcome::ForeignSpend { publisher, nonce },
+                        1 => NonceOutcome::Settled { publisher, nonce },
+                        2 => NonceOutcome::Reorged { publisher, nonce },
+                        _ => NonceOutcome::ForeignSpend { publisher, nonce },
                     };
-                    ledger.conclude(&outcome).is_err()
+                    ledger.record_outcome(&outcome).is_err()
                 }
             };
             prop_assert!(!refused || ledger == before, "a refusal changed the ledger");

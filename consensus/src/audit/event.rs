@@ -105,11 +105,11 @@ pub enum AuditEvent {
 
 /// Returns the audit events for a command that the guard has just applied. `before` summarizes the guard's state before the
 /// command, and `after` is the guard now.
-pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &Lines, after: &Guard) -> Vec<AuditEvent> {
+pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &GuardSummary, after: &Guard) -> Vec<AuditEvent> {
     let mut events = match (command, reply) {
         (_, GuardReply::Rejected(_)) => return Vec::new(),
-        (GuardCommand::Claim(claims), GuardReply::Verdicts(verdicts)) => duties(claims, verdicts),
-        (command, GuardReply::Verdicts(_) | GuardReply::Done) => set_up(command, before, after).into_iter().collect(),
+        (GuardCommand::Claim(claims), GuardReply::Verdicts(verdicts)) => claim_events(claims, verdicts),
+        (command, GuardReply::Verdicts(_) | GuardReply::Done) => admin_event(command, before, after).into_iter().collect(),
     };
     let raised = |before: Option<Slot>, after: Option<Slot>| after.filter(|_| after > before);
     // The first floor gets no event of its own, because the `Imported` or `Opened` event already covers it.
@@ -122,7 +122,7 @@ pub(super) fn events(command: &GuardCommand, reply: &GuardReply, before: &Lines,
 }
 
 /// The parts of the guard's state that are saved before a command is applied, in order to detect what the command changed.
-pub(super) struct Lines {
+pub(super) struct GuardSummary {
     open: bool,
     floor: Option<Slot>,
     watermark: Option<Slot>,
@@ -133,7 +133,7 @@ pub(super) struct Lines {
     frozen: Option<Slot>,
 }
 
-impl Lines {
+impl GuardSummary {
     /// Captures the parts of the guard's state that `command` can change. Reads only the attester named in the command, because
     /// this runs before every command and a cluster may have hundreds of attesters.
     pub(super) fn of(guard: &Guard, command: &GuardCommand) -> Self {
@@ -153,7 +153,7 @@ impl Lines {
         };
         let named = named.and_then(|attester| guard.attester(attester));
         Self {
-            open: guard.phase() == ollin_guard::Phase::Open,
+            open: guard.phase() == ollin_guard::SetupPhase::Open,
             floor: guard.floor(),
             watermark: guard.watermark(),
             closed: guard.closed(),
@@ -163,8 +163,8 @@ impl Lines {
     }
 }
 
-fn set_up(command: &GuardCommand, before: &Lines, after: &Guard) -> Option<AuditEvent> {
-    let now = Lines::of(after, command);
+fn admin_event(command: &GuardCommand, before: &GuardSummary, after: &Guard) -> Option<AuditEvent> {
+    let now = GuardSummary::of(after, command);
     match command {
         GuardCommand::Bind(binding) => Some(AuditEvent::Bound {
             chain_id: binding.chain_id,
@@ -195,7 +195,7 @@ fn set_up(command: &GuardCommand, before: &Lines, after: &Guard) -> Option<Audit
 }
 
 /// Returns one event for each claim that bound at least one new duty.
-fn duties(claims: &[Claim], verdicts: &[Verdict]) -> Vec<AuditEvent> {
+fn claim_events(claims: &[Claim], verdicts: &[Verdict]) -> Vec<AuditEvent> {
     let mut verdicts = verdicts.iter();
     let mut events = Vec::new();
     for claim in claims {

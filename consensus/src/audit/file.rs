@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AuditHead, AuditRecord};
 
-pub use check::{AuditCheck, AuditFault, AuditSummary, Gap};
+pub use check::{AuditCheck, AuditFault, AuditGap, AuditSummary};
 
 /// The value of the `format` field in a segment's header.
 pub const FORMAT: &str = "ollin-audit";
@@ -37,7 +37,7 @@ pub struct Header {
 /// A line of an audit file after the header. It holds a record and the chain's hash after that record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
+struct RecordLine {
     record: AuditRecord,
     hash: String,
 }
@@ -77,18 +77,18 @@ impl Header {
 
 /// Encodes a record as a line of JSON, including the final newline. `head` is the head of the audit trail after this record.
 pub fn record_line(record: &AuditRecord, head: &AuditHead) -> String {
-    line(&Line { record: record.clone(), hash: hex::encode(head.hash) })
+    line(&RecordLine { record: record.clone(), hash: hex::encode(head.hash) })
 }
 
 /// Validates an audit file and returns the trail's head after its last complete line, with the length in bytes up to that point.
 /// A last line without a newline, which a killed writer can leave behind, is ignored.
 ///
 /// # Errors
-/// [`AuditFault`] if the file fails any check of [`AuditCheck::segment`].
-pub fn end(text: &str) -> Result<(AuditHead, usize), AuditFault> {
+/// [`AuditFault`] if the file fails any check of [`AuditCheck::add_segment`].
+pub fn find_segment_end(text: &str) -> Result<(AuditHead, usize), AuditFault> {
     let mut check = AuditCheck::default();
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
-    check.segment(&text[..whole])?;
+    check.add_segment(&text[..whole])?;
     Ok((check.summary().head, whole))
 }
 

@@ -7,8 +7,8 @@ use ollin_guard::{Guard, GuardCommand, GuardReply};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::event::{self, AuditEvent, AuditRecord, Lines};
-use crate::sealed;
+use super::event::{self, AuditEvent, AuditRecord, GuardSummary};
+use crate::checksummed;
 
 /// The maximum number of audit records kept in the replicated state. It covers a few hours on a busy cluster.
 pub const MAX_RECORDS: usize = 1_024;
@@ -48,7 +48,7 @@ pub struct AuditPage {
 impl AuditHead {
     /// Returns the head after appending `record`, which must be the next record in the trail.
     pub fn after(&self, record: &AuditRecord) -> Self {
-        let hash = Sha256::new().chain_update(self.hash).chain_update(sealed::to_bytes(record)).finalize().into();
+        let hash = Sha256::new().chain_update(self.hash).chain_update(checksummed::to_bytes(record)).finalize().into();
         Self { count: self.count.saturating_add(1), hash }
     }
 }
@@ -62,7 +62,7 @@ impl fmt::Display for AuditHead {
 impl AuditTrail {
     /// Applies a command to the guard and appends an audit record for each change.
     pub(crate) fn apply(&mut self, guard: &mut Guard, command: &GuardCommand, log_index: u64) -> GuardReply {
-        let before = Lines::of(guard, command);
+        let before = GuardSummary::of(guard, command);
         let reply = guard.apply(command);
         for event in event::events(command, &reply, &before, guard) {
             self.push(event, log_index);

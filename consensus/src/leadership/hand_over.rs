@@ -10,15 +10,15 @@ use openraft::raft::VoteRequest;
 
 use super::Leadership;
 use crate::incarnation::RaftId;
+use crate::log_error::{LogError, describe_leader};
 use crate::membership::MemberKind;
-use crate::outcome::{LogError, who_leads};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 
 /// The minimum timeout for one hand-over attempt.
-const TRY: Duration = Duration::from_secs(1);
+const MIN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time to wait for a new leader to be elected after a failed hand-over.
-const REPAIR: Duration = Duration::from_secs(2);
+const REELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of a successful hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub enum HandOverRefusal {
     #[error("replica {to} is a witness: it holds no keys, and would only hand over again")]
     Witness { to: ReplicaId },
     /// The successor did not take over in time. This replica has stepped down to force an election, which it may win itself.
-    #[error("replica {to} did not take over within {waited_ms} ms; an election was held, and {}", who_leads(*leader))]
+    #[error("replica {to} did not take over within {waited_ms} ms; an election was held, and {}", describe_leader(*leader))]
     NotTaken {
         /// The intended successor.
         to: ReplicaId,
@@ -91,13 +91,13 @@ impl Leadership {
         }
         let halted = |error: &dyn std::error::Error| HandOverError::Halted { reason: error.to_string() };
         self.inner.raft.trigger().transfer_leader(id).await.map_err(|error| halted(&error))?;
-        let wait = TRY.max(self.inner.lease * 2);
+        let wait = MIN_TRANSFER_TIMEOUT.max(self.inner.lease * 2);
         if let Some(leader) = self.another_leader(wait).await {
             // This replica's published role is updated a moment later. Wait for that, so that callers do not see it as the active
             // leader after this returns.
             let mut role = self.inner.role.clone();
             let stood_down = role.wait_for(|role| role.active_term().is_none());
-            drop(runtime::timeout(TRY, stood_down).await);
+            drop(runtime::timeout(MIN_TRANSFER_TIMEOUT, stood_down).await);
             let took = runtime::elapsed(started);
             metrics::counter!("ollin_hand_overs_total").increment(1);
             let to = self.name(leader).unwrap_or(to);
@@ -106,7 +106,7 @@ impl Leadership {
         }
         tracing::warn!(%to, "leadership was not taken over in time: an election is held");
         self.step_down(id, metrics.current_term).await;
-        let leader = self.any_leader(REPAIR, metrics.current_term).await.and_then(|id| self.name(id));
+        let leader = self.any_leader(REELECTION_TIMEOUT, metrics.current_term).await.and_then(|id| self.name(id));
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
 
@@ -117,7 +117,7 @@ impl Leadership {
         let others =
             self.members().into_iter().filter(|member| member.voter && member.kind == MemberKind::Full && member.raft_id != own);
         others
-            .min_by_key(|member| (!member.answers(), self.rank(member.id), member.lag.unwrap_or(u64::MAX), member.id))
+            .min_by_key(|member| (!member.is_responsive(), self.rank(member.id), member.lag.unwrap_or(u64::MAX), member.id))
             .map(|member| member.id)
     }
 
@@ -135,7 +135,7 @@ impl Leadership {
         let last = self.inner.shared.chain.read().last_position().map(|last| log_id(last.term, last.index));
         let mut request = VoteRequest::new(Vote::new(metrics.current_term.saturating_add(1), other), last);
         request.leadership_transfer = true;
-        match runtime::timeout(TRY, self.inner.raft.vote(request)).await {
+        match runtime::timeout(MIN_TRANSFER_TIMEOUT, self.inner.raft.vote(request)).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::error!(%error, "raft has stopped"),
             Err(_) => tracing::warn!("stepping down is delayed by the disk"),
@@ -148,14 +148,14 @@ impl Leadership {
 
     async fn another_leader(&self, wait: Duration) -> Option<RaftId> {
         let own = self.inner.shared.me.raft_id;
-        self.leader_that(wait, |metrics| metrics.current_leader.filter(|leader| *leader != own)).await
+        self.wait_for_leader(wait, |metrics| metrics.current_leader.filter(|leader| *leader != own)).await
     }
 
     async fn any_leader(&self, wait: Duration, after: u64) -> Option<RaftId> {
-        self.leader_that(wait, |metrics| metrics.current_leader.filter(|_| metrics.current_term > after)).await
+        self.wait_for_leader(wait, |metrics| metrics.current_leader.filter(|_| metrics.current_term > after)).await
     }
 
-    async fn leader_that(&self, wait: Duration, found: impl Fn(&RaftMetrics<Raft>) -> Option<RaftId>) -> Option<RaftId> {
+    async fn wait_for_leader(&self, wait: Duration, found: impl Fn(&RaftMetrics<Raft>) -> Option<RaftId>) -> Option<RaftId> {
         let deadline = runtime::now() + wait;
         let mut metrics = self.inner.raft.metrics();
         loop {

@@ -9,7 +9,7 @@ use super::Leadership;
 use crate::runtime;
 
 /// The delay before retrying the hand-over while the disk is still stalled.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Hands over whenever the watchdog reports a stalled disk while this replica leads. Runs until `stop` is cancelled.
 pub(crate) async fn hand_over_when_stalled(leadership: Arc<Leadership>, stop: CancellationToken) {
@@ -20,7 +20,7 @@ pub(crate) async fn hand_over_when_stalled(leadership: Arc<Leadership>, stop: Ca
             () = stop.cancelled() => return,
             seen = stalled.wait_for(|stalled| *stalled) => if seen.is_err() { return },
         }
-        if leadership.leaderless().is_none()
+        if leadership.time_since_leader_contact().is_none()
             && let Some(to) = leadership.best_successor()
             && let Err(error) = leadership.hand_over_by_fitness(to).await
         {
@@ -29,7 +29,7 @@ pub(crate) async fn hand_over_when_stalled(leadership: Arc<Leadership>, stop: Ca
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = runtime::sleep(AGAIN) => {}
+            () = runtime::sleep(RETRY_BACKOFF) => {}
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::membership::MemberKind;
 use crate::runtime;
 
 /// The interval at which a witness that leads checks whether its successor has caught up.
-const AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Hands over whenever this replica leads and is a witness, according to either the membership or its cluster file (`listed`).
 /// Runs until `stop` is cancelled.
@@ -41,7 +41,7 @@ pub(crate) async fn hand_over_as_witness(leadership: Arc<Leadership>, listed: Me
             biased;
             () = stop.cancelled() => return,
             changed = metrics.changed(), if !leads => if changed.is_err() { return },
-            () = runtime::sleep(AGAIN), if leads => {}
+            () = runtime::sleep(POLL_INTERVAL), if leads => {}
         }
     }
 }

@@ -13,12 +13,12 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use static_assertions::assert_not_impl_any;
 
 use super::{BoundDuty, SigningLog};
+use crate::non_duty_grant::NonDutyGrant;
 use crate::runtime;
-use crate::waiver::Waiver;
 
-/// A signature that may be gossiped, with the payload that the log holds for it. Only [`SigningLog::account`] makes one.
+/// A signature that may be gossiped, with the payload that the log holds for it. Only [`SigningLog::check_for_gossip`] makes one.
 #[derive(Debug)]
-pub struct Accounted {
+pub struct AccountedSignature {
     duty: Duty,
     root: SigningRoot,
     signature: Signature,
@@ -51,7 +51,7 @@ impl SigningLog {
     ///
     /// # Errors
     /// [`Unaccounted`].
-    pub fn account(&self, duty: Duty, signature: Signature) -> Result<Accounted, Unaccounted> {
+    pub fn check_for_gossip(&self, duty: Duty, signature: Signature) -> Result<AccountedSignature, Unaccounted> {
         let (BoundDuty { root, payload }, recorded) = {
             let state = self.inner.state.read();
             let guard = state.guard();
@@ -70,18 +70,23 @@ impl SigningLog {
         if recorded.is_some_and(|recorded| recorded != signature) {
             return Err(Unaccounted::OtherSignature);
         }
-        Ok(Accounted { duty, root, signature, payload })
+        Ok(AccountedSignature { duty, root, signature, payload })
     }
 
-    /// Does the same as [`Self::account`], but waits up to `patience` for this replica to apply the duty's claim.
+    /// Does the same as [`Self::check_for_gossip`], but waits up to `patience` for this replica to apply the duty's claim.
     ///
     /// # Errors
     /// [`Unaccounted`].
-    pub async fn accounted(&self, duty: Duty, signature: Signature, patience: Duration) -> Result<Accounted, Unaccounted> {
+    pub async fn wait_and_check_for_gossip(
+        &self,
+        duty: Duty,
+        signature: Signature,
+        patience: Duration,
+    ) -> Result<AccountedSignature, Unaccounted> {
         let mut applied = self.applied();
         let claim_applied = async {
             loop {
-                match self.account(duty, signature) {
+                match self.check_for_gossip(duty, signature) {
                     Err(Unaccounted::Unbound) if applied.changed().await.is_ok() => {}
                     answer => return answer,
                 }
@@ -92,19 +97,19 @@ impl SigningLog {
 
     /// Checks whether this cluster is responsible for `attester`'s signatures in `slot`. This is true if the attester is bound
     /// and was not released before that slot.
-    pub fn answers_for(&self, attester: &Address, slot: Slot) -> bool {
+    pub fn is_responsible_for(&self, attester: &Address, slot: Slot) -> bool {
         let state = self.inner.state.read();
         state.guard().attester(attester).is_some_and(|attester| attester.released.is_none_or(|last_slot| slot <= last_slot))
     }
 
     /// Returns a permission for `attester` to sign a peer's authentication challenge. Returns `None` unless the attester is
     /// native and is neither released nor frozen.
-    pub fn waive_challenge(&self, attester: Address, challenge: Fr) -> Option<Waiver> {
-        Waiver::of_challenge(&self.inner.state.read(), attester, challenge)
+    pub fn grant_challenge(&self, attester: Address, challenge: Fr) -> Option<NonDutyGrant> {
+        NonDutyGrant::of_challenge(&self.inner.state.read(), attester, challenge)
     }
 }
 
-impl Accounted {
+impl AccountedSignature {
     /// Returns the duty.
     pub const fn duty(&self) -> &Duty {
         &self.duty
@@ -126,6 +131,6 @@ impl Accounted {
     }
 }
 
-// An `Accounted` proves a check against this replica's own state, so it must be impossible to build one from data that another
+// An `AccountedSignature` proves a check against this replica's own state, so it must be impossible to build one from data that another
 // replica sends.
-assert_not_impl_any!(Accounted: Clone, Default, serde::de::DeserializeOwned);
+assert_not_impl_any!(AccountedSignature: Clone, Default, serde::de::DeserializeOwned);

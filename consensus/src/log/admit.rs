@@ -12,30 +12,30 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::OpenError;
-use crate::admission::{self, Admission, AdmissionRefusal, Enlistment, Testimony};
-use crate::chain::Place;
-use crate::halt::Halt;
+use crate::admission::{self, AdmissionDecision, AdmissionRefusal, CertificateReport, Enlistment};
+use crate::chain::TermIndex;
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, Member};
-use crate::rules::Supported;
+use crate::rules::SupportedRules;
 use crate::runtime;
-use crate::store::{Database, Identity};
-use crate::transport::{Client, Request, Response, testimony};
+use crate::store::{Database, StoreIdentity};
+use crate::transport::{FrameRequest, FrameResponse, TransportClient, request_certificate_report};
 
 /// The timeout for one request to another replica during admission, such as asking what it knows about our certificate.
-const WAIT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The total time allowed for a new store to take its reserved Raft id.
-const ENLIST: Duration = Duration::from_secs(20);
+const ENLIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pause between two rounds of admission requests to the other replicas.
-const EVERY: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The identity of this process, and the members that it starts with until its own log provides a membership.
-pub(super) struct Admitted {
-    pub(super) identity: Identity,
+pub(super) struct StartupIdentity {
+    pub(super) identity: StoreIdentity,
     /// The members by Raft id.
     pub(super) members: BTreeMap<RaftId, Member>,
     /// The log entry that set `members`, if another replica reported them. This replica's log has yet to reach that entry.
-    pub(super) set_by: Option<Place>,
+    pub(super) set_by: Option<TermIndex>,
     /// True if the store has a Raft id. The process does not participate in Raft without one.
     pub(super) has_id: bool,
     pub(super) refusal: Option<AdmissionRefusal>,
@@ -48,36 +48,42 @@ pub(super) async fn admit(
     wire: &dyn Wire,
     (cluster, name): ([u8; 16], ReplicaId),
     listed: BTreeMap<RaftId, Member>,
-) -> Result<Admitted, OpenError> {
+) -> Result<StartupIdentity, OpenError> {
     let known = database.membership()?.map(|stored| stored.membership.members);
     let identity = database.identity(cluster, name)?;
     if let (Some(identity), Some(members)) = (identity, known) {
-        return Ok(Admitted { identity, members, set_by: None, has_id: true, refusal: None });
+        return Ok(StartupIdentity { identity, members, set_by: None, has_id: true, refusal: None });
     }
-    let testimonies = ask(wire, name, &listed).await;
+    let testimonies = collect_certificate_reports(wire, name, &listed).await;
     let of_this_cluster = testimonies.iter().filter(|one| one.cluster == cluster && !one.members.is_empty());
     let latest = of_this_cluster.max_by_key(|one| one.set_by);
     let (members, set_by) = latest.map_or((&listed, None), |one| (&one.members, one.set_by));
     let members = members.clone();
     if let Some(identity) = identity {
-        return Ok(Admitted { identity, members, set_by, has_id: true, refusal: None });
+        return Ok(StartupIdentity { identity, members, set_by, has_id: true, refusal: None });
     }
-    let unnamed = Identity { cluster, name, id: RaftId::of_founder(name), token: None, enlisted: true };
+    let unnamed = StoreIdentity { cluster, name, id: RaftId::of_founder(name), token: None, enlisted: true };
     Ok(match admission::decide((cluster, name), &testimonies) {
-        Admission::Join { id } => {
-            let identity = Identity { id, token: Some(admission::new_token()), enlisted: false, ..unnamed };
-            database.adopt(&identity)?;
+        AdmissionDecision::Join { id } => {
+            let identity = StoreIdentity { id, token: Some(admission::new_token()), enlisted: false, ..unnamed };
+            database.write_identity(&identity)?;
             tracing::info!(raft_id = id.get(), "this replica was added: its new store takes the Raft id");
-            Admitted { identity, members, set_by, has_id: true, refusal: None }
+            StartupIdentity { identity, members, set_by, has_id: true, refusal: None }
         }
-        Admission::Fresh => Admitted { identity: unnamed, members, set_by, has_id: false, refusal: None },
-        Admission::Refused(refusal) => Admitted { identity: unnamed, members, set_by, has_id: false, refusal: Some(refusal) },
+        AdmissionDecision::Fresh => StartupIdentity { identity: unnamed, members, set_by, has_id: false, refusal: None },
+        AdmissionDecision::Refused(refusal) => {
+            StartupIdentity { identity: unnamed, members, set_by, has_id: false, refusal: Some(refusal) }
+        }
     })
 }
 
-async fn ask(wire: &dyn Wire, name: ReplicaId, listed: &BTreeMap<RaftId, Member>) -> Vec<Testimony> {
+async fn collect_certificate_reports(
+    wire: &dyn Wire,
+    name: ReplicaId,
+    listed: &BTreeMap<RaftId, Member>,
+) -> Vec<CertificateReport> {
     let others = listed.values().filter(|member| member.name != name);
-    let answers = join_all(others.map(|member| testimony(wire, member, WAIT))).await;
+    let answers = join_all(others.map(|member| request_certificate_report(wire, member, REQUEST_TIMEOUT))).await;
     answers.into_iter().flatten().collect()
 }
 
@@ -85,66 +91,69 @@ async fn ask(wire: &dyn Wire, name: ReplicaId, listed: &BTreeMap<RaftId, Member>
 /// the response, the next start repeats the request.
 pub(super) async fn enlist(
     database: &Arc<Database>,
-    client: &Client,
-    admitted: &Admitted,
-    rules: Supported,
+    client: &TransportClient,
+    admitted: &StartupIdentity,
+    rules: SupportedRules,
 ) -> Result<Option<AdmissionRefusal>, OpenError> {
-    let Identity { id, token: Some(token), enlisted: false, name, .. } = admitted.identity else {
+    let StoreIdentity { id, token: Some(token), enlisted: false, name, .. } = admitted.identity else {
         return Ok(None);
     };
-    let deadline = runtime::now() + ENLIST;
+    let deadline = runtime::now() + ENLIST_TIMEOUT;
     let mut reason = "no member answers".to_owned();
     while runtime::now() < deadline {
         for peer in admitted.members.iter().filter(|(_, member)| member.name != name).map(|(peer, _)| *peer) {
-            match client.call(peer, Lane::Heartbeat, Request::Enlist { token, rules }, WAIT).await {
-                Ok(Response::Enlist(Ok(()))) => {
-                    database.adopt(&Identity { enlisted: true, ..admitted.identity })?;
+            match client.call(peer, Lane::Heartbeat, FrameRequest::Enlist { token, rules }, REQUEST_TIMEOUT).await {
+                Ok(FrameResponse::Enlist(Ok(()))) => {
+                    database.write_identity(&StoreIdentity { enlisted: true, ..admitted.identity })?;
                     return Ok(None);
                 }
-                Ok(Response::Enlist(Err(EnlistRefusal::Taken { .. } | EnlistRefusal::NotReserved { .. }))) => {
+                Ok(FrameResponse::Enlist(Err(EnlistRefusal::Taken { .. } | EnlistRefusal::NotReserved { .. }))) => {
                     return Ok(Some(AdmissionRefusal::Taken { replica: name, id }));
                 }
-                Ok(Response::Enlist(Err(EnlistRefusal::Rules { version, supported }))) => {
+                Ok(FrameResponse::Enlist(Err(EnlistRefusal::Rules { version, supported }))) => {
                     return Ok(Some(AdmissionRefusal::Rules { replica: name, version, supported }));
                 }
                 Ok(_) => reason = format!("an unexpected response from {peer}"),
                 Err(error) => reason = error.to_string(),
             }
         }
-        runtime::sleep(EVERY).await;
+        runtime::sleep(RETRY_INTERVAL).await;
     }
     Err(OpenError::NotEnlisted { replica: name, id, reason })
 }
 
 /// A task that polls the other replicas while this store has no Raft id. It detects when this replica is added, or when the
 /// cluster already exists and refuses it.
-pub(super) struct Applicant {
+pub(super) struct AdmissionPoller {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) cluster: [u8; 16],
     pub(super) name: ReplicaId,
     pub(super) listed: BTreeMap<RaftId, Member>,
     pub(super) enlistment: Enlistment,
-    pub(super) halt: Halt,
+    pub(super) halt: HaltSwitch,
     /// A flag that is set once a Raft id is reserved for this store. The process must restart to take the id.
     pub(super) admitted: watch::Sender<bool>,
     pub(super) stop: CancellationToken,
 }
 
-impl Applicant {
+impl AdmissionPoller {
     pub(super) async fn run(self) {
         while !self.enlistment.is_done() {
             tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return,
-                () = runtime::sleep(EVERY) => {}
+                () = runtime::sleep(RETRY_INTERVAL) => {}
             }
-            match admission::decide((self.cluster, self.name), &ask(self.wire.as_ref(), self.name, &self.listed).await) {
+            match admission::decide(
+                (self.cluster, self.name),
+                &collect_certificate_reports(self.wire.as_ref(), self.name, &self.listed).await,
+            ) {
                 // The cluster may have been created during the request. The other replicas then have a log slightly before this
                 // replica, which is no reason to halt.
                 _ if self.enlistment.is_done() => return,
-                Admission::Fresh => {}
-                Admission::Refused(refusal) => self.halt.halt(refusal.to_string()),
-                Admission::Join { id } => {
+                AdmissionDecision::Fresh => {}
+                AdmissionDecision::Refused(refusal) => self.halt.halt(refusal.to_string()),
+                AdmissionDecision::Join { id } => {
                     tracing::info!(raft_id = id.get(), "this replica was added: it restarts to take its new Raft id");
                     self.admitted.send_replace(true);
                     return;

@@ -9,10 +9,10 @@ use ollin_protocol::payload::{BundlePayload, DutyPayload};
 
 use super::SigningLog;
 use super::error::{AttemptError, SendRefusal};
-use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Outcome, PublisherState, RecordedAttempt};
+use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
 use crate::grant::AttemptGrant;
-use crate::outcome::LogError;
-use crate::state::State;
+use crate::log_error::LogError;
+use crate::state::ReplicatedState;
 use crate::{runtime, submission};
 
 impl SigningLog {
@@ -56,7 +56,7 @@ impl SigningLog {
     ///
     /// # Errors
     /// [`LogError`].
-    pub async fn record_outcome(&self, outcome: Outcome, deadline: Instant) -> Result<(), LogError<AttemptRefusal>> {
+    pub async fn record_outcome(&self, outcome: NonceOutcome, deadline: Instant) -> Result<(), LogError<AttemptRefusal>> {
         Ok(self.inner.writer.submit(submission::outcome(outcome), deadline).await??)
     }
 
@@ -71,13 +71,13 @@ impl SigningLog {
     }
 }
 
-fn grant(state: &State, recorded: &RecordedAttempt) -> Result<AttemptGrant, AttemptError> {
+fn grant(state: &ReplicatedState, recorded: &RecordedAttempt) -> Result<AttemptGrant, AttemptError> {
     Ok(AttemptGrant::new(*recorded, bundle(state, recorded)?))
 }
 
 /// Returns the attempt's bundle from this replica's applied state, or `None` for a cancellation. Fails if the payload was
 /// dropped, or if the duty is no longer bound to the root recorded with the attempt.
-fn bundle(state: &State, recorded: &RecordedAttempt) -> Result<Option<Arc<BundlePayload>>, AttemptError> {
+fn bundle(state: &ReplicatedState, recorded: &RecordedAttempt) -> Result<Option<Arc<BundlePayload>>, AttemptError> {
     let AttemptContent::Bundle { duty } = recorded.request.content else {
         return Ok(None);
     };

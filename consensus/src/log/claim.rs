@@ -12,8 +12,8 @@ use ollin_protocol::units::SigningRoot;
 use super::SigningLog;
 use super::error::{ClaimError, ClaimRejection, InvalidClaim};
 use crate::grant::Grant;
-use crate::outcome::LogError;
-use crate::state::State;
+use crate::log_error::LogError;
+use crate::state::ReplicatedState;
 use crate::writer::MAX_COMMAND_BYTES;
 use crate::{runtime, submission};
 
@@ -28,7 +28,7 @@ pub struct ClaimRequest {
 }
 
 /// A validated claim, with the signing root computed from its payload.
-struct Asked {
+struct ValidatedClaim {
     usage: Usage,
     duties: Vec<Duty>,
     root: SigningRoot,
@@ -49,13 +49,13 @@ impl SigningLog {
     pub async fn claim(&self, requests: Vec<ClaimRequest>, deadline: Instant) -> Result<Vec<Result<Grant, Refusal>>, ClaimError> {
         let started = runtime::now();
         let asked = self.admit(requests)?;
-        let verdicts = self.verdicts(&asked, deadline).await?;
+        let verdicts = self.submit_claims(&asked, deadline).await?;
         let answers = self.grants(&asked, verdicts).ok_or_else(|| LogError::unknown(started))?;
         metrics::histogram!("ollin_claim_seconds").record(runtime::elapsed(started));
         Ok(answers)
     }
 
-    fn admit(&self, requests: Vec<ClaimRequest>) -> Result<Vec<Asked>, ClaimRejection> {
+    fn admit(&self, requests: Vec<ClaimRequest>) -> Result<Vec<ValidatedClaim>, ClaimRejection> {
         if requests.is_empty() {
             return Err(InvalidClaim::Empty.into());
         }
@@ -65,14 +65,14 @@ impl SigningLog {
             if Some(slot) > horizon && !planted(Fault::ClaimTooEarly) {
                 return Err(ClaimRejection::TooEarly { slot, horizon });
             }
-            Ok(check(request)?)
+            Ok(validate_request(request)?)
         };
         requests.into_iter().map(admit).collect()
     }
 
     /// Submits the claims as one log entry, waits until this replica has applied it, and returns the guard's verdict for each
     /// duty.
-    async fn verdicts(&self, asked: &[Asked], deadline: Instant) -> Result<Vec<Verdict>, ClaimError> {
+    async fn submit_claims(&self, asked: &[ValidatedClaim], deadline: Instant) -> Result<Vec<Verdict>, ClaimError> {
         let claims: Vec<_> =
             asked.iter().map(|asked| Claim::native(asked.duties.clone(), asked.root, asked.payload.encode())).collect();
         check_size(&claims).map_err(ClaimRejection::Invalid)?;
@@ -82,11 +82,12 @@ impl SigningLog {
     /// Returns the grant or refusal for an official node's claim that this replica has applied. Returns `None` if slots must be
     /// closed first, or if the applied state does not bind the duty to the payload's root.
     pub(super) fn grant_drop_in(&self, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
-        let asked = Asked { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
+        let asked =
+            ValidatedClaim { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
         self.grants(&[asked], vec![Verdict::Granted { newly_bound: false }])?.pop()
     }
 
-    fn grants(&self, asked: &[Asked], verdicts: Vec<Verdict>) -> Option<Vec<Result<Grant, Refusal>>> {
+    fn grants(&self, asked: &[ValidatedClaim], verdicts: Vec<Verdict>) -> Option<Vec<Result<Grant, Refusal>>> {
         let state = self.inner.state.read();
         let mut answers = grants(&state, self.closing_is_demanded(&state), asked, verdicts)?;
         answers.iter_mut().flatten().for_each(|grant| grant.record_by(&self.inner.writer));
@@ -99,9 +100,9 @@ impl SigningLog {
 ///
 /// Returns `None` if the verdicts do not match the requests or the state, or if slots must be closed first.
 fn grants(
-    state: &State,
+    state: &ReplicatedState,
     closing_is_demanded: bool,
-    asked: &[Asked],
+    asked: &[ValidatedClaim],
     verdicts: Vec<Verdict>,
 ) -> Option<Vec<Result<Grant, Refusal>>> {
     if closing_is_demanded && !planted(Fault::GrantBeforeClosing) {
@@ -121,7 +122,7 @@ fn grants(
                     match state.guard().refusal(duty, asked.usage, &asked.root) {
                         Some(refusal) => Err(refusal),
                         None => {
-                            let payload = payload.get_or_insert_with(|| held(bound.payload, &asked.payload));
+                            let payload = payload.get_or_insert_with(|| logged_payload(bound.payload, &asked.payload));
                             Ok(Grant::new(*duty, asked.root, Arc::clone(payload), state.signatures().of(duty).copied()))
                         }
                     }
@@ -134,7 +135,7 @@ fn grants(
 
 /// Returns the payload that the log holds for the duty, which may come from an earlier claim of the same root. Falls back to the
 /// requested payload if the log has dropped its copy.
-fn held(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
+fn logged_payload(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
     let held = bound.and_then(|bytes| DutyPayload::decode(bytes).ok());
     held.map_or_else(|| Arc::clone(asked), Arc::new)
 }
@@ -142,12 +143,12 @@ fn held(bound: Option<&[u8]>, asked: &Arc<DutyPayload>) -> Arc<DutyPayload> {
 fn check_size(claims: &[Claim]) -> Result<(), InvalidClaim> {
     /// An upper bound on the encoded size of each small part of a claim: one duty, one root with its length fields, or the
     /// command's header.
-    const ITEM_BYTES: usize = 48;
-    let bytes = claims.iter().map(|claim| claim.payload.len() + ITEM_BYTES * (claim.duties.len() + 2)).sum();
+    const MAX_ITEM_BYTES: usize = 48;
+    let bytes = claims.iter().map(|claim| claim.payload.len() + MAX_ITEM_BYTES * (claim.duties.len() + 2)).sum();
     if bytes <= MAX_COMMAND_BYTES { Ok(()) } else { Err(InvalidClaim::TooLarge { bytes, limit: MAX_COMMAND_BYTES }) }
 }
 
-fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
+fn validate_request(request: ClaimRequest) -> Result<ValidatedClaim, InvalidClaim> {
     let ClaimRequest { duties, payload } = request;
     payload.check()?;
     if matches!(payload, DutyPayload::Opaque(_)) {
@@ -163,7 +164,7 @@ fn check(request: ClaimRequest) -> Result<Asked, InvalidClaim> {
         count if kind != DutyKind::Attestation => return Err(InvalidClaim::ManyAttesters { count, kind }),
         _ => {}
     }
-    Ok(Asked { usage: Usage::Native, duties, root: payload.signing_root(), payload: Arc::new(payload) })
+    Ok(ValidatedClaim { usage: Usage::Native, duties, root: payload.signing_root(), payload: Arc::new(payload) })
 }
 
 #[cfg(test)]
@@ -178,40 +179,40 @@ mod tests {
     use ollin_protocol::units::{L1BlockNumber, Slot};
 
     use super::*;
-    use crate::command::{Command, Envelope, Origin};
-    use crate::entry::{Body, Entry};
+    use crate::command::{Command, CommandEnvelope, ProposalId};
+    use crate::entry::{EntryBody, LogEntry};
     use crate::incarnation::tests::incarnation;
 
     const ATTESTER: Address = Address::repeat_byte(1);
     const GRANTED: Verdict = Verdict::Granted { newly_bound: true };
 
-    fn asked(variant: u64) -> Asked {
+    fn asked(variant: u64) -> ValidatedClaim {
         let proposer_signature = Signature::new([1; 32].into(), [2; 32].into(), 27).unwrap();
         let header = CheckpointHeader { slot: Slot::new(9), ..CheckpointHeader::default() };
         let archive = Fr::from_u64(variant);
         let payload = AttestationPayload { header, archive, fee_asset_price_modifier: 0, proposer_signature };
         let duty = Duty { slot: Slot::new(9), kind: DutyKind::Attestation, attester: ATTESTER };
-        check(ClaimRequest { duties: vec![duty], payload: DutyPayload::Attestation(payload) }).unwrap()
+        validate_request(ClaimRequest { duties: vec![duty], payload: DutyPayload::Attestation(payload) }).unwrap()
     }
 
     /// Returns a state in which the duty of `asked(1)` is bound to that request's root.
-    fn bound() -> State {
+    fn bound() -> ReplicatedState {
         bound_and([])
     }
 
     /// Returns a state in which the claim of `asked(1)` was applied, followed by the commands in `later`.
-    fn bound_and(later: impl IntoIterator<Item = GuardCommand>) -> State {
+    fn bound_and(later: impl IntoIterator<Item = GuardCommand>) -> ReplicatedState {
         let asked = asked(1);
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
         let claim = Claim::native(asked.duties, asked.root, asked.payload.encode());
         let commands =
             [GuardCommand::Bind(binding), GuardCommand::Open { floor: Slot::new(3) }, GuardCommand::Claim(vec![claim])];
-        let mut state = State::default();
+        let mut state = ReplicatedState::default();
         for (index, command) in (0..).zip(commands.into_iter().chain(later)) {
-            let origin = Origin { process: incarnation(1, 2), sequence: index };
+            let origin = ProposalId { process: incarnation(1, 2), sequence: index };
             let command = Command::Guard(command);
-            let body = Body::Command(Bytes::from(Envelope { origin, command }.encode()));
-            state.apply(&Entry { term: 1, index, body }, None).unwrap();
+            let body = EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode()));
+            state.apply(&LogEntry { term: 1, index, body }, None).unwrap();
         }
         state
     }
@@ -221,7 +222,7 @@ mod tests {
         let granted = grants(&bound(), false, &[asked(1)], vec![GRANTED]).unwrap();
         assert_eq!(granted[0].as_ref().map(|grant| *grant.root()), Ok(asked(1).root));
         assert_eq!(grants(&bound(), false, &[asked(2)], vec![GRANTED]), None, "another root is bound");
-        assert_eq!(grants(&State::default(), false, &[asked(1)], vec![GRANTED]), None, "nothing is bound here");
+        assert_eq!(grants(&ReplicatedState::default(), false, &[asked(1)], vec![GRANTED]), None, "nothing is bound here");
         for verdicts in [vec![], vec![GRANTED, GRANTED]] {
             assert_eq!(grants(&bound(), false, &[asked(1)], verdicts), None, "an answer to another question");
         }

@@ -12,43 +12,43 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 
 use super::SigningLog;
-use super::horizon::Horizon;
-use crate::command::{Command, Envelope, Origin};
+use super::horizon::ClaimHorizon;
+use crate::command::{Command, CommandEnvelope, ProposalId};
 use crate::incarnation::Incarnation;
 use crate::raft::{CommandBytes, Raft};
 use crate::role::Term;
 use crate::runtime;
-use crate::state::State;
+use crate::state::ReplicatedState;
 use crate::store::{SharedState, StateMachine};
-use crate::transport::Shared;
+use crate::transport::TransportState;
 
 /// The time to wait for a `Close` command to be applied before it is proposed again.
-const WAIT: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause before a `Close` command is retried.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl SigningLog {
     /// Checks whether some process may have lost claims and has demanded that slots are closed, and no applied `Close` command
     /// has satisfied the demand yet.
-    pub(super) fn closing_is_demanded(&self, state: &State) -> bool {
+    pub(super) fn closing_is_demanded(&self, state: &ReplicatedState) -> bool {
         !self.inner.shared.recovery.demands().open(state.settled()).is_empty()
     }
 }
 
 /// The component that proposes `Close` commands, one at a time, when a replica may have lost claims.
-pub(super) struct Closer {
+pub(super) struct SlotCloser {
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
     pub(super) state: SharedState,
-    pub(super) shared: Shared,
-    pub(super) horizon: Arc<Horizon>,
+    pub(super) shared: TransportState,
+    pub(super) horizon: Arc<ClaimHorizon>,
     /// The counter that assigns sequence numbers to this process's proposals.
     pub(super) sequence: Arc<AtomicU64>,
     /// True once the warning that the current slot is unknown has been logged. It keeps the warning from repeating.
-    pub(super) waits: AtomicBool,
+    pub(super) has_warned: AtomicBool,
 }
 
-impl Closer {
+impl SlotCloser {
     /// Returns the processes whose demand to close slots is not satisfied yet. This replica does not become the active leader
     /// while there are any.
     pub(super) fn demands(&self) -> Vec<Incarnation> {
@@ -61,7 +61,7 @@ impl Closer {
         self.propose(term, demands).await;
         // Demands that remain in the state make the caller retry, so pause to avoid a busy loop.
         if !self.demands().is_empty() {
-            runtime::sleep(PAUSE).await;
+            runtime::sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -73,8 +73,8 @@ impl Closer {
             state.guard().highest_slot().map(|slot| slot.saturating_sub(state.family().map_or(0, Family::slots_ahead)))
         };
         let begun = self.shared.recovery.demands().begun();
-        let Some(slot) = self.horizon.closing(highest, begun, runtime::now()) else {
-            if !self.waits.swap(true, Ordering::Relaxed) {
+        let Some(slot) = self.horizon.last_slot_to_close(highest, begun, runtime::now()) else {
+            if !self.has_warned.swap(true, Ordering::Relaxed) {
                 let own = self.horizon.latest().map(Slot::get);
                 tracing::warn!(?demands, own, %begun, "waiting to close slots: the clock, L1 and the other replicas do not agree on the current slot");
             }
@@ -82,9 +82,9 @@ impl Closer {
         };
         let me = self.shared.me;
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
-        let origin = Origin { process: me.incarnation(), sequence };
+        let origin = ProposalId { process: me.incarnation(), sequence };
         tracing::warn!(%slot, %term, ?demands, "closing the slots that have begun: a replica may have lost claims");
-        let bytes = Envelope { origin, command: Command::Close { slot, settles: demands } }.encode();
+        let bytes = CommandEnvelope { origin, command: Command::Close { slot, settles: demands } }.encode();
         let (responder, answer) = ProgressResponder::<Raft, ClientWriteResult<Raft>>::complete_only();
         let write = self.raft.write(CommandBytes(Bytes::from(bytes))).with_leader(term.get()).responder(responder);
         if let Err(error) = write.await {
@@ -92,6 +92,6 @@ impl Closer {
             return;
         }
         // The result is ignored, because the caller reads the applied state to see whether the slots were closed.
-        drop(runtime::timeout(WAIT, answer).await);
+        drop(runtime::timeout(CLOSE_TIMEOUT, answer).await);
     }
 }

@@ -4,27 +4,27 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ollin_guard::interchange::{Doubt, Interchange};
-use ollin_guard::{Binding, Guard, GuardCommand, Phase, Usage};
+use ollin_guard::interchange::{ImportRisk, Interchange};
+use ollin_guard::{Binding, Guard, GuardCommand, SetupPhase, Usage};
 use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
 use super::{CreateError, SigningLog};
 use crate::incarnation::RaftId;
+use crate::log_error::CommandError;
 use crate::membership::Member;
-use crate::outcome::CommandError;
-use crate::recovery::Memory;
+use crate::recovery::RecoveryStatus;
 use crate::role::Role;
 use crate::runtime;
-use crate::transport::{Request, Response};
+use crate::transport::{FrameRequest, FrameResponse};
 
 /// The total time allowed for creating a cluster.
-pub(super) const DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for one request to another replica during cluster creation.
-const GREETING: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval between retries during cluster creation, both of a failed step and of a request that another leader hand over.
-const POLL: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl SigningLog {
     /// Creates the cluster that `cluster.json` describes. Makes its replicas the members, binds the chain, rollup and attesters,
@@ -34,10 +34,10 @@ impl SigningLog {
     /// # Errors
     /// [`CreateError`].
     pub async fn create_cluster(&self, binding: Binding, floor: Slot) -> Result<(), CreateError> {
-        let deadline = runtime::now() + DEADLINE;
+        let deadline = runtime::now() + CREATE_TIMEOUT;
         self.bind(binding, deadline).await?;
         let floor = if planted(Fault::CreationWithoutFloor) { Slot::new(0) } else { floor };
-        self.settle(GuardCommand::Open { floor }, deadline).await?;
+        self.apply_creation_step(GuardCommand::Open { floor }, deadline).await?;
         tracing::info!(%floor, "cluster created");
         Ok(())
     }
@@ -52,28 +52,28 @@ impl SigningLog {
         &self,
         binding: Binding,
         interchange: &Interchange,
-        accepted: &BTreeSet<Doubt>,
+        accepted: &BTreeSet<ImportRisk>,
     ) -> Result<(), CreateError> {
         let import = interchange.command(&binding, accepted)?;
-        let deadline = runtime::now() + DEADLINE;
+        let deadline = runtime::now() + CREATE_TIMEOUT;
         self.bind(binding, deadline).await?;
-        self.settle(import, deadline).await?;
+        self.apply_creation_step(import, deadline).await?;
         tracing::info!(duties = interchange.duties().len(), stop_line = %interchange.stop_line(), "duties imported");
         Ok(())
     }
 
     /// Initializes Raft with the replicas of `cluster.json` as members, unless that is already done, and makes this replica the
     /// leader.
-    pub(super) async fn assemble(&self, deadline: Instant) -> Result<(), CreateError> {
+    pub(super) async fn initialize_members(&self, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let own = self.inner.config.replica;
-        if self.inner.state.read().guard().phase() == Phase::Open {
+        if self.inner.state.read().guard().phase() == SetupPhase::Open {
             return Err(CreateError::Exists { replica: own });
         }
         let initialised = self.inner.raft.is_initialized().await;
         if !initialised.map_err(|error| CreateError::Raft { reason: error.to_string() })? {
             self.require_fresh_members().await?;
-            self.found().await?;
+            self.assign_initial_raft_ids().await?;
             self.require_recovered(deadline).await?;
             let members = self.inner.shared.members();
             let initialised = self.inner.raft.initialize(members).await;
@@ -92,23 +92,25 @@ impl SigningLog {
         if binding.attesters.values().any(|usage| *usage == Usage::DropIn) {
             self.inner.state.read().require_family()?;
         }
-        self.assemble(deadline).await?;
+        self.initialize_members(deadline).await?;
         let (phase, bound) = {
             let state = self.inner.state.read();
             (state.guard().phase(), state.guard().binding())
         };
         match phase {
-            Phase::Open => Err(CreateError::Exists { replica: own }),
-            Phase::Bound | Phase::Imported if bound.as_ref() == Some(&binding) => Ok(()),
+            SetupPhase::Open => Err(CreateError::Exists { replica: own }),
+            SetupPhase::Bound | SetupPhase::Imported if bound.as_ref() == Some(&binding) => Ok(()),
             // If a different binding already exists, the guard rejects this command and its error explains why.
-            Phase::Unbound | Phase::Bound | Phase::Imported => self.settle(GuardCommand::Bind(binding), deadline).await,
+            SetupPhase::Unbound | SetupPhase::Bound | SetupPhase::Imported => {
+                self.apply_creation_step(GuardCommand::Bind(binding), deadline).await
+            }
         }
     }
 
     /// Submits one step of cluster creation and retries until it is applied. If the term ends during the request, compares the
     /// guard with the expected result to see whether the step was applied. The result is predictable because nothing else changes
     /// a log that is not open yet.
-    async fn settle(&self, command: GuardCommand, deadline: Instant) -> Result<(), CreateError> {
+    async fn apply_creation_step(&self, command: GuardCommand, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let mut made = self.inner.state.read().guard().clone();
         made.apply(&command);
@@ -118,33 +120,33 @@ impl SigningLog {
                 applied => return Ok(applied?),
             }
             self.become_leader(started, deadline).await?;
-            if let Some(settled) = self.settled(&made) {
+            if let Some(settled) = self.creation_step_result(&made) {
                 return settled;
             }
             // Pause before retrying, because each try adds a log entry. An active leader can keep failing, for example while its
             // disk is stalled.
-            runtime::sleep(POLL).await;
+            runtime::sleep(RETRY_INTERVAL).await;
         }
     }
 
     /// Returns the result of a creation step by comparing the guard with `made`, the state that the step should produce. Returns
     /// `None` if the step was not applied.
-    fn settled(&self, made: &Guard) -> Option<Result<(), CreateError>> {
+    fn creation_step_result(&self, made: &Guard) -> Option<Result<(), CreateError>> {
         let state = self.inner.state.read();
         let guard = state.guard();
-        if guard.phase() != Phase::Open {
+        if guard.phase() != SetupPhase::Open {
             return (guard == made).then_some(Ok(()));
         }
         // Once the log is open, any leader may change the guard immediately. Compare only the binding and the floor, which stay
         // the same.
-        let opened = made.phase() == Phase::Open && guard.binding() == made.binding() && guard.floor() == made.floor();
+        let opened = made.phase() == SetupPhase::Open && guard.binding() == made.binding() && guard.floor() == made.floor();
         Some(if opened { Ok(()) } else { Err(CreateError::Exists { replica: self.inner.config.replica }) })
     }
 
     async fn require_recovered(&self, deadline: Instant) -> Result<(), CreateError> {
         let recovery = &self.inner.shared.recovery;
-        let mut memory = recovery.watch_memory();
-        let recovered = memory.wait_for(|memory| *memory != Memory::Recovering);
+        let mut memory = recovery.watch_status();
+        let recovered = memory.wait_for(|memory| *memory != RecoveryStatus::Recovering);
         if runtime::timeout_at(deadline, recovered).await.is_err() {
             return Err(CreateError::Recovering { missing: self.inner.shared.recovery.missing().into_values().collect() });
         }
@@ -155,7 +157,7 @@ impl SigningLog {
     async fn require_fresh_members(&self) -> Result<(), CreateError> {
         let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
-        let greetings = others.map(|(id, member)| async move { (member, self.inner.client.hello(id, GREETING).await) });
+        let greetings = others.map(|(id, member)| async move { (member, self.inner.client.hello(id, REQUEST_TIMEOUT).await) });
         for (member, answer) in join_all(greetings).await {
             let replica = member.name;
             match answer {
@@ -172,22 +174,22 @@ impl SigningLog {
 
     /// Makes every initial member record its Raft id in its store. From then on, a wiped store can be recognized by its missing
     /// id (safety rule R6).
-    async fn found(&self) -> Result<(), CreateError> {
+    async fn assign_initial_raft_ids(&self) -> Result<(), CreateError> {
         let own = self.inner.shared.me.raft_id;
         let others = self.inner.shared.members().into_iter().filter(|(id, _)| *id != own);
         let asked = others.map(|(id, member)| async move {
-            (member, self.inner.client.call(id, Lane::Heartbeat, Request::Found, GREETING).await)
+            (member, self.inner.client.call(id, Lane::Heartbeat, FrameRequest::Found, REQUEST_TIMEOUT).await)
         });
         for (Member { name: replica, address, .. }, answer) in join_all(asked).await {
             let unreachable = |reason| CreateError::Unreachable { replica, address: address.clone(), reason };
             match answer {
-                Ok(Response::Found) => {}
+                Ok(FrameResponse::Found) => {}
                 Ok(_) => return Err(unreachable("an unexpected response".to_owned())),
                 Err(_) if planted(Fault::CreationOfSome) => {}
                 Err(error) => return Err(unreachable(error.to_string())),
             }
         }
-        self.inner.enlistment.found().map_err(|error| CreateError::Raft { reason: error.to_string() })
+        self.inner.enlistment.adopt_founder_id().map_err(|error| CreateError::Raft { reason: error.to_string() })
     }
 
     /// Waits until this replica is the active leader, and requests a hand-over if another replica was elected. Also returns once
@@ -197,7 +199,7 @@ impl SigningLog {
         let stopped = |error: String| CreateError::Raft { reason: error };
         loop {
             let acts = matches!(*role.borrow_and_update(), Role::Active { .. });
-            if acts || self.inner.state.read().guard().phase() == Phase::Open {
+            if acts || self.inner.state.read().guard().phase() == SetupPhase::Open {
                 return Ok(());
             }
             if let Some(reason) = self.inner.shared.halt.reason() {
@@ -210,8 +212,11 @@ impl SigningLog {
             match leader {
                 // During cluster creation, every replica's Raft id equals its name.
                 Some(leader) if leader != self.inner.config.replica => {
-                    let asked =
-                        self.inner.client.call(RaftId::of_founder(leader), Lane::Heartbeat, Request::Yield, GREETING).await;
+                    let asked = self
+                        .inner
+                        .client
+                        .call(RaftId::of_founder(leader), Lane::Heartbeat, FrameRequest::Yield, REQUEST_TIMEOUT)
+                        .await;
                     if let Err(error) = asked {
                         tracing::debug!(%error, "the leader did not hand over");
                     }
@@ -222,7 +227,7 @@ impl SigningLog {
                 Some(_) | None => {}
             }
             // Check again when the role changes, or after the poll interval at the latest.
-            drop(runtime::timeout(POLL, role.changed()).await);
+            drop(runtime::timeout(RETRY_INTERVAL, role.changed()).await);
         }
     }
 }

@@ -4,26 +4,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Duty, DutyKind, GuardCommand, Phase, Refusal, Usage};
+use ollin_guard::{Duty, DutyKind, GuardCommand, Refusal, SetupPhase, Usage};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::{CreateError, SigningLog, create};
 use crate::grant::Grant;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Holder, Progress, Token};
-use crate::outcome::{CommandError, LogError};
-use crate::recovery::Memory;
-use crate::relayed::Relayed;
+use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken};
+use crate::log_error::{CommandError, LogError};
+use crate::non_duty_grant::{NonDutyGrant, NonDutyMessage};
+use crate::recovery::RecoveryStatus;
+use crate::relayed::RelayedRequest;
 use crate::signature::UnrecordedSignature;
-use crate::state::State;
+use crate::state::ReplicatedState;
 use crate::state::one_builder::BuilderRefusal;
 use crate::view::MemberView;
-use crate::waiver::{NoDuty, Waiver};
 use crate::{runtime, submission};
 
 /// The delay before a claim is retried that could not be granted yet, for example because slots must be closed first.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// An error from a request that was made on behalf of an official node.
 pub type HoldError = LogError<HoldRefusal>;
@@ -53,7 +53,7 @@ pub struct DutyRecord {
 
 /// The reason why a replica cannot serve official nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unready {
+pub enum NotReadyReason {
     /// The replica has halted permanently.
     #[error("this replica is halted")]
     Halted,
@@ -84,10 +84,10 @@ impl DropIn {
     ///
     /// # Errors
     /// [`CreateError`]. Retrying is safe.
-    pub async fn declare(&self, family: Family) -> Result<(), CreateError> {
-        let (inner, deadline) = (&self.log.inner, runtime::now() + create::DEADLINE);
-        if inner.state.read().guard().phase() != Phase::Open && inner.writer.leader().is_some() {
-            self.log.assemble(deadline).await?;
+    pub async fn declare_family(&self, family: Family) -> Result<(), CreateError> {
+        let (inner, deadline) = (&self.log.inner, runtime::now() + create::CREATE_TIMEOUT);
+        if inner.state.read().guard().phase() != SetupPhase::Open && inner.writer.leader().is_some() {
+            self.log.initialize_members(deadline).await?;
         }
         inner.state.read().admits_family(family)?;
         if self.family().is_none() {
@@ -109,16 +109,16 @@ impl DropIn {
     /// Checks that this replica may answer official nodes from its own state.
     ///
     /// # Errors
-    /// [`Unready`] if the replica is halted or recovering, or if the cluster is not created.
-    pub fn ready(&self) -> Result<(), Unready> {
+    /// [`NotReadyReason`] if the replica is halted or recovering, or if the cluster is not created.
+    pub fn ready(&self) -> Result<(), NotReadyReason> {
         let inner = &self.log.inner;
         if inner.shared.halt.is_halted() {
-            return Err(Unready::Halted);
+            return Err(NotReadyReason::Halted);
         }
-        if inner.shared.recovery.memory() == Memory::Recovering {
-            return Err(Unready::Recovering);
+        if inner.shared.recovery.status() == RecoveryStatus::Recovering {
+            return Err(NotReadyReason::Recovering);
         }
-        if inner.state.read().guard().phase() == Phase::Open { Ok(()) } else { Err(Unready::Sealed) }
+        if inner.state.read().guard().phase() == SetupPhase::Open { Ok(()) } else { Err(NotReadyReason::Sealed) }
     }
 
     /// Tests whether a claim made at this replica can reach the leader and be applied here. Returns the time of the last contact
@@ -132,18 +132,18 @@ impl DropIn {
         if self.family().is_some() {
             self.catch_up(deadline).await.ok()?;
         }
-        runtime::now().checked_sub(self.led()?)
+        runtime::now().checked_sub(self.time_since_leader_contact()?)
     }
 
     /// Returns the time since this replica last accepted entries or a heartbeat from the leader, or zero if it is the active
     /// leader itself. Returns `None` if there was no recent contact or if its disk is stalled.
-    pub fn led(&self) -> Option<Duration> {
+    pub fn time_since_leader_contact(&self) -> Option<Duration> {
         let inner = &self.log.inner;
         if inner.role.borrow().active_term().is_some() {
             return Some(Duration::ZERO);
         }
         let silent = inner.shared.contacts.last_append(inner.writer.leader()?)?;
-        (silent < MemberView::SILENT && !*inner.writer.stalled.borrow()).then_some(silent)
+        (silent < MemberView::SILENCE_TIMEOUT && !*inner.writer.stalled.borrow()).then_some(silent)
     }
 
     /// Claims a duty for an official node by relaying it to the leader, and retries across leader changes until `deadline`. As
@@ -151,10 +151,10 @@ impl DropIn {
     ///
     /// # Errors
     /// [`HoldError`]. After [`LogError::Unknown`] the claim may still commit, and a retry with the same token is granted again.
-    pub async fn hold(&self, hold: Hold, deadline: Instant) -> Result<Grant, HoldError> {
+    pub async fn hold(&self, hold: HoldRequest, deadline: Instant) -> Result<Grant, HoldError> {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
-        let relayed = Relayed::Hold(hold);
+        let relayed = RelayedRequest::Hold(hold);
         while runtime::now() < deadline {
             if let Some(refusal) = writer.relay(&relayed, deadline).await? {
                 return Err(refusal.into());
@@ -163,7 +163,7 @@ impl DropIn {
                 metrics::histogram!("ollin_claim_seconds").record(runtime::elapsed(started));
                 return Ok(answer.map_err(HoldRefusal::from)?);
             }
-            runtime::sleep(PAUSE).await;
+            runtime::sleep(RETRY_BACKOFF).await;
         }
         Err(LogError::unknown(started))
     }
@@ -173,8 +173,8 @@ impl DropIn {
     ///
     /// # Errors
     /// [`HoldError`]. Retrying is safe.
-    pub async fn give_back(&self, duty: Duty, token: Token, deadline: Instant) -> Result<(), HoldError> {
-        self.log.inner.writer.relay(&Relayed::GiveBack { duty, token }, deadline).await.map(drop)
+    pub async fn give_back(&self, duty: Duty, token: HolderToken, deadline: Instant) -> Result<(), HoldError> {
+        self.log.inner.writer.relay(&RelayedRequest::GiveBack { duty, token }, deadline).await.map(drop)
     }
 
     /// Waits until this replica has applied every entry that the leader has applied. This is needed because an official node's
@@ -183,7 +183,7 @@ impl DropIn {
     /// # Errors
     /// [`HoldError`] if no leader has answered by `deadline`.
     pub async fn catch_up(&self, deadline: Instant) -> Result<(), HoldError> {
-        self.log.inner.writer.relay(&Relayed::Position, deadline).await.map(drop)
+        self.log.inner.writer.relay(&RelayedRequest::Position, deadline).await.map(drop)
     }
 
     /// Returns the reason why the guard would refuse an official node's claim of `root` for `duty`, or `None` if it would grant
@@ -201,13 +201,13 @@ impl DropIn {
     ///
     /// Call this only after [`Self::hold`] has returned [`HoldRefusal::Held`]. Before that, this replica may not have applied the
     /// claim of block 0 yet.
-    pub fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
+    pub fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
         self.log.inner.state.read().builder_refusal(hold)
     }
 
     /// Checks whether a signature of `root` may be returned to an official node now. The duty must be bound to that root, the
     /// guard must still grant it, and no closing of slots may be pending (safety rules R4 and R7).
-    pub fn may_leave(&self, duty: &Duty, root: &SigningRoot) -> bool {
+    pub fn may_return_signature(&self, duty: &Duty, root: &SigningRoot) -> bool {
         let is_ready = self.ready().is_ok();
         let state = self.log.inner.state.read();
         let stands = state.guard().bound(duty).is_some() && state.guard().refusal(duty, Usage::DropIn, root).is_none();
@@ -224,18 +224,18 @@ impl DropIn {
     }
 
     /// Validates a signature that an official node reports. Returns it, ready to be recorded, if it is the attester's signature
-    /// of the bound root and [`Self::may_leave`] allows it.
+    /// of the bound root and [`Self::may_return_signature`] allows it.
     pub fn accept(&self, duty: Duty, signature: Signature) -> Option<UnrecordedSignature> {
         let root = self.record(&duty)?.root;
-        let shown = UnrecordedSignature::shown(duty, root, signature, Arc::downgrade(&self.log.inner.writer));
-        shown.ok().filter(|_| self.may_leave(&duty, &root))
+        let shown = UnrecordedSignature::from_official_node(duty, root, signature, Arc::downgrade(&self.log.inner.writer));
+        shown.ok().filter(|_| self.may_return_signature(&duty, &root))
     }
 
     /// Returns a permission to sign a message that is not a duty. Returns `None` if this replica is not ready, if the cluster's
     /// family is 4.x, or if the attester does not sign for official nodes.
-    pub fn waive(&self, attester: Address, message: NoDuty) -> Option<Waiver> {
+    pub fn grant_non_duty(&self, attester: Address, message: NonDutyMessage) -> Option<NonDutyGrant> {
         self.ready().ok()?;
-        Waiver::of(&self.log.inner.state.read(), attester, message)
+        NonDutyGrant::of(&self.log.inner.state.read(), attester, message)
     }
 
     /// Returns the duty for which an official node has claimed the message hash `hash`.
@@ -256,20 +256,20 @@ impl DropIn {
 
     /// Returns the first claim since the last call that this replica, as leader, refused for being one slot beyond its horizon.
     /// The result is the claimed slot and the time since the refusal. Such a claim suggests that the clocks differ.
-    pub fn take_early(&self) -> Option<(Slot, Duration)> {
+    pub fn take_early_claim(&self) -> Option<(Slot, Duration)> {
         self.log.inner.horizon.take_early().map(|(slot, at)| (slot, runtime::elapsed(at)))
     }
 }
 
 impl DutyRecord {
-    fn of(state: &State, duty: &Duty) -> Option<Self> {
+    fn of(state: &ReplicatedState, duty: &Duty) -> Option<Self> {
         let holding = state.holders().of(duty);
         Some(Self {
             root: state.guard().bound(duty)?.root,
             hash: holding.map(|holding| holding.hash),
             holder: holding.map(|holding| holding.holder.clone()),
-            given_back: state.holders().is(duty, Progress::GivenBack),
-            signature: state.signatures().of(duty).copied().filter(|_| state.holders().is(duty, Progress::Signed)),
+            given_back: state.holders().is(duty, HolderProgress::GivenBack),
+            signature: state.signatures().of(duty).copied().filter(|_| state.holders().is(duty, HolderProgress::Signed)),
         })
     }
 

@@ -10,13 +10,13 @@ use ollin_protocol::payload::PayloadError;
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::attempt::AttemptRefusal;
-use crate::config::ConfigError;
+use crate::config::ConsensusConfigError;
 use crate::directory::DirectoryError;
 use crate::holder::DropInRefusal;
 use crate::incarnation::RaftId;
-use crate::outcome::{CommandError, LogError, who_leads};
+use crate::log_error::{CommandError, LogError, describe_leader};
 use crate::recovery::StartRefusal;
-use crate::rules::{RulesVersion, Supported};
+use crate::rules::{RulesVersion, SupportedRules};
 use crate::store::StoreError;
 
 /// An error from opening a replica of the signing log.
@@ -25,7 +25,7 @@ use crate::store::StoreError;
 pub enum OpenError {
     /// One or more settings are invalid.
     #[error("{}", faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
-    Config { faults: Vec<ConfigError> },
+    Config { faults: Vec<ConsensusConfigError> },
     /// `cluster.json` could not be read or is invalid.
     #[error(transparent)]
     ClusterFile(#[from] ClusterFileError),
@@ -89,7 +89,7 @@ pub enum OpenError {
     NotEnlisted { replica: ReplicaId, id: RaftId, reason: String },
     /// The store uses a rules version that this binary does not support.
     #[error("the log is under version {version} of the rules, this program supports {supported}: start one that supports it")]
-    Rules { version: RulesVersion, supported: Supported },
+    Rules { version: RulesVersion, supported: SupportedRules },
     /// A committed entry in this replica's log cannot be applied.
     #[error("the log cannot be applied: {reason}")]
     Apply { reason: String },
@@ -108,7 +108,7 @@ pub enum OpenError {
 impl OpenError {
     /// Converts a store error that indicates damage into `Damaged`, whose message names `replica` and explains how to heal it.
     /// Returns other errors unchanged.
-    pub(super) fn of(self, replica: ReplicaId) -> Self {
+    pub(super) fn for_replica(self, replica: ReplicaId) -> Self {
         let Self::Store(source) = self else { return self };
         if source.is_damage() { Self::Damaged { replica, source } } else { Self::Store(source) }
     }
@@ -222,7 +222,7 @@ pub enum CreateError {
         missing: Vec<ReplicaId>,
     },
     /// This replica was not elected leader in time. The creation can be repeated on this replica.
-    #[error("not elected within {waited_ms} ms, and {}: the creation is half done. Run the command again on this replica", who_leads(*leader))]
+    #[error("not elected within {waited_ms} ms, and {}: the creation is half done. Run the command again on this replica", describe_leader(*leader))]
     NotElected {
         waited_ms: u64,
         /// The current leader, if this replica knows of one.

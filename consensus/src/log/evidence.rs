@@ -4,26 +4,26 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ollin_guard::{CommandRejection, Duty, Evidence, GuardCommand};
+use ollin_guard::{CommandRejection, Duty, ForeignSignature, GuardCommand};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::SigningLog;
-use crate::outcome::{CommandError, LogError};
+use crate::log_error::{CommandError, LogError};
 use crate::runtime;
 use crate::seen_signature::{NotReportable, SeenSignature};
-use crate::transport::{Request, Response};
+use crate::transport::{FrameRequest, FrameResponse};
 
 /// The timeout for committing and applying a report of a foreign signature.
-const DEADLINE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for the leader's response to a forwarded report.
-const PASSED_ON: Duration = Duration::from_secs(8);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl SigningLog {
     /// Returns the reason why a signature is not evidence that the key is used elsewhere, according to this replica's applied
     /// state. For example, the signature is ours or is older than the log's records. Returns `None` if the signature is foreign,
     /// or only appears so because this replica lags.
-    pub fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
+    pub fn evidence_rejection(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
         self.inner.state.read().guard().no_evidence(evidence)
     }
 
@@ -31,8 +31,13 @@ impl SigningLog {
     ///
     /// # Errors
     /// [`NotReportable`].
-    pub fn heard_by_gossip(&self, duty: Duty, root: SigningRoot, signature: Signature) -> Result<SeenSignature, NotReportable> {
-        SeenSignature::heard(self.rules(), duty, root, signature)
+    pub fn verify_gossip_signature(
+        &self,
+        duty: Duty,
+        root: SigningRoot,
+        signature: Signature,
+    ) -> Result<SeenSignature, NotReportable> {
+        SeenSignature::from_gossip(self.rules(), duty, root, signature)
     }
 
     /// Records a foreign signature in the log, which freezes its attester. A follower forwards the report to the leader. The
@@ -41,22 +46,22 @@ impl SigningLog {
     /// # Errors
     /// [`LogError::Refused`] if the signature is not evidence of a foreign signer. After any other error, report it again.
     pub async fn report_signature(&self, seen: SeenSignature) -> Result<(), CommandError> {
-        match self.take_evidence(seen).await {
+        match self.submit_evidence(seen).await {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
-        let read = |response| if let Response::Evidence(answer) = response { Some(answer) } else { None };
-        self.pass_on(Request::Evidence(seen), PASSED_ON, read, None).await
+        let read = |response| if let FrameResponse::Evidence(answer) = response { Some(answer) } else { None };
+        self.forward_to_leader(FrameRequest::Evidence(seen), FORWARD_TIMEOUT, read, None).await
     }
 
     /// Checks a report of a foreign signature against this replica's state, and submits it to the log if this replica is the
     /// leader.
-    pub(super) async fn take_evidence(&self, seen: SeenSignature) -> Result<(), CommandError> {
-        if let Some(rejection) = self.no_evidence(seen.evidence()) {
+    pub(super) async fn submit_evidence(&self, seen: SeenSignature) -> Result<(), CommandError> {
+        if let Some(rejection) = self.evidence_rejection(seen.evidence()) {
             return Err(rejection.into());
         }
-        let Evidence { duty, root, seen } = *seen.evidence();
-        self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + DEADLINE).await
+        let ForeignSignature { duty, root, seen } = *seen.evidence();
+        self.command(GuardCommand::Foreign { duty, root, seen }, runtime::now() + COMMIT_TIMEOUT).await
     }
 
     /// Unfreezes an attester at an operator's request. The attester signs again above `floor`. At or below `floor` it gets no

@@ -7,22 +7,22 @@ use ollin_protocol::units::Slot;
 use parking_lot::{Mutex, RwLock};
 
 /// The maximum age of a horizon that may be used to close slots. An older horizon may no longer reflect the current slot.
-const FRESH: Duration = Duration::from_secs(5);
+const MAX_HORIZON_AGE: Duration = Duration::from_secs(5);
 /// The maximum number of slots by which another replica's latest slot may exceed this replica's horizon. Beyond that, this
 /// replica does not close slots.
-const APART: u64 = 2;
+const MAX_SLOT_DISAGREEMENT: u64 = 2;
 
 /// The latest slot for which claims are accepted. The clock task sets it on every tick, and it is read to accept claims and to
 /// close slots. Each lock is held only for a single read or write.
 #[derive(Debug, Default)]
-pub(super) struct Horizon {
+pub(super) struct ClaimHorizon {
     set: RwLock<Option<(Slot, Instant)>>,
     /// The slot and arrival time of the first unreported claim that was one slot beyond the horizon. Such a claim suggests that
     /// clocks disagree.
     early: Mutex<Option<(Slot, Instant)>>,
 }
 
-impl Horizon {
+impl ClaimHorizon {
     pub(super) fn set(&self, latest: Slot, now: Instant) {
         *self.set.write() = Some((latest, now));
     }
@@ -49,10 +49,10 @@ impl Horizon {
     ///
     /// Returns `None` if the horizon is unset, stale or far behind `begun`. In the last case one of two replicas has the wrong
     /// time, and closing slots cannot be undone.
-    pub(super) fn closing(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
+    pub(super) fn last_slot_to_close(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
         let (latest, at) = (*self.set.read())?;
-        let is_fresh = now.saturating_duration_since(at) <= FRESH || planted(Fault::ClosesByOldClock);
-        let is_present = begun <= latest.saturating_add(APART) || planted(Fault::ClosesTooLow);
+        let is_fresh = now.saturating_duration_since(at) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
+        let is_present = begun <= latest.saturating_add(MAX_SLOT_DISAGREEMENT) || planted(Fault::ClosesTooLow);
         let highest = [highest_bound, Some(begun)].into_iter().flatten().max().filter(|_| !planted(Fault::ClosesTooLow));
         (is_fresh && is_present).then(|| latest.max(highest.unwrap_or(latest)).saturating_add(1))
     }
@@ -64,17 +64,21 @@ mod tests {
 
     #[test]
     fn what_is_closed_covers_every_slot_that_a_claim_was_admitted_for() {
-        let (horizon, now, none) = (Horizon::default(), Instant::now(), Slot::new(0));
-        assert_eq!(horizon.closing(Some(Slot::new(7)), none, now), None, "without a clock nothing is closed");
+        let (horizon, now, none) = (ClaimHorizon::default(), Instant::now(), Slot::new(0));
+        assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), None, "without a clock nothing is closed");
         horizon.set(Slot::new(10), now);
         assert_eq!(horizon.latest(), Some(Slot::new(10)));
-        assert_eq!(horizon.closing(None, none, now), Some(Slot::new(11)));
-        assert_eq!(horizon.closing(Some(Slot::new(7)), none, now), Some(Slot::new(11)));
-        assert_eq!(horizon.closing(Some(Slot::new(30)), none, now), Some(Slot::new(31)), "another replica's clock was ahead");
-        assert_eq!(horizon.closing(None, Slot::new(12), now), Some(Slot::new(13)), "another replica knows more");
-        assert_eq!(horizon.closing(None, Slot::new(13), now), None, "one of the two is wrong");
+        assert_eq!(horizon.last_slot_to_close(None, none, now), Some(Slot::new(11)));
+        assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), Some(Slot::new(11)));
         assert_eq!(
-            horizon.closing(None, none, now + FRESH * 2),
+            horizon.last_slot_to_close(Some(Slot::new(30)), none, now),
+            Some(Slot::new(31)),
+            "another replica's clock was ahead"
+        );
+        assert_eq!(horizon.last_slot_to_close(None, Slot::new(12), now), Some(Slot::new(13)), "another replica knows more");
+        assert_eq!(horizon.last_slot_to_close(None, Slot::new(13), now), None, "one of the two is wrong");
+        assert_eq!(
+            horizon.last_slot_to_close(None, none, now + MAX_HORIZON_AGE * 2),
             None,
             "this process was paused, or the clock is not read any more"
         );

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ollin_guard::Phase;
+use ollin_guard::SetupPhase;
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
@@ -15,26 +15,26 @@ use tokio::sync::mpsc;
 
 use super::SigningLog;
 use crate::incarnation::RaftId;
-use crate::membership::rule::{self, Answering, Health, Plan, Situation};
-use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberOrder, MemberRefusal, MembershipRecord};
-use crate::outcome::{LogError, MemberError};
+use crate::log_error::{LogError, MemberError};
+use crate::membership::rule::{self, MemberProbeStatus, MembershipContext, MembershipPlan, ReplicationHealth};
+use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberRefusal, MemberRequest, MembershipRecord};
 use crate::raft::{LogId, Raft, from_log_id};
-use crate::recovery::Memory;
-use crate::rules::Supported;
-use crate::transport::{Answered, CallError, Order, Refused, Request, Response};
+use crate::recovery::RecoveryStatus;
+use crate::rules::SupportedRules;
+use crate::transport::{ForwardedRequest, FrameRefusal, FrameRequest, FrameResponse, Responder, TransportCallError};
 use crate::{failpoint, runtime, submission};
 
 /// The timeout for one membership change, which commits up to two log entries.
-const DEADLINE: Duration = Duration::from_secs(15);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The maximum time to wait for this replica to apply a membership change that the leader has committed.
-const APPLIED: Duration = Duration::from_secs(2);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the leader's response to a forwarded membership request.
-const PASSED_ON: Duration = Duration::from_secs(20);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout for probing whether a member is running. It allows for a new connection, which takes three round trips of up to
 /// 160 ms each.
-const GREETING: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval at which the leader checks for a joint membership change that the previous leader left unfinished.
-const LOOK: Duration = Duration::from_secs(1);
+const JOINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl SigningLog {
     /// Changes the cluster's membership. A follower forwards the request to the leader. Returns once the change is committed,
@@ -42,18 +42,18 @@ impl SigningLog {
     ///
     /// # Errors
     /// [`MemberError`]. After [`LogError::Unknown`] the change may have been made, so check the membership before retrying.
-    pub async fn change_members(&self, order: MemberOrder) -> Result<MemberChanged, MemberError> {
-        match self.queue(|answer| Order::Members { order: order.clone(), answer }, MemberRefusal::UnderWay).await {
+    pub async fn change_members(&self, order: MemberRequest) -> Result<MemberChanged, MemberError> {
+        match self.queue(|answer| ForwardedRequest::Members { order: order.clone(), answer }, MemberRefusal::UnderWay).await {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
         let leader = self.inner.writer.leader().and_then(|leader| self.inner.shared.program(leader));
-        if matches!(order, MemberOrder::Move { .. }) && leader.is_some_and(|program| program.version.is_none()) {
+        if matches!(order, MemberRequest::Move { .. }) && leader.is_some_and(|program| program.version.is_none()) {
             return Err(MemberRefusal::EarlyLeader { here: self.replica() }.into());
         }
-        let read = |response| if let Response::Members(answer) = response { Some(answer) } else { None };
+        let read = |response| if let FrameResponse::Members(answer) = response { Some(answer) } else { None };
         let as_witness = MemberRefusal::FromWitness { replica: self.replica() };
-        let changed = self.pass_on(Request::Members(order), PASSED_ON, read, Some(as_witness)).await?;
+        let changed = self.forward_to_leader(FrameRequest::Members(order), FORWARD_TIMEOUT, read, Some(as_witness)).await?;
         self.wait_until_applied(changed.index).await;
         Ok(changed)
     }
@@ -62,18 +62,18 @@ impl SigningLog {
     /// timeout is ignored, because a lagging replica shows its lag in its status.
     async fn wait_until_applied(&self, index: u64) {
         let mut applied = self.applied();
-        drop(runtime::timeout(APPLIED, applied.wait_for(|applied| *applied >= index)).await);
+        drop(runtime::timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)).await);
     }
 
     /// Handles the queued requests for the leader one at a time, until the log stops. Also finishes any joint membership change
     /// that a previous leader left.
-    pub(super) async fn serve_orders(&self, mut orders: mpsc::Receiver<Order>) {
+    pub(super) async fn serve_leader_requests(&self, mut orders: mpsc::Receiver<ForwardedRequest>) {
         let stop = self.inner.stop.clone();
         let mut looked = runtime::now();
         loop {
             // Check by elapsed time rather than only when idle. Otherwise a stream of retried requests could delay the very
             // change that they are waiting for.
-            if runtime::elapsed(looked) >= LOOK {
+            if runtime::elapsed(looked) >= JOINT_CHECK_INTERVAL {
                 self.finish_joint().await;
                 looked = runtime::now();
             }
@@ -82,14 +82,14 @@ impl SigningLog {
                 () = stop.cancelled() => return,
                 order = orders.recv() => match order {
                     // A failed send is ignored. The caller may have gone away, and the outcome is in the log.
-                    Some(Order::Enlist { id, token, rules, answer }) => drop(answer.send(self.enlist((id, token), rules).await)),
-                    Some(Order::Upgrade { answer }) => drop(answer.send(self.raise_rules().await)),
-                    Some(Order::Evidence { seen, answer }) => drop(answer.send(self.take_evidence(seen).await)),
-                    Some(Order::Members { order, answer }) => {
+                    Some(ForwardedRequest::Enlist { id, token, rules, answer }) => drop(answer.send(self.enlist((id, token), rules).await)),
+                    Some(ForwardedRequest::Upgrade { answer }) => drop(answer.send(self.raise_rules().await)),
+                    Some(ForwardedRequest::Evidence { seen, answer }) => drop(answer.send(self.submit_evidence(seen).await)),
+                    Some(ForwardedRequest::Members { order, answer }) => {
                         let changed = tokio::select! {
                             biased;
                             () = stop.cancelled() => return,
-                            changed = self.carry_out(&order) => changed,
+                            changed = self.execute_member_request(&order) => changed,
                         };
                         if let Err(error) = &changed {
                             tracing::warn!(?order, %error, "members not changed");
@@ -98,14 +98,14 @@ impl SigningLog {
                     }
                     None => return,
                 },
-                () = runtime::sleep(LOOK.saturating_sub(runtime::elapsed(looked))) => {}
+                () = runtime::sleep(JOINT_CHECK_INTERVAL.saturating_sub(runtime::elapsed(looked))) => {}
             }
         }
     }
 
     /// Lets a new store take its reserved Raft id, if its binary supports the current rules version. A replica without that
     /// support would halt immediately, yet might count as a voter until somebody notices (safety rule R13).
-    async fn enlist(&self, (id, token): (RaftId, EnlistToken), rules: Supported) -> Result<(), LogError<EnlistRefusal>> {
+    async fn enlist(&self, (id, token): (RaftId, EnlistToken), rules: SupportedRules) -> Result<(), LogError<EnlistRefusal>> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.inner.writer.not_leader());
@@ -114,33 +114,33 @@ impl SigningLog {
         if !rules.includes(version) {
             return Err(EnlistRefusal::Rules { version, supported: rules }.into());
         }
-        Ok(self.inner.writer.submit(submission::enlistment(id, token), started + DEADLINE).await??)
+        Ok(self.inner.writer.submit(submission::enlistment(id, token), started + CHANGE_TIMEOUT).await??)
     }
 
-    async fn carry_out(&self, order: &MemberOrder) -> Result<MemberChanged, MemberError> {
+    async fn execute_member_request(&self, order: &MemberRequest) -> Result<MemberChanged, MemberError> {
         let started = runtime::now();
-        let deadline = started + DEADLINE;
+        let deadline = started + CHANGE_TIMEOUT;
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.inner.writer.not_leader());
         }
-        let (answers, occupants) = (self.answers_of(order).await, self.occupants(order).await);
-        let (situation, set_by) = self.situation();
-        let mut situation = Situation { answers, occupants, ..situation };
+        let (answers, occupants) = (self.probe_members(order).await, self.probe_move_addresses(order).await);
+        let (situation, set_by) = self.membership_context();
+        let mut situation = MembershipContext { answers, occupants, ..situation };
         if order.changes_voters() {
-            situation.count_on_answers();
+            situation.mark_unresponsive_absent();
         }
         let plan = rule::plan(order, &situation)?;
         let warnings = plan.warnings(&situation);
         failpoint::reach("order-taken", Slot::new(0)).await;
         let (change, keep, subject) = match plan {
-            Plan::Learner { member, dropped } => {
+            MembershipPlan::Learner { member, dropped } => {
                 let replica = member.name;
                 let id = self.inner.writer.submit(submission::reservation(replica), deadline).await?;
                 failpoint::reach("id-reserved", Slot::new(0)).await;
                 let changes = [ChangeMembers::AddNodes(BTreeMap::from([(id, member)])), ChangeMembers::RemoveNodes(dropped)];
                 (changes.to_vec(), true, (id, replica))
             }
-            Plan::Voters { added, removed, dropped, keep } => {
+            MembershipPlan::Voters { added, removed, dropped, keep } => {
                 let id = added.iter().chain(&removed).next().copied().unwrap_or_default();
                 let subject = situation.members.get(&id).map_or(self.replica(), |member| member.name);
                 let mut changes = vec![ChangeMembers::AddVoterIds(added), ChangeMembers::RemoveVoters(removed)];
@@ -149,16 +149,16 @@ impl SigningLog {
                 }
                 (changes, keep, (id, subject))
             }
-            Plan::Dropped(dropped) => {
+            MembershipPlan::Dropped(dropped) => {
                 let id = dropped.iter().next_back().copied().unwrap_or_default();
                 let subject = situation.members.get(&id).map_or(self.replica(), |member| member.name);
                 (vec![ChangeMembers::RemoveNodes(dropped)], true, (id, subject))
             }
-            Plan::Moved(members) => {
+            MembershipPlan::Moved(members) => {
                 let id = members.keys().next_back().copied().unwrap_or_default();
                 (vec![ChangeMembers::SetNodes(members)], true, (id, order.subject()))
             }
-            Plan::Already(raft_id) => {
+            MembershipPlan::Already(raft_id) => {
                 let index = set_by.map_or(0, |set_by| set_by.index);
                 let (replica, voters) = (order.subject(), self.voter_names());
                 return Ok(MemberChanged { replica, raft_id, index, voters, already: true, warnings });
@@ -205,24 +205,24 @@ impl SigningLog {
     /// Finishes a joint membership change that the previous leader left, if this replica is the active leader. The voters that
     /// the change removes stay as learners.
     async fn finish_joint(&self) {
-        let (situation, set_by) = self.situation();
+        let (situation, set_by) = self.membership_context();
         let acts = self.inner.role.borrow().active_term().is_some();
         if !acts || !situation.committed || situation.configurations.len() < 2 {
             return;
         }
         let request = ChangeMembershipRequest::new(ChangeMembers::AddVoterIds(BTreeSet::new()), true);
         let request = request.with_preconditions([Precondition::LastMembershipLogId { last_membership_log_id: set_by }]);
-        match self.change(request, runtime::now() + DEADLINE).await {
+        match self.change(request, runtime::now() + CHANGE_TIMEOUT).await {
             Ok(index) => {
                 tracing::info!(index, "a change of the members that an earlier leader began is finished");
-                self.leave_to_a_voter().await;
+                self.hand_over_if_not_voter().await;
             }
             Err(error) => tracing::warn!(%error, "a joint change of the members is not finished yet"),
         }
     }
 
     /// Hands over leadership if this replica is no longer a voter after the membership change that it has just finished.
-    async fn leave_to_a_voter(&self) {
+    async fn hand_over_if_not_voter(&self) {
         let own = self.inner.shared.me.raft_id;
         let is_voter = self.inner.raft.metrics().borrow_watched().membership_config.voter_ids().any(|id| id == own);
         if !is_voter
@@ -235,7 +235,7 @@ impl SigningLog {
 
     /// Collects the leader's view of the members for planning a membership change. Also returns the id of the log entry that set
     /// the current membership.
-    pub(super) fn situation(&self) -> (Situation, Option<LogId>) {
+    pub(super) fn membership_context(&self) -> (MembershipContext, Option<LogId>) {
         let inner = &self.inner;
         let metrics = inner.raft.metrics().borrow_watched().clone();
         let MembershipRecord { configurations, members } = metrics.membership_config.membership().into();
@@ -247,13 +247,13 @@ impl SigningLog {
             let matched = matched.get(&id).and_then(Option::as_ref).map(|matched| matched.index);
             let behind = matched.map(|matched| next(metrics.last_log_index).saturating_sub(next(Some(matched))));
             let silent = inner.shared.last_heard(id).map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX));
-            Health { behind, silent_ms: silent }
+            ReplicationHealth { behind, silent_ms: silent }
         };
         let state = inner.state.read();
-        let situation = Situation {
-            open: state.guard().phase() == Phase::Open,
+        let situation = MembershipContext {
+            open: state.guard().phase() == SetupPhase::Open,
             health: members.keys().map(|id| (*id, health(*id))).collect(),
-            untaken: members.keys().copied().filter(|id| state.roster().is_open(*id)).collect(),
+            untaken: members.keys().copied().filter(|id| state.roster().is_untaken(*id)).collect(),
             retired: state.roster().retired_replicas(),
             configurations,
             members,
@@ -268,20 +268,20 @@ impl SigningLog {
     /// Probes the members that matter for a membership request, and returns the status of each member that responds. A change of
     /// voters probes all other members. A `Renew` request probes the replica to be healed, because its silence alone does not
     /// show whether a process is running at its address.
-    pub(super) async fn answers_of(&self, order: &MemberOrder) -> BTreeMap<RaftId, Answering> {
-        let is_to_return = |member: &Member| matches!(order, MemberOrder::Renew { replica } if member.name == *replica);
+    pub(super) async fn probe_members(&self, order: &MemberRequest) -> BTreeMap<RaftId, MemberProbeStatus> {
+        let is_to_return = |member: &Member| matches!(order, MemberRequest::Renew { replica } if member.name == *replica);
         let is_asked = |member: &Member| order.changes_voters() || is_to_return(member);
         let own = self.inner.shared.me.raft_id;
         let members = self.inner.shared.members().into_iter();
         let asked = members.filter(|(id, member)| is_asked(member) && *id != own).map(|(id, _)| async move {
-            let answering = match self.inner.client.hello(id, GREETING).await {
-                Ok(Answered { memory: Memory::Recovering, .. }) => Answering::Recovers,
-                Ok(_) => Answering::Serves,
-                Err(CallError::Refused { refused: Refused::Halted { reason, has_id }, .. }) => {
-                    Answering::Halted { reason, has_id }
+            let answering = match self.inner.client.hello(id, PROBE_TIMEOUT).await {
+                Ok(Responder { memory: RecoveryStatus::Recovering, .. }) => MemberProbeStatus::Recovers,
+                Ok(_) => MemberProbeStatus::Serves,
+                Err(TransportCallError::Refused { refused: FrameRefusal::Halted { reason, has_id }, .. }) => {
+                    MemberProbeStatus::Halted { reason, has_id }
                 }
-                Err(CallError::Refused { refused: refused @ Refused::Diverged { .. }, .. }) => {
-                    Answering::Halted { reason: refused.to_string(), has_id: true }
+                Err(TransportCallError::Refused { refused: refused @ FrameRefusal::Diverged { .. }, .. }) => {
+                    MemberProbeStatus::Halted { reason: refused.to_string(), has_id: true }
                 }
                 Err(_) => return None,
             };
@@ -292,13 +292,14 @@ impl SigningLog {
 
     /// Probes the old and the new address of a member that is being moved. Returns the boot nonce of the process that responds at
     /// each address.
-    async fn occupants(&self, order: &MemberOrder) -> BTreeMap<String, u64> {
-        let MemberOrder::Move { replica, address } = order else { return BTreeMap::new() };
+    async fn probe_move_addresses(&self, order: &MemberRequest) -> BTreeMap<String, u64> {
+        let MemberRequest::Move { replica, address } = order else { return BTreeMap::new() };
         let newest = self.inner.shared.members().into_iter().rfind(|(_, member)| member.name == *replica);
         let Some((id, old)) = newest else { return BTreeMap::new() };
         let new = Member { address: address.clone(), ..old.clone() };
-        let asked = [old, new]
-            .map(|member| async move { Some((member.address.clone(), self.inner.client.occupant(id, member, GREETING).await?)) });
+        let asked = [old, new].map(|member| async move {
+            Some((member.address.clone(), self.inner.client.boot_nonce_at(id, member, PROBE_TIMEOUT).await?))
+        });
         join_all(asked).await.into_iter().flatten().collect()
     }
 

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use ollin_link::{ClusterFile, Fingerprint, TlsIdentity, TlsWire, Wire};
 
-use super::start::{Verified, start};
+use super::start::{VerifiedParts, start};
 use super::{OpenError, SigningLog, wait_until_closed};
 use crate::config::ConsensusConfig;
 use crate::directory::{DirectoryError, DirectoryLock};
 use crate::incarnation::RaftId;
 use crate::membership::{Member, founders};
 use crate::recovery::{Anchor, AnchorFile, Marker, StartRefusal, memory_backed};
-use crate::store::{Database, Disk, Fatal, RocksDisk, abort_process};
+use crate::store::{Database, Disk, FatalHandler, RocksDisk, abort_process};
 
 /// The disk, network and other resources that a replica runs on. [`SigningLog::open`] builds them from directories and an
 /// address, and a simulation builds them from a seed.
-pub struct Parts {
+pub struct SigningLogParts {
     /// The contents of `cluster.json`, which lists the replicas.
     pub cluster: ClusterFile,
     /// The storage backend of the replica's store.
@@ -26,10 +26,10 @@ pub struct Parts {
     /// The local anchor (safety rule R6), if there is one.
     pub anchor: Option<Box<dyn Anchor>>,
     /// The function that ends the process when a disk sync fails.
-    pub fatal: Fatal,
+    pub fatal: FatalHandler,
 }
 
-impl Parts {
+impl SigningLogParts {
     /// Opens the production resources: RocksDB in the locked data directory, mutual TLS, and the anchor if one is configured. A
     /// caller may wrap any of them before passing them to [`SigningLog::open_with`].
     ///
@@ -48,18 +48,18 @@ impl Parts {
     /// # Errors
     /// [`OpenError`]. The directory is unlocked again.
     pub fn in_directories(config: &ConsensusConfig, cluster: ClusterFile, wire: Arc<dyn Wire>) -> Result<Self, OpenError> {
-        let Opened { disk, anchor } = Opened::new(config, &cluster)?;
+        let OpenedFiles { disk, anchor } = OpenedFiles::new(config, &cluster)?;
         Ok(Self { cluster, disk: Box::new(disk), wire, anchor, fatal: abort_process })
     }
 }
 
 /// A replica's opened store and anchor.
-pub(crate) struct Opened {
+pub(crate) struct OpenedFiles {
     pub(crate) disk: RocksDisk,
     pub(crate) anchor: Option<Box<dyn Anchor>>,
 }
 
-impl Opened {
+impl OpenedFiles {
     pub(crate) fn new(config: &ConsensusConfig, cluster: &ClusterFile) -> Result<Self, OpenError> {
         let lock = DirectoryLock::take(&config.data_directory)?;
         if let Err(copied) = check_marker(config) {
@@ -89,8 +89,8 @@ impl SigningLog {
             return Err(OpenError::Config { faults });
         }
         let replica = config.replica;
-        let parts = Parts::of(&config).map_err(|error| error.of(replica))?;
-        Self::open_with(config, parts).await.map_err(|error| error.of(replica))
+        let parts = SigningLogParts::of(&config).map_err(|error| error.for_replica(replica))?;
+        Self::open_with(config, parts).await.map_err(|error| error.for_replica(replica))
     }
 
     /// Opens a replica on the given `parts`. Verifies its store, checks that no other process uses its Raft id, and starts Raft
@@ -98,16 +98,16 @@ impl SigningLog {
     ///
     /// # Errors
     /// [`OpenError`]. Nothing is left running.
-    pub async fn open_with(config: ConsensusConfig, parts: Parts) -> Result<Self, OpenError> {
+    pub async fn open_with(config: ConsensusConfig, parts: SigningLogParts) -> Result<Self, OpenError> {
         let faults = config.validate();
         if !faults.is_empty() {
             return Err(OpenError::Config { faults });
         }
-        let Parts { cluster, disk, wire, anchor, fatal } = parts;
+        let SigningLogParts { cluster, disk, wire, anchor, fatal } = parts;
         check_certificate(&config, &founders(&cluster)?, wire.fingerprint())?;
         let (database, index) = Database::open(disk)?;
         let closed = database.closed();
-        let opened = start(config, Verified { cluster, database, index, wire, anchor, fatal }).await;
+        let opened = start(config, VerifiedParts { cluster, database, index, wire, anchor, fatal }).await;
         if opened.is_err() {
             // // Tasks that were already spawned take a moment to end, so wait until they have released the store.
             wait_until_closed(closed).await;

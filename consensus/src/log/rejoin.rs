@@ -11,34 +11,37 @@ use ollin_planted::{Fault, planted};
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::Enlistment;
-use crate::causes::in_full;
 use crate::entry::StoredMembership;
+use crate::error_chain::format_error_chain;
 use crate::incarnation::RaftId;
 use crate::raft::Raft;
-use crate::recovery::{Descent, LINGER, Memory, Recovery, RollCall, Seen, Standing, StartRefusal, Terms};
+use crate::recovery::{
+    IN_FLIGHT_TIMEOUT, Recovery, RecoveryStatus, RejoinConditions, RollCall, RollCallOutcome, RollCallResponse, StartRefusal,
+    StoreBootHistory,
+};
 use crate::runtime;
-use crate::store::{Database, Progress, SharedState, StateMachine, SyncQueue};
-use crate::transport::{Client, Request, Response, Shared};
+use crate::store::{ApplyProgress, Database, SharedState, StateMachine, SyncQueue};
+use crate::transport::{FrameRequest, FrameResponse, TransportClient, TransportState};
 
 /// The timeout for one replica's response to the roll call.
-const WAIT: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between two rounds of the roll call while responses are missing.
-const POLL: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between log messages that list the replicas that recovery is waiting for.
-const SAY: Duration = Duration::from_secs(10);
+const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The task that takes a newly started process through recovery, with the handles that it needs.
-pub(super) struct Recovering {
+pub(super) struct RecoveryTask {
     pub(super) recovery: Recovery,
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
-    pub(super) client: Client,
-    pub(super) shared: Shared,
+    pub(super) client: TransportClient,
+    pub(super) shared: TransportState,
     pub(super) state: SharedState,
-    pub(super) progress: Progress,
+    pub(super) progress: ApplyProgress,
     /// The membership that the store holds.
     pub(super) membership: StoredMembership,
     /// The boot nonces of the processes that have used this store.
-    pub(super) descent: Descent,
+    pub(super) descent: StoreBootHistory,
     /// The handle that tracks whether this store has taken its Raft id.
     pub(super) enlistment: Enlistment,
     /// The store, and the queue used to wait for its next sync to disk.
@@ -46,7 +49,7 @@ pub(super) struct Recovering {
     pub(super) stop: CancellationToken,
 }
 
-impl Recovering {
+impl RecoveryTask {
     /// Runs the roll call and joins Raft under the conditions that follow from it. If this replica demands that slots are closed,
     /// waits until they are. Returns early on shutdown.
     pub(super) async fn recover(mut self) {
@@ -65,17 +68,17 @@ impl Recovering {
         // Drop the demands to close slots that the stored state has already satisfied. A replica that no longer applies entries
         // may have been advertising such a demand since it started.
         if let Err(error) = self.recovery.settle(self.state.read().settled()) {
-            return self.shared.halt.over_anchor(&error);
+            return self.shared.halt.halt_on_anchor_error(&error);
         }
-        if self.recovery.memory() == Memory::Whole {
+        if self.recovery.status() == RecoveryStatus::Whole {
             if let Err(error) = self.recovery.permit_campaigns(&self.raft) {
-                self.shared.halt.over_anchor(&error);
+                self.shared.halt.halt_on_anchor_error(&error);
             }
             return;
         }
         let taken = async {
             let terms = self.call_and_announce().await?;
-            self.take_part(&terms).await
+            self.join_raft(&terms).await
         };
         if let Err(reason) = taken.await {
             self.shared.halt.halt(reason);
@@ -84,57 +87,57 @@ impl Recovering {
 
     /// Runs the roll call, and then announces to the replicas that responded that this process is joining. They then refuse any
     /// paused process with the same Raft id, which cannot form a quorum without them (safety rule R8).
-    async fn call_and_announce(&mut self) -> Result<Terms, String> {
-        let terms = self.call(|| Request::RollCall).await.map_err(|refusal| refusal.to_string())?;
-        self.name_in_store().await?;
+    async fn call_and_announce(&mut self) -> Result<RejoinConditions, String> {
+        let terms = self.run_roll_call(|| FrameRequest::RollCall).await.map_err(|refusal| refusal.to_string())?;
+        self.record_boot_in_store().await?;
         if planted(Fault::PartNotAnnounced) {
             return Ok(terms);
         }
-        self.call(|| Request::TakePart).await.map_err(|refusal| refusal.to_string())
+        self.run_roll_call(|| FrameRequest::TakePart).await.map_err(|refusal| refusal.to_string())
     }
 
     /// Durably records this process's boot nonce in the store. This must happen before the process announces itself, so that a
     /// store without the nonce can later be recognized as an older copy.
-    async fn name_in_store(&mut self) -> Result<(), String> {
-        self.descent.pass_to(self.shared.me.boot);
+    async fn record_boot_in_store(&mut self) -> Result<(), String> {
+        self.descent.push(self.shared.me.boot);
         let (database, sync) = &self.store;
-        database.write_descent(&self.descent).map_err(|error| in_full(&error))?;
+        database.write_boot_history(&self.descent).map_err(|error| format_error_chain(&error))?;
         sync.barrier().await.map_err(|error| error.to_string())
     }
 
     /// Sends `request` to the other members repeatedly until enough of them have responded. If some have still not responded,
-    /// continues for `LINGER`, because messages to them may still be in flight.
-    async fn call(&self, request: fn() -> Request) -> Result<Terms, StartRefusal> {
+    /// continues for `IN_FLIGHT_TIMEOUT`, because messages to them may still be in flight.
+    async fn run_roll_call(&self, request: fn() -> FrameRequest) -> Result<RejoinConditions, StartRefusal> {
         let mut answers = BTreeMap::new();
         let mut excused = self.recovery.excused().subscribe();
         let mut enough_since = None;
         let mut said: Option<Instant> = None;
         loop {
-            let refusals = self.ask(request, &mut answers).await;
+            let refusals = self.query_members(request, &mut answers).await;
             if self.shared.halt.is_halted() {
                 // The replica was refused and halted during the requests, so recovery must not continue.
                 return std::future::pending().await;
             }
             let excuses = excused.borrow_and_update().clone();
-            let (promise, membership) = (self.recovery.promise(), &self.membership);
+            let (promise, membership) = (self.recovery.durable_state(), &self.membership);
             let (own, name, descent) = (self.shared.me.raft_id, self.shared.me.name, &self.descent);
             let call = RollCall { own, name, promise: &promise, descent, membership, answers: &answers, excused: &excuses };
             match call.conclude() {
-                Standing::Refused(refusal) => return Err(refusal),
+                RollCallOutcome::Refused(refusal) => return Err(refusal),
                 // This store was never used, but other replicas have a log, so keep waiting. The admission task decides whether
                 // the store may take a Raft id. An empty volume may have been mounted by mistake.
-                Standing::Ready(_) if !self.enlistment.is_done() && answers.values().any(|answer| !answer.promise.is_empty()) => {
-                }
-                Standing::Ready(terms) => {
+                RollCallOutcome::Ready(_)
+                    if !self.enlistment.is_done() && answers.values().any(|answer| !answer.promise.is_empty()) => {}
+                RollCallOutcome::Ready(terms) => {
                     self.recovery.set_missing(Default::default());
                     let since = *enough_since.get_or_insert_with(runtime::now);
-                    if terms.unheard.is_subset(&excuses) || runtime::elapsed(since) >= LINGER {
+                    if terms.unheard.is_subset(&excuses) || runtime::elapsed(since) >= IN_FLIGHT_TIMEOUT {
                         return Ok(terms);
                     }
                 }
-                Standing::Waiting { missing } => {
+                RollCallOutcome::Waiting { missing } => {
                     self.recovery.set_missing(missing);
-                    if said.is_none_or(|said| runtime::elapsed(said) >= SAY) {
+                    if said.is_none_or(|said| runtime::elapsed(said) >= WAITING_LOG_INTERVAL) {
                         tracing::info!(
                             missing = ?self.recovery.missing().values().map(|name| name.get()).collect::<Vec<_>>(),
                             ?refusals,
@@ -147,22 +150,26 @@ impl Recovering {
             tokio::select! {
                 biased;
                 _ = excused.changed() => {}
-                () = runtime::sleep(POLL) => {}
+                () = runtime::sleep(RETRY_INTERVAL) => {}
             }
         }
     }
 
     /// Sends `request` to every other known member and adds the responses to `answers`. Returns the errors of the failed requests
     /// for logging, because some are permanent, as when another process has replaced this one.
-    async fn ask(&self, request: fn() -> Request, answers: &mut BTreeMap<RaftId, Seen>) -> Vec<String> {
+    async fn query_members(
+        &self,
+        request: fn() -> FrameRequest,
+        answers: &mut BTreeMap<RaftId, RollCallResponse>,
+    ) -> Vec<String> {
         let own = self.shared.me.raft_id;
-        let known = answers.values().map(|answer: &Seen| &answer.membership).chain([&self.membership]);
+        let known = answers.values().map(|answer: &RollCallResponse| &answer.membership).chain([&self.membership]);
         let listed: BTreeMap<_, _> =
             known.flat_map(|known| &known.membership.members).map(|(id, member)| (*id, member.name)).collect();
         self.recovery.learn_names(&listed);
         let asked = listed.into_iter().filter(|(id, _)| *id != own).map(|(id, name)| async move {
-            match self.client.call(id, Lane::Heartbeat, request(), WAIT).await {
-                Ok(Response::RollCall(answer)) => Ok((id, answer)),
+            match self.client.call(id, Lane::Heartbeat, request(), REQUEST_TIMEOUT).await {
+                Ok(FrameResponse::RollCall(answer)) => Ok((id, answer)),
                 Ok(_) => Err(format!("replica {name} sent an unexpected response")),
                 Err(error) => Err(error.to_string()),
             }
@@ -174,17 +181,17 @@ impl Recovering {
                 Err(reason) => refusals.push(reason),
             }
         }
-        self.recovery.hear_out(answers);
+        self.recovery.merge_responses(answers);
         refusals
     }
 
-    async fn take_part(&self, terms: &Terms) -> Result<(), String> {
-        let Terms { term, awaited, doubtful, unheard } = terms;
+    async fn join_raft(&self, terms: &RejoinConditions) -> Result<(), String> {
+        let RejoinConditions { term, awaited, doubtful, unheard } = terms;
         let recovery = &self.recovery;
         recovery.raise_vote(&self.raft, *term).await?;
         // Set the log position to catch up to before this replica can vote. A vote for a candidate with a shorter log could not
         // be taken back.
-        recovery.set_target(terms.ahead_of(recovery.promise().place()).into_values().max());
+        recovery.set_target(terms.ahead_of(recovery.durable_state().place()).into_values().max());
         // A replica that has responded is not down, even if an operator declared it so.
         recovery.excused().send_modify(|excused| excused.retain(|id| unheard.contains(id)));
         if *doubtful {
@@ -215,9 +222,9 @@ impl Recovering {
     /// Waits until this replica's log has caught up with the logs that the other replicas reported in the roll call. Returns true
     /// if it gave up on some entries because an operator declared their replica down. In that case it also demands that the slots
     /// that have begun are closed.
-    async fn catch_up(&self, terms: &Terms) -> bool {
+    async fn catch_up(&self, terms: &RejoinConditions) -> bool {
         let recovery = &self.recovery;
-        let (mut own, mut excused) = (recovery.watch_promise(), recovery.excused().subscribe());
+        let (mut own, mut excused) = (recovery.watch_durable_state(), recovery.excused().subscribe());
         let mut gave_up = false;
         loop {
             let ahead = terms.ahead_of(own.borrow_and_update().place());

@@ -8,39 +8,39 @@ use openraft::ReadPolicy;
 use tokio::sync::mpsc;
 
 use super::{HoldError, SigningLog};
-use crate::holder::{Hold, HoldRefusal};
-use crate::outcome::LogError;
-use crate::relayed::{self, Errand, Receipt, Relayed};
+use crate::holder::{HoldRefusal, HoldRequest};
+use crate::log_error::LogError;
+use crate::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest};
 use crate::{runtime, submission};
 
 /// The timeout for one relayed request. No official node waits longer than this.
-const DEADLINE: Duration = Duration::from_secs(3);
+const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl SigningLog {
     /// Handles relayed requests until the log stops. Runs them concurrently, so that one disk sync can cover the claims of a
     /// whole committee.
-    pub(super) async fn serve_errands(&self, mut errands: mpsc::Receiver<Errand>) {
+    pub(super) async fn serve_relayed_requests(&self, mut errands: mpsc::Receiver<PendingRelay>) {
         let mut at_work = FuturesUnordered::new();
         loop {
             tokio::select! {
                 biased;
                 () = self.inner.stop.cancelled() => return,
                 Some(()) = at_work.next() => {}
-                Some(errand) = errands.recv(), if at_work.len() < relayed::QUEUE => at_work.push(self.serve_errand(errand)),
+                Some(errand) = errands.recv(), if at_work.len() < relayed::RELAY_QUEUE_CAPACITY => at_work.push(self.serve_relayed_request(errand)),
             }
         }
     }
 
-    async fn serve_errand(&self, (relayed, answer): Errand) {
+    async fn serve_relayed_request(&self, (relayed, answer): PendingRelay) {
         if let Some(receipt) = self.receipt(relayed).await {
             // A failed send is ignored. The caller may have gone away, and the outcome is in the log.
             drop(answer.send(receipt));
         }
     }
 
-    async fn receipt(&self, relayed: Relayed) -> Option<Receipt> {
+    async fn receipt(&self, relayed: RelayedRequest) -> Option<RelayReceipt> {
         self.inner.role.borrow().active_term()?;
-        let refusal = match self.run_errand(relayed, runtime::now() + DEADLINE).await {
+        let refusal = match self.execute_relayed_request(relayed, runtime::now() + RELAY_TIMEOUT).await {
             Ok(()) => None,
             Err(LogError::Refused(refusal)) => Some(refusal),
             Err(LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. }) => return None,
@@ -49,23 +49,25 @@ impl SigningLog {
         // pending, or comes before the position that the requesting replica waits for (R7).
         let state = self.inner.state.read();
         let applied = state.applied().filter(|_| !self.closing_is_demanded(&state))?;
-        Some(Receipt { applied, refusal })
+        Some(RelayReceipt { applied, refusal })
     }
 
-    async fn run_errand(&self, relayed: Relayed, deadline: Instant) -> Result<(), HoldError> {
+    async fn execute_relayed_request(&self, relayed: RelayedRequest, deadline: Instant) -> Result<(), HoldError> {
         // If no family is declared, some member may still run a release that halts on these commands (R13).
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
         let writer = &self.inner.writer;
         match relayed {
-            Relayed::Position => self.confirm_leadership(deadline).await,
-            Relayed::Update { duty, root, signature } => writer.submit(submission::update(duty, root, signature), deadline).await,
-            Relayed::Hold(hold) => {
+            RelayedRequest::Position => self.confirm_leadership(deadline).await,
+            RelayedRequest::Update { duty, root, signature } => {
+                writer.submit(submission::update(duty, root, signature), deadline).await
+            }
+            RelayedRequest::Hold(hold) => {
                 self.admit_hold(&hold, family.slots_ahead())?;
                 self.require_one_builder(&hold, deadline).await?;
                 Ok(writer.submit(submission::hold(hold), deadline).await??)
             }
-            Relayed::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
-            Relayed::Signature { duty, root, signature } => {
+            RelayedRequest::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
+            RelayedRequest::Signature { duty, root, signature } => {
                 writer.submit(submission::signature(duty, root, signature), deadline).await
             }
         }
@@ -81,7 +83,7 @@ impl SigningLog {
     /// Refuses a claim that would let a second node build the slot (safety rule R28).
     ///
     /// The refusal is [`HoldRefusal::Held`], which replicas of every release understand.
-    async fn require_one_builder(&self, hold: &Hold, deadline: Instant) -> Result<(), HoldError> {
+    async fn require_one_builder(&self, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
         let is_allowed = || self.inner.state.read().keeps_one_builder(hold);
         if is_allowed() {
             return Ok(());
@@ -91,7 +93,7 @@ impl SigningLog {
         if is_allowed() { Ok(()) } else { Err(HoldRefusal::Held.into()) }
     }
 
-    fn admit_hold(&self, hold: &Hold, slots_ahead: u64) -> Result<(), HoldRefusal> {
+    fn admit_hold(&self, hold: &HoldRequest, slots_ahead: u64) -> Result<(), HoldRefusal> {
         let (slot, horizon) = (hold.duty.slot, self.inner.horizon.latest().map(|latest| latest.saturating_add(slots_ahead)));
         if Some(slot) <= horizon {
             return Ok(());

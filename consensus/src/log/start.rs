@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use ollin_link::{ClusterFile, Serving, Wire};
+use ollin_link::{ClusterFile, ServeFuture, Wire};
 use ollin_planted::{Fault, planted};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::{Mutex, RwLock};
@@ -19,29 +19,35 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::checks::{AnchorCheck, refuse_second_process, require_rules, stored_membership};
-use super::admit::{Applicant, admit, enlist};
-use super::close::Closer;
-use super::horizon::Horizon;
-use super::rejoin::Recovering;
-use super::watch::RoleLoop;
+use super::admit::{AdmissionPoller, admit, enlist};
+use super::close::SlotCloser;
+use super::horizon::ClaimHorizon;
+use super::rejoin::RecoveryTask;
+use super::role_loop::RoleLoop;
 use super::{Inner, OpenError, SigningLog};
 use crate::admission::Enlistment;
 use crate::chain::ChainIndex;
 use crate::config::ConsensusConfig;
 use crate::entry::StoredMembership;
-use crate::halt::Halt;
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
-use crate::leadership::{Leadership, Levers, Suspicion, Watchdog, hand_over_as_witness, hand_over_when_stalled};
+use crate::leadership::{
+    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled,
+};
 use crate::membership::{Member, MemberKind, founders};
-use crate::program::Program;
 use crate::raft::Raft;
-use crate::recovery::{Anchor, Descent, Recovery};
-use crate::relayed::Errand;
+use crate::recovery::{Anchor, Recovery, StoreBootHistory};
+use crate::relayed::PendingRelay;
+use crate::release_info::ReleaseInfo;
 use crate::role::{Role, Term};
-use crate::state::State;
-use crate::store::{Database, Durable, Fatal, LogStore, Progress, RetiredMark, SharedState, StateMachine, SyncQueue};
-use crate::transport::{Client, LocalProcess, Network, Order, Server, Shared, Sources, greet};
-use crate::writer::Writer;
+use crate::state::ReplicatedState;
+use crate::store::{
+    ApplyProgress, Database, DurabilityTracker, FatalHandler, LogStore, RetiredMark, SharedState, StateMachine, SyncQueue,
+};
+use crate::transport::{
+    ForwardedRequest, FrameServer, FrameServerParts, LocalProcess, RaftClientFactory, TransportClient, TransportState, greet,
+};
+use crate::writer::CommandWriter;
 use crate::{relayed, runtime};
 
 /// The capacity of the queue for requests that other replicas forward to this one. It is small because membership changes come
@@ -53,18 +59,18 @@ const BROKEN_CONNECTION_QUEUE: usize = 16;
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
 
 /// A replica's [`super::Parts`] after its store was opened and found to hold an unbroken log.
-pub(super) struct Verified {
+pub(super) struct VerifiedParts {
     pub(super) cluster: ClusterFile,
     pub(super) database: Database,
     pub(super) index: ChainIndex,
     pub(super) wire: Arc<dyn Wire>,
     pub(super) anchor: Option<Box<dyn Anchor>>,
-    pub(super) fatal: Fatal,
+    pub(super) fatal: FatalHandler,
 }
 
 /// The state of a starting process once it knows which member it is. If a startup check has failed, the process is halted and
 /// only reports its status.
-struct Identified {
+struct IdentifiedProcess {
     config: ConsensusConfig,
     cluster: ClusterFile,
     /// The members that the cluster file lists.
@@ -73,30 +79,30 @@ struct Identified {
     membership: StoredMembership,
     database: Arc<Database>,
     wire: Arc<dyn Wire>,
-    fatal: Fatal,
-    shared: Shared,
-    client: Client,
+    fatal: FatalHandler,
+    shared: TransportState,
+    client: TransportClient,
     enlistment: Enlistment,
-    descent: Descent,
+    descent: StoreBootHistory,
 }
 
 /// A running Raft instance, with the channels that connect it to the listener.
 struct StartedRaft {
     raft: openraft::Raft<Raft, StateMachine>,
     state: SharedState,
-    progress: Progress,
+    progress: ApplyProgress,
     sync: SyncQueue,
     /// The listener's task, which is not spawned yet.
-    serving: Serving,
-    orders: (mpsc::Sender<Order>, mpsc::Receiver<Order>),
-    errands: (mpsc::Sender<Errand>, mpsc::Receiver<Errand>),
+    serving: ServeFuture,
+    orders: (mpsc::Sender<ForwardedRequest>, mpsc::Receiver<ForwardedRequest>),
+    errands: (mpsc::Sender<PendingRelay>, mpsc::Receiver<PendingRelay>),
     /// The channel that receives the id of each member whose connection to this replica breaks.
     disconnected: mpsc::Receiver<RaftId>,
     stop: CancellationToken,
 }
 
 /// Starts a replica on a verified store: identifies the member, starts Raft, and spawns the background tasks.
-pub(super) async fn start(config: ConsensusConfig, verified: Verified) -> Result<SigningLog, OpenError> {
+pub(super) async fn start(config: ConsensusConfig, verified: VerifiedParts) -> Result<SigningLog, OpenError> {
     let raft_config = raft_config(&config)?;
     let identified = identify(config, verified).await?;
     let raft = start_raft(&identified, raft_config).await?;
@@ -104,24 +110,24 @@ pub(super) async fn start(config: ConsensusConfig, verified: Verified) -> Result
 }
 
 /// Finds the store's Raft id, refuses a second process with that id, and compares the store with the local anchor.
-async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identified, OpenError> {
-    let Verified { cluster, database, index, wire, anchor, fatal } = verified;
+async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<IdentifiedProcess, OpenError> {
+    let VerifiedParts { cluster, database, index, wire, anchor, fatal } = verified;
     let (id, name, listed) = (cluster.cluster_id_bytes()?, config.replica, founders(&cluster)?);
     require_rules(&database, config.rules)?;
-    let recovery = Recovery::new(database.promise(&index).await?);
+    let recovery = Recovery::new(database.durable_state(&index).await?);
     if !config.campaigns {
-        recovery.stand_back();
+        recovery.defer_campaigns();
     }
     let (database, chain) = (Arc::new(database), Arc::new(RwLock::new(index)));
     let admitted = admit(&database, wire.as_ref(), (id, name), listed.clone()).await?;
     let me = LocalProcess { cluster: id, name, raft_id: admitted.identity.id, boot: runtime::random() };
-    let halt = Halt::new();
+    let halt = HaltSwitch::new();
     let membership = stored_membership(&database, &admitted.members)?;
-    let shared = Shared::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone());
-    shared.count_by(membership.membership.configurations.clone());
-    shared.hear_members(admitted.set_by, admitted.members.clone());
-    shared.contacts.note_program(me.incarnation(), Program::own(config.rules));
-    let client = Client::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
+    let shared = TransportState::new(me, admitted.members.clone(), Arc::clone(&chain), recovery.clone(), halt.clone());
+    shared.set_voters(membership.membership.configurations.clone());
+    shared.record_reported_members(admitted.set_by, admitted.members.clone());
+    shared.contacts.note_program(me.incarnation(), ReleaseInfo::own(config.rules));
+    let client = TransportClient::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
 
     // // Halt only if the retired cluster is the configured one. A store without a Raft id may since have been given another
     // cluster's `cluster.json`.
@@ -143,16 +149,16 @@ async fn identify(config: ConsensusConfig, verified: Verified) -> Result<Identif
     let descent = AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
         .continue_from(anchor)?;
     let enlistment = Enlistment::new(&database, admitted.identity, admitted.has_id, halt);
-    Ok(Identified { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent })
+    Ok(IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent })
 }
 
 /// Opens the listener for other replicas, and starts Raft on the store.
-async fn start_raft(identified: &Identified, raft_config: Config) -> Result<StartedRaft, OpenError> {
-    let Identified { config, database, shared, client, .. } = identified;
-    let state: SharedState = Arc::new(RwLock::new(State::default()));
-    let (orders, errands) = (mpsc::channel(REQUEST_QUEUE), mpsc::channel(relayed::QUEUE));
+async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Result<StartedRaft, OpenError> {
+    let IdentifiedProcess { config, database, shared, client, .. } = identified;
+    let state: SharedState = Arc::new(RwLock::new(ReplicatedState::default()));
+    let (orders, errands) = (mpsc::channel(REQUEST_QUEUE), mpsc::channel(relayed::RELAY_QUEUE_CAPACITY));
     let (broken, disconnected) = mpsc::channel(BROKEN_CONNECTION_QUEUE);
-    let server = Server::new(Sources {
+    let server = FrameServer::new(FrameServerParts {
         broken,
         shared: shared.clone(),
         client: client.clone(),
@@ -167,8 +173,8 @@ async fn start_raft(identified: &Identified, raft_config: Config) -> Result<Star
     let listen = |source| OpenError::Listen { address: config.listen, source };
     let serving = identified.wire.listen(Arc::new(server.clone()), stop.clone()).await.map_err(listen)?;
 
-    let (progress, chain, raft_id) = (Progress::new(), &shared.chain, shared.me.raft_id);
-    let durable = Durable::new(Arc::clone(chain), shared.recovery.clone());
+    let (progress, chain, raft_id) = (ApplyProgress::new(), &shared.chain, shared.me.raft_id);
+    let durable = DurabilityTracker::new(Arc::clone(chain), shared.recovery.clone());
     let sync = SyncQueue::start(Arc::clone(database), durable.clone(), identified.fatal);
     let sync = sync.map_err(|error| OpenError::Raft { reason: error.to_string() })?;
     let log_store = LogStore::new(Arc::clone(database), Arc::clone(chain), Arc::clone(&state), sync.clone(), durable, raft_id)?;
@@ -181,7 +187,7 @@ async fn start_raft(identified: &Identified, raft_config: Config) -> Result<Star
         shared.halt.clone(),
         config.rules,
     );
-    let network = Network::new(client.clone(), shared.clone());
+    let network = RaftClientFactory::new(client.clone(), shared.clone());
     let raft = openraft::Raft::new(raft_id, Arc::new(raft_config), network, log_store, machine).await;
     let raft = raft.map_err(|error| match shared.halt.reason() {
         Some(reason) => OpenError::Apply { reason },
@@ -192,8 +198,8 @@ async fn start_raft(identified: &Identified, raft_config: Config) -> Result<Star
 }
 
 /// Spawns the replica's background tasks, and assembles the handle that owns them.
-fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLog, OpenError> {
-    let Identified { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent } =
+fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<SigningLog, OpenError> {
+    let IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent } =
         identified;
     let StartedRaft { raft, state, progress, sync, serving, orders, errands, disconnected, stop } = started;
     let ((orders, ordered), (errands, relayed)) = (orders, errands);
@@ -204,16 +210,16 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
     let (role, role_seen) = watch::channel(Role::default());
     let (stall, stalled) = watch::channel(false);
     let (term, term_seen) = watch::channel(Term::default());
-    let (sequence, horizon) = (Arc::new(AtomicU64::new(0)), Arc::new(Horizon::default()));
-    let closer = Closer {
+    let (sequence, horizon) = (Arc::new(AtomicU64::new(0)), Arc::new(ClaimHorizon::default()));
+    let closer = SlotCloser {
         raft: raft.clone(),
         state: Arc::clone(&state),
         shared: shared.clone(),
         horizon: Arc::clone(&horizon),
         sequence: Arc::clone(&sequence),
-        waits: AtomicBool::new(false),
+        has_warned: AtomicBool::new(false),
     };
-    let recovering = Recovering {
+    let recovering = RecoveryTask {
         recovery,
         raft: raft.clone(),
         client: client.clone(),
@@ -241,7 +247,7 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
     };
     let watchdog = Watchdog { clock: sync_clock.clone(), stalled: stall.clone(), fatal, stop: stop.clone() };
     let watchdog = watchdog.start(in_task).map_err(|error| OpenError::Raft { reason: error.to_string() })?;
-    let leadership = Leadership::new(Levers {
+    let leadership = Leadership::new(LeadershipHandles {
         raft: raft.clone(),
         state: Arc::clone(&state),
         shared: shared.clone(),
@@ -251,9 +257,9 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
         sync_clock,
         stalled: stall,
     });
-    let suspicion = Suspicion { leadership: Arc::clone(&leadership), stop: stop.clone() };
+    let suspicion = LeaderExitDetector { leadership: Arc::clone(&leadership), stop: stop.clone() };
     let (may_start_anew, admitted) = watch::channel(false);
-    let applicant = Applicant {
+    let applicant = AdmissionPoller {
         wire,
         cluster: id,
         name,
@@ -274,14 +280,14 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
         runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
         runtime::spawn(hand_over_as_witness(Arc::clone(&leadership), kind, stop.clone())),
     ];
-    let writer = Writer {
+    let writer = CommandWriter {
         raft: raft.clone(),
         state: Arc::clone(&state),
         progress: progress.clone(),
         shared: shared.clone(),
         role: role_seen.clone(),
         client: client.clone(),
-        errands,
+        relay_queue: errands,
         term: term_seen,
         stalled: stalled.clone(),
         sequence,
@@ -299,7 +305,7 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
         writer: Arc::new(writer),
         horizon,
         enlistment,
-        orders,
+        leader_requests: orders,
         admitted,
         stop: stop.clone(),
         tasks: Mutex::new(tasks),
@@ -308,7 +314,7 @@ fn start_tasks(identified: Identified, started: StartedRaft) -> Result<SigningLo
     let log = SigningLog { inner: Arc::new(inner) };
     let leader = log.clone();
     log.inner.tasks.lock().push(runtime::spawn(async move {
-        futures::join!(leader.serve_orders(ordered), leader.serve_errands(relayed));
+        futures::join!(leader.serve_leader_requests(ordered), leader.serve_relayed_requests(relayed));
     }));
     Ok(log)
 }

@@ -19,7 +19,7 @@ mod upgrade;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use ollin_guard::{Phase, Refusal};
+use ollin_guard::{Refusal, SetupPhase};
 use ollin_protocol::units::Slot;
 
 use super::*;
@@ -51,7 +51,7 @@ async fn a_claim_is_granted_a_repeated_one_granted_again_and_another_root_refuse
         cluster::until(|| replica.bound(&duty_of(&ours)).is_some_and(|bound| bound.root == ours.signing_root())).await;
         assert_eq!(replica.duties_in_slot(Slot::new(10)).len(), 1);
         let view = replica.view();
-        assert_eq!((view.phase, view.floor, view.members.len()), (Phase::Open, Some(Slot::new(FLOOR)), 3));
+        assert_eq!((view.phase, view.floor, view.members.len()), (SetupPhase::Open, Some(Slot::new(FLOOR)), 3));
         if replica.replica() != leader.replica() {
             let refused = replica.claim(vec![request(&ours)], Instant::now() + SECOND).await;
             assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
@@ -139,7 +139,7 @@ async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
     let first = cluster.log(1);
     first.bind(cluster::binding(), Instant::now() + SECOND * 20).await.unwrap();
     for log in cluster.logs() {
-        cluster::until(|| log.view().phase == Phase::Bound).await;
+        cluster::until(|| log.view().phase == SetupPhase::Bound).await;
     }
     drop(first);
     for replica in cluster.ids() {
@@ -149,11 +149,11 @@ async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
     let first = cluster.start(ReplicaId::new(1)).await.unwrap();
     // The reboot makes the cluster close slots, and the leader needs a horizon for that.
     first.set_slot_horizon(Slot::new(5));
-    let before = first.inner.shared.recovery.promise().term();
+    let before = first.inner.shared.recovery.durable_state().term();
     let creation = first.create_cluster(cluster::binding(), Slot::new(FLOOR));
     let waited = tokio::time::timeout(SECOND, creation).await;
     assert!(waited.is_err(), "two others have not answered: {waited:?}");
-    assert_eq!(first.inner.shared.recovery.promise().term(), before, "it has voted");
+    assert_eq!(first.inner.shared.recovery.durable_state().term(), before, "it has voted");
     for other in [2, 3] {
         cluster.start(ReplicaId::new(other)).await.unwrap();
     }
@@ -193,7 +193,7 @@ async fn elections_under_a_creation_only_delay_it() {
     };
     tokio::join!(creation, rivalry);
     for log in new.logs() {
-        cluster::until(|| log.view().phase == Phase::Open).await;
+        cluster::until(|| log.view().phase == SetupPhase::Open).await;
         assert_eq!(log.view().floor, Some(Slot::new(30)));
     }
     new.shutdown().await;
@@ -223,10 +223,10 @@ async fn the_largest_import_reaches_every_replica() {
     assert_eq!(file.duties().len(), MAX_IMPORTED_DUTIES);
 
     let cluster = Cluster::started().await;
-    let accepted = BTreeSet::from([ollin_guard::interchange::Doubt::Unreleased]);
+    let accepted = BTreeSet::from([ollin_guard::interchange::ImportRisk::Unreleased]);
     cluster.log(1).import_duties(cluster::binding(), &file, &accepted).await.unwrap();
     for log in cluster.logs() {
-        cluster::until(|| log.view().phase == Phase::Imported).await;
+        cluster::until(|| log.view().phase == SetupPhase::Imported).await;
         assert_eq!(log.duties().len(), MAX_IMPORTED_DUTIES);
     }
     cluster.shutdown().await;
@@ -421,7 +421,7 @@ async fn before_the_cluster_exists_nothing_is_granted_and_creation_needs_everyon
     cluster.stop(ReplicaId::new(3)).await;
     let refused = first.create_cluster(cluster::binding(), Slot::new(FLOOR)).await;
     assert!(matches!(refused, Err(CreateError::Unreachable { replica, .. }) if replica == ReplicaId::new(3)), "{refused:?}");
-    assert_eq!(first.view().phase, Phase::Unbound);
+    assert_eq!(first.view().phase, SetupPhase::Unbound);
     drop(first);
     cluster.shutdown().await;
 }
@@ -492,13 +492,13 @@ async fn a_member_with_another_history_halts_and_the_others_close_the_slots_that
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();
     // Wait until replication is idle, because an append in flight would halt the follower for a different reason.
-    cluster::until(|| follower.view().phase == Phase::Open && follower.view().last_log == leader.view().last_log).await;
+    cluster::until(|| follower.view().phase == SetupPhase::Open && follower.view().last_log == leader.view().last_log).await;
     // Corrupt the follower's in-memory chain hash of its last entry, so that it reports a diverged log from now on.
     {
         let mut index = follower.inner.shared.chain.write();
         let last = index.last_position().unwrap();
         index.truncate_from(last.index);
-        index.push(crate::chain::Position { chain: crate::chain::Chain::from_bytes([9; 32]), ..last });
+        index.push(crate::chain::Position { chain: crate::chain::EntryHash::from_bytes([9; 32]), ..last });
     }
     let outvoted = || follower.view().halted.filter(|reason| reason.contains("the logs diverge"));
     cluster::until(|| outvoted().is_some()).await;

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use super::{CreateError, SigningLog};
-use crate::membership::rule::Situation;
-use crate::outcome::{LogError, UpgradeError};
-use crate::rules::upgrade::{FRESH_MS, Plan, Standing, plan};
+use crate::log_error::{LogError, UpgradeError};
+use crate::membership::rule::MembershipContext;
+use crate::rules::upgrade::{MAX_REPORT_AGE_MS, UpgradeContext, UpgradePlan, plan};
 use crate::rules::{RulesVersion, UpgradeRefusal, Upgraded};
-use crate::transport::{Order, Request, Response};
+use crate::transport::{ForwardedRequest, FrameRequest, FrameResponse};
 use crate::{runtime, submission};
 
 /// The timeout for committing the `Upgrade` command.
-const DEADLINE: Duration = Duration::from_secs(15);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the leader's response to a forwarded upgrade request.
-const PASSED_ON: Duration = Duration::from_secs(20);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between checks of whether all members have reported the rules versions that they support.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl SigningLog {
     /// Returns the rules version in this replica's applied state.
@@ -30,24 +30,30 @@ impl SigningLog {
     /// [`UpgradeError`]. After [`LogError::Unknown`] the version may have been raised. Retrying is safe.
     pub async fn upgrade(&self) -> Result<Upgraded, UpgradeError> {
         if self.inner.shared.chain.read().last_position().is_none() {
-            self.assemble_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
+            self.initialize_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
         }
-        match self.queue(|answer| Order::Upgrade { answer }, UpgradeRefusal::UnderWay).await {
+        match self.queue(|answer| ForwardedRequest::Upgrade { answer }, UpgradeRefusal::UnderWay).await {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
         }
-        let read = |response| if let Response::Upgrade(answer) = response { Some(answer) } else { None };
-        self.pass_on(Request::Upgrade, PASSED_ON, read, Some(UpgradeRefusal::FromWitness { replica: self.replica() })).await
+        let read = |response| if let FrameResponse::Upgrade(answer) = response { Some(answer) } else { None };
+        self.forward_to_leader(
+            FrameRequest::Upgrade,
+            FORWARD_TIMEOUT,
+            read,
+            Some(UpgradeRefusal::FromWitness { replica: self.replica() }),
+        )
+        .await
     }
 
     /// Initializes the members of a cluster that is not created yet, and waits briefly for them to report their supported rules
     /// versions. Replicas that have just started have not exchanged these reports yet.
-    async fn assemble_for_upgrade(&self) -> Result<(), CreateError> {
-        self.assemble(runtime::now() + DEADLINE).await?;
+    async fn initialize_for_upgrade(&self) -> Result<(), CreateError> {
+        self.initialize_members(runtime::now() + COMMIT_TIMEOUT).await?;
         let started = runtime::now();
-        let is_early = || matches!(plan(&self.standing()), Err(UpgradeRefusal::Unheard { .. } | UpgradeRefusal::UnderWay));
-        while is_early() && runtime::elapsed_ms(started) < FRESH_MS {
-            runtime::sleep(POLL).await;
+        let is_early = || matches!(plan(&self.upgrade_context()), Err(UpgradeRefusal::Unheard { .. } | UpgradeRefusal::UnderWay));
+        while is_early() && runtime::elapsed_ms(started) < MAX_REPORT_AGE_MS {
+            runtime::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -59,11 +65,11 @@ impl SigningLog {
         if self.inner.role.borrow().active_term().is_none() {
             return Err(self.inner.writer.not_leader());
         }
-        let version = match plan(&self.standing())? {
-            Plan::Newest => return Ok(Upgraded { version: self.rules(), already: true }),
-            Plan::Raise(version) => version,
+        let version = match plan(&self.upgrade_context())? {
+            UpgradePlan::Newest => return Ok(Upgraded { version: self.rules(), already: true }),
+            UpgradePlan::Raise(version) => version,
         };
-        let found = self.inner.writer.submit(submission::upgrade(version), started + DEADLINE).await?;
+        let found = self.inner.writer.submit(submission::upgrade(version), started + COMMIT_TIMEOUT).await?;
         if found < version {
             return Err(LogError::unknown(started));
         }
@@ -71,12 +77,12 @@ impl SigningLog {
         Ok(Upgraded { version: found, already: false })
     }
 
-    fn standing(&self) -> Standing {
-        let (Situation { configurations, members, committed, leader, .. }, _) = self.situation();
+    fn upgrade_context(&self) -> UpgradeContext {
+        let (MembershipContext { configurations, members, committed, leader, .. }, _) = self.membership_context();
         let members = members
             .into_iter()
             .map(|(id, member)| (id, (member.name, self.inner.shared.program(id).map(|program| program.rules))))
             .collect();
-        Standing { settled: committed && configurations.len() == 1, version: self.rules(), leader, members }
+        UpgradeContext { settled: committed && configurations.len() == 1, version: self.rules(), leader, members }
     }
 }

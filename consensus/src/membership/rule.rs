@@ -5,7 +5,7 @@
 //! - It starts from a single committed configuration, so two changes never overlap.
 //! - A majority of the voters, both before and after the change, is running and up to date. The cluster therefore stays
 //!   available.
-//! - A new voter lacks at most the last [`LAG_MAX`] entries, so it can contribute to a quorum from the start.
+//! - A new voter lacks at most the last [`MAX_LAG_ENTRIES`] entries, so it can contribute to a quorum from the start.
 //! - The leader stays a voter, and must hand over first if it is to leave. At least one full replica stays a voter, and witnesses
 //!   alone are never a majority.
 //!
@@ -17,19 +17,19 @@ use ollin_link::is_address;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
-use super::order::{MemberOrder, MemberRefusal};
+use super::request::{MemberRefusal, MemberRequest};
 use super::{Member, MemberKind};
 use crate::incarnation::RaftId;
 
 /// The maximum number of entries that a member may lag behind the leader. A learner that lags more is not promoted, and a voter
 /// that lags more does not count as available.
-pub(crate) const LAG_MAX: u64 = 64;
+pub(crate) const MAX_LAG_ENTRIES: u64 = 64;
 /// The time without a message after which a member no longer counts as available, in milliseconds.
-const SILENT_MS: u64 = 3_000;
+const SILENCE_TIMEOUT_MS: u64 = 3_000;
 
 /// The leader's view of the cluster, from which a membership change is planned.
 #[derive(Clone, Debug)]
-pub(crate) struct Situation {
+pub(crate) struct MembershipContext {
     pub(crate) open: bool,
     /// The sets of voters. There are two sets during a joint change, and otherwise one.
     pub(crate) configurations: Vec<BTreeSet<RaftId>>,
@@ -40,9 +40,9 @@ pub(crate) struct Situation {
     /// The Raft id of the leader, which is the replica that plans the change.
     pub(crate) leader: RaftId,
     /// The replication lag and last contact of each member.
-    pub(crate) health: BTreeMap<RaftId, Health>,
+    pub(crate) health: BTreeMap<RaftId, ReplicationHealth>,
     /// The status of each member that has just responded to a probe, by Raft id.
-    pub(crate) answers: BTreeMap<RaftId, Answering>,
+    pub(crate) answers: BTreeMap<RaftId, MemberProbeStatus>,
     /// The boot nonce of the process that responds with the member's certificate, at its old and at its new address. It is filled
     /// only for a `Move` request.
     pub(crate) occupants: BTreeMap<String, u64>,
@@ -54,7 +54,7 @@ pub(crate) struct Situation {
 
 /// The replication lag and last contact of one member, as seen by the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Health {
+pub(crate) struct ReplicationHealth {
     /// The number of entries that the member is behind, or `None` if no entry is known to be replicated to it.
     pub(crate) behind: Option<u64>,
     /// The milliseconds since the last authenticated message from the member.
@@ -63,7 +63,7 @@ pub(crate) struct Health {
 
 /// The status of a process that responded to a probe at a member's address, under the member's Raft id.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answering {
+pub(crate) enum MemberProbeStatus {
     /// The process participates in Raft normally.
     Serves,
     /// The process is still recovering, and does not know yet whether its store has lost data.
@@ -75,7 +75,7 @@ pub(crate) enum Answering {
 
 /// A membership change that has passed all checks and can be submitted to Raft.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Plan {
+pub(crate) enum MembershipPlan {
     /// A learner is added under a new Raft id, and the learners in `dropped` are removed.
     Learner { member: Member, dropped: BTreeSet<RaftId> },
     /// The voters change through a joint configuration, and the learners in `dropped` are removed. The voters in `removed` stay
@@ -90,7 +90,7 @@ pub(crate) enum Plan {
 }
 
 /// Validates a membership request against the leader's view of the cluster, and returns the change to make.
-pub(crate) fn plan(order: &MemberOrder, now: &Situation) -> Result<Plan, MemberRefusal> {
+pub(crate) fn plan(order: &MemberRequest, now: &MembershipContext) -> Result<MembershipPlan, MemberRefusal> {
     if !now.open {
         return Err(MemberRefusal::Sealed);
     }
@@ -98,30 +98,30 @@ pub(crate) fn plan(order: &MemberOrder, now: &Situation) -> Result<Plan, MemberR
         return Err(MemberRefusal::UnderWay);
     }
     if let Some(id) = now.is_done(order) {
-        return Ok(Plan::Already(id));
+        return Ok(MembershipPlan::Already(id));
     }
     let plan = match order {
-        MemberOrder::Add { replica, address, fingerprint, kind } => {
+        MemberRequest::Add { replica, address, fingerprint, kind } => {
             let member = Member { name: *replica, address: address.clone(), fingerprint: *fingerprint, kind: *kind };
             now.add(member)?
         }
-        MemberOrder::Renew { replica } => now.renew(*replica)?,
-        MemberOrder::Promote { replica } => now.promote(*replica)?,
-        MemberOrder::Demote { replica } => {
+        MemberRequest::Renew { replica } => now.renew(*replica)?,
+        MemberRequest::Promote { replica } => now.promote(*replica)?,
+        MemberRequest::Demote { replica } => {
             let removed = now.voters_of(*replica)?;
-            Plan::Voters { added: BTreeSet::new(), removed, dropped: BTreeSet::new(), keep: true }
+            MembershipPlan::Voters { added: BTreeSet::new(), removed, dropped: BTreeSet::new(), keep: true }
         }
-        MemberOrder::Remove { replica } => now.remove(*replica)?,
-        MemberOrder::Replace { old, new } => now.replace(*old, *new)?,
-        MemberOrder::Move { replica, address } => now.relocate(*replica, address)?,
+        MemberRequest::Remove { replica } => now.remove(*replica)?,
+        MemberRequest::Replace { old, new } => now.replace(*old, *new)?,
+        MemberRequest::Move { replica, address } => now.relocate(*replica, address)?,
     };
     now.check_voters(&plan)?;
     Ok(plan)
 }
 
-impl Plan {
+impl MembershipPlan {
     /// Returns warnings for the operator about the set of voters that this plan leads to.
-    pub(crate) fn warnings(&self, now: &Situation) -> Vec<String> {
+    pub(crate) fn warnings(&self, now: &MembershipContext) -> Vec<String> {
         let Self::Voters { .. } = self else { return Vec::new() };
         let voters = now.voters_after(self);
         let present = voters.iter().filter(|id| now.is_present(**id)).count();
@@ -137,12 +137,12 @@ impl Plan {
     }
 }
 
-impl Situation {
+impl MembershipContext {
     /// Marks as unavailable every member that did not respond to the probe as a working member, however recent its last message
     /// was. A halted replica still responds to messages, and a change that relied on it could be neither committed nor undone.
-    pub(crate) fn count_on_answers(&mut self) {
+    pub(crate) fn mark_unresponsive_absent(&mut self) {
         for (id, health) in &mut self.health {
-            if self.answers.get(id) != Some(&Answering::Serves) {
+            if self.answers.get(id) != Some(&MemberProbeStatus::Serves) {
                 health.silent_ms = None;
             }
         }
@@ -152,9 +152,9 @@ impl Situation {
         self.configurations.iter().flatten().copied().collect()
     }
 
-    fn voters_after(&self, plan: &Plan) -> BTreeSet<RaftId> {
+    fn voters_after(&self, plan: &MembershipPlan) -> BTreeSet<RaftId> {
         let mut voters = self.voters();
-        if let Plan::Voters { added, removed, .. } = plan {
+        if let MembershipPlan::Voters { added, removed, .. } = plan {
             voters.extend(added);
             voters.retain(|id| !removed.contains(id));
         }
@@ -163,27 +163,27 @@ impl Situation {
 
     /// Returns the Raft id of the request's replica if the membership is already as requested. This happens when a request is
     /// retried after its response was lost.
-    fn is_done(&self, order: &MemberOrder) -> Option<RaftId> {
+    fn is_done(&self, order: &MemberRequest) -> Option<RaftId> {
         let newest = |replica: ReplicaId| self.members.iter().rfind(|(_, member)| member.name == replica).map(|(id, _)| *id);
         let is_one = |replica: ReplicaId| self.members.values().filter(|member| member.name == replica).count() == 1;
         let voter = |replica: ReplicaId| newest(replica).filter(|id| is_one(replica) && self.voters().contains(id));
         let gone = |replica: ReplicaId| self.retired.get(&replica).copied().filter(|_| newest(replica).is_none());
         match order {
-            MemberOrder::Add { replica, address, fingerprint, kind } => newest(*replica).filter(|id| {
+            MemberRequest::Add { replica, address, fingerprint, kind } => newest(*replica).filter(|id| {
                 let same = |held: &Member| (&held.address, &held.fingerprint, &held.kind) == (address, fingerprint, kind);
                 self.members.get(id).is_some_and(same)
             }),
-            MemberOrder::Promote { replica } => voter(*replica),
-            MemberOrder::Demote { replica } => {
+            MemberRequest::Promote { replica } => voter(*replica),
+            MemberRequest::Demote { replica } => {
                 let has_vote = self.voters_of(*replica).is_ok();
                 newest(*replica).filter(|_| !has_vote)
             }
-            MemberOrder::Remove { replica } => gone(*replica),
-            MemberOrder::Replace { old, new } => gone(*old).and_then(|_| voter(*new)),
-            MemberOrder::Move { replica, address } => {
+            MemberRequest::Remove { replica } => gone(*replica),
+            MemberRequest::Replace { old, new } => gone(*old).and_then(|_| voter(*new)),
+            MemberRequest::Move { replica, address } => {
                 newest(*replica).filter(|id| self.members.get(id).is_some_and(|held| held.address == *address))
             }
-            MemberOrder::Renew { .. } => None,
+            MemberRequest::Renew { .. } => None,
         }
     }
 
@@ -214,7 +214,7 @@ impl Situation {
     }
 
     fn is_heard(&self, id: RaftId) -> bool {
-        self.health.get(&id).and_then(|health| health.silent_ms).is_some_and(|silent| silent <= SILENT_MS)
+        self.health.get(&id).and_then(|health| health.silent_ms).is_some_and(|silent| silent <= SILENCE_TIMEOUT_MS)
     }
 
     fn behind(&self, id: RaftId) -> Option<u64> {
@@ -222,10 +222,10 @@ impl Situation {
     }
 
     fn is_present(&self, id: RaftId) -> bool {
-        id == self.leader || self.behind(id).is_some_and(|behind| behind <= LAG_MAX)
+        id == self.leader || self.behind(id).is_some_and(|behind| behind <= MAX_LAG_ENTRIES)
     }
 
-    fn add(&self, member: Member) -> Result<Plan, MemberRefusal> {
+    fn add(&self, member: Member) -> Result<MembershipPlan, MemberRefusal> {
         if !is_address(&member.address) {
             return Err(MemberRefusal::Address { found: member.address });
         }
@@ -241,13 +241,13 @@ impl Situation {
                 return Err(shared("certificate", hex::encode(member.fingerprint)));
             }
         }
-        Ok(Plan::Learner { member, dropped: BTreeSet::new() })
+        Ok(MembershipPlan::Learner { member, dropped: BTreeSet::new() })
     }
 
     /// Plans a member's move to a new address, and refuses it if different processes respond at the old and the new address.
     /// Replicas trust the process at a member's address (safety rule R8) and learn the new address at different times. They must
     /// not end up trusting different processes.
-    fn relocate(&self, replica: ReplicaId, address: &str) -> Result<Plan, MemberRefusal> {
+    fn relocate(&self, replica: ReplicaId, address: &str) -> Result<MembershipPlan, MemberRefusal> {
         let (ids, address) = (self.ids_of(replica)?, address.to_owned());
         if !is_address(&address) {
             return Err(MemberRefusal::Address { found: address });
@@ -267,10 +267,12 @@ impl Situation {
             self.require_caught_up(member.name, *id)?;
         }
         let moved = self.members.iter().filter(|(id, _)| ids.contains(id));
-        Ok(Plan::Moved(moved.map(|(id, member)| (*id, Member { address: address.clone(), ..member.clone() })).collect()))
+        Ok(MembershipPlan::Moved(
+            moved.map(|(id, member)| (*id, Member { address: address.clone(), ..member.clone() })).collect(),
+        ))
     }
 
-    fn renew(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
+    fn renew(&self, replica: ReplicaId) -> Result<MembershipPlan, MemberRefusal> {
         let ids = self.ids_of(replica)?;
         let voters: BTreeSet<RaftId> = ids.intersection(&self.voters()).copied().collect();
         if voters.contains(&self.leader) {
@@ -278,67 +280,68 @@ impl Situation {
         }
         // Detect an earlier `Renew` whose heal was interrupted. The new Raft id is then either still waiting for a store or
         // already in use.
-        let newest_serves = |id: RaftId| ids.last() == Some(&id) && self.answers.get(&id) == Some(&Answering::Serves);
+        let newest_serves = |id: RaftId| ids.last() == Some(&id) && self.answers.get(&id) == Some(&MemberProbeStatus::Serves);
         let renewed = ids.iter().copied().find(|id| self.untaken.contains(id) || newest_serves(*id));
         if let Some(raft_id) = renewed.filter(|_| ids.len() > 1) {
             return Err(MemberRefusal::Renewed { replica, raft_id });
         }
-        self.refuse_doubtful(replica, &ids)?;
+        self.refuse_unusable_store(replica, &ids)?;
         for raft_id in ids.iter().copied() {
             match self.answers.get(&raft_id) {
-                Some(Answering::Serves) => return Err(MemberRefusal::Alive { replica, raft_id }),
-                Some(Answering::Recovers) => return Err(MemberRefusal::Recovering { replica, raft_id }),
-                Some(Answering::Halted { .. }) | None if self.is_heard(raft_id) => {
+                Some(MemberProbeStatus::Serves) => return Err(MemberRefusal::Alive { replica, raft_id }),
+                Some(MemberProbeStatus::Recovers) => return Err(MemberRefusal::Recovering { replica, raft_id }),
+                Some(MemberProbeStatus::Halted { .. }) | None if self.is_heard(raft_id) => {
                     return Err(MemberRefusal::Recent { replica, raft_id });
                 }
-                Some(Answering::Halted { .. }) | None => {}
+                Some(MemberProbeStatus::Halted { .. }) | None => {}
             }
         }
         let newest = ids.iter().next_back().and_then(|id| self.members.get(id)).cloned();
         let member = newest.ok_or(MemberRefusal::UnderWay)?;
-        Ok(Plan::Learner { member, dropped: ids.difference(&voters).copied().collect() })
+        Ok(MembershipPlan::Learner { member, dropped: ids.difference(&voters).copied().collect() })
     }
 
-    fn promote(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
+    fn promote(&self, replica: ReplicaId) -> Result<MembershipPlan, MemberRefusal> {
         let mut earlier = self.ids_of(replica)?;
         let learner = match self.learner_of(replica) {
             // A leader died in the middle of an earlier promotion. The new Raft id already votes, so only the old id, now a
             // learner, remains to be removed.
             Err(MemberRefusal::Voter { .. }) if earlier.len() > 1 => {
                 earlier.pop_last();
-                return Ok(Plan::Dropped(earlier));
+                return Ok(MembershipPlan::Dropped(earlier));
             }
             learner => learner?,
         };
         let caught_up = self.require_caught_up(replica, learner);
-        caught_up.or_else(|lags| self.refuse_doubtful(replica, &earlier).and(Err(lags)))?;
+        caught_up.or_else(|lags| self.refuse_unusable_store(replica, &earlier).and(Err(lags)))?;
         earlier.remove(&learner);
         let removed: BTreeSet<RaftId> = earlier.intersection(&self.voters()).copied().collect();
         let dropped = earlier.difference(&removed).copied().collect();
-        Ok(Plan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
+        Ok(MembershipPlan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
     }
 
     /// Refuses the request if the replica has halted on a store that already has a Raft id. Such a store never takes a new id, so
     /// waiting for it would be pointless.
-    fn refuse_doubtful(&self, replica: ReplicaId, ids: &BTreeSet<RaftId>) -> Result<(), MemberRefusal> {
+    fn refuse_unusable_store(&self, replica: ReplicaId, ids: &BTreeSet<RaftId>) -> Result<(), MemberRefusal> {
         let doubtful = ids.iter().find_map(|id| match self.answers.get(id) {
-            Some(Answering::Halted { reason, has_id: true }) => Some(reason.clone()),
-            Some(Answering::Halted { has_id: false, .. } | Answering::Serves | Answering::Recovers) | None => None,
+            Some(MemberProbeStatus::Halted { reason, has_id: true }) => Some(reason.clone()),
+            Some(MemberProbeStatus::Halted { has_id: false, .. } | MemberProbeStatus::Serves | MemberProbeStatus::Recovers)
+            | None => None,
         });
         doubtful.map_or(Ok(()), |reason| Err(MemberRefusal::InDoubt { replica, reason }))
     }
 
-    fn remove(&self, replica: ReplicaId) -> Result<Plan, MemberRefusal> {
+    fn remove(&self, replica: ReplicaId) -> Result<MembershipPlan, MemberRefusal> {
         let ids = self.ids_of(replica)?;
         let removed: BTreeSet<RaftId> = ids.intersection(&self.voters()).copied().collect();
         let dropped: BTreeSet<RaftId> = ids.difference(&removed).copied().collect();
         if removed.is_empty() {
-            return Ok(Plan::Dropped(dropped));
+            return Ok(MembershipPlan::Dropped(dropped));
         }
-        Ok(Plan::Voters { added: BTreeSet::new(), removed, dropped, keep: false })
+        Ok(MembershipPlan::Voters { added: BTreeSet::new(), removed, dropped, keep: false })
     }
 
-    fn replace(&self, old: ReplicaId, new: ReplicaId) -> Result<Plan, MemberRefusal> {
+    fn replace(&self, old: ReplicaId, new: ReplicaId) -> Result<MembershipPlan, MemberRefusal> {
         if old == new {
             return Err(MemberRefusal::Itself { replica: old });
         }
@@ -346,32 +349,35 @@ impl Situation {
         // A leader died in the middle of an earlier replacement. The new replica already votes, so only the old replica, now a
         // learner, remains to be removed. A learner that joined after the new replica cannot be such a leftover.
         if leaving.is_disjoint(&self.voters()) && self.learner_of(new).is_err() && leaving.last() < entering.first() {
-            return Ok(Plan::Dropped(leaving));
+            return Ok(MembershipPlan::Dropped(leaving));
         }
         let removed = self.voters_of(old)?;
         let dropped = leaving.difference(&removed).copied().collect();
         let learner = self.learner_of(new)?;
         self.require_caught_up(new, learner)?;
-        Ok(Plan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
+        Ok(MembershipPlan::Voters { added: BTreeSet::from([learner]), removed, dropped, keep: false })
     }
 
     fn require_caught_up(&self, replica: ReplicaId, id: RaftId) -> Result<(), MemberRefusal> {
         match self.behind(id) {
-            Some(behind) if behind <= LAG_MAX || planted(Fault::LaggingPromoted) => Ok(()),
-            behind => Err(MemberRefusal::Lags { replica, behind, limit: LAG_MAX }),
+            Some(behind) if behind <= MAX_LAG_ENTRIES || planted(Fault::LaggingPromoted) => Ok(()),
+            behind => Err(MemberRefusal::Lags { replica, behind, limit: MAX_LAG_ENTRIES }),
         }
     }
 
-    fn check_voters(&self, plan: &Plan) -> Result<(), MemberRefusal> {
+    fn check_voters(&self, plan: &MembershipPlan) -> Result<(), MemberRefusal> {
         let leads = || {
             let leader = self.members.get(&self.leader);
             Err(leader.map_or(MemberRefusal::UnderWay, |member| MemberRefusal::Leads { replica: member.name }))
         };
         let removed = match plan {
-            Plan::Voters { removed, .. } => removed,
+            MembershipPlan::Voters { removed, .. } => removed,
             // The leader can be a learner itself, if it finished a joint change that removed its vote.
-            Plan::Dropped(dropped) if dropped.contains(&self.leader) => return leads(),
-            Plan::Learner { .. } | Plan::Dropped(_) | Plan::Moved(_) | Plan::Already(_) => return Ok(()),
+            MembershipPlan::Dropped(dropped) if dropped.contains(&self.leader) => return leads(),
+            MembershipPlan::Learner { .. }
+            | MembershipPlan::Dropped(_)
+            | MembershipPlan::Moved(_)
+            | MembershipPlan::Already(_) => return Ok(()),
         };
         let after = self.voters_after(plan);
         let witnesses = after.iter().filter(|id| self.kind(**id) == MemberKind::Witness).count();

@@ -18,10 +18,10 @@ use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::{Descent, Promise, Successions};
+use super::{DurableState, MemberBootHistories, StoreBootHistory};
 use crate::chain::ChainIndex;
+use crate::checksummed;
 use crate::incarnation::RaftId;
-use crate::sealed;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// The size of the length prefix in front of an anchor record.
@@ -34,13 +34,13 @@ const PAGE_BYTES: usize = 4096;
 /// reboot.
 pub trait Anchor: std::fmt::Debug + Send + Sync {
     /// Returns the last record written for this Raft id since the machine booted, or `None` if there is no valid record.
-    fn read(&self, raft_id: RaftId) -> Option<LastWord>;
+    fn read(&self, raft_id: RaftId) -> Option<AnchorRecord>;
 
     /// Replaces the record atomically.
     ///
     /// # Errors
     /// If the write fails. The old record, or a part of the new record, may remain.
-    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()>;
+    fn write(&self, raft_id: RaftId, word: &AnchorRecord) -> io::Result<()>;
 
     /// Removes the record. Until a new record is written, a restarted replica cannot prove locally that its store is intact.
     ///
@@ -51,13 +51,13 @@ pub trait Anchor: std::fmt::Debug + Send + Sync {
 
 /// The contents of the anchor, which a process leaves for the next process on the same machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastWord {
-    pub(crate) promise: Promise,
+pub struct AnchorRecord {
+    pub(crate) promise: DurableState,
     /// The boot nonces of the processes that may have been the store's last user. These are the process that writes this record
     /// and, until its nonce is durable in the store, its predecessor.
     pub(crate) left_by: Vec<u64>,
     /// The current and earlier processes under each Raft id, as far as the writing process knew.
-    pub(crate) successions: Successions,
+    pub(crate) successions: MemberBootHistories,
 }
 
 /// The file that holds one store's anchor, as a length prefix and a checksummed record. Any bytes after that are left over from
@@ -76,19 +76,19 @@ pub(crate) struct AnchorFile {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Record {
+struct AnchorFileRecord {
     machine_boot: String,
     raft_id: RaftId,
-    word: LastWord,
+    word: AnchorRecord,
 }
 
 /// The result of comparing a store with the anchor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Continuity {
     /// The store is the one that the previous process left, as this anchor record proves.
-    Proven(LastWord),
+    Proven(AnchorRecord),
     /// The store lacks the vote or the last entry that the anchor recorded. It was rolled back or is a different store.
-    Broken(Promise),
+    Broken(DurableState),
     /// The store holds everything that the anchor recorded, but the previous process never used it.
     Exchanged,
     /// There is no anchor from the machine's current boot, or the anchor is stale and proves nothing about this store.
@@ -121,25 +121,25 @@ impl AnchorFile {
         Ok(Self { path: at("anchor"), scratch: at("anchor.new"), file: Mutex::default(), machine_boot })
     }
 
-    pub(super) fn encode(&self, raft_id: RaftId, word: &LastWord) -> Vec<u8> {
-        sealed::seal(&Record { machine_boot: self.machine_boot.clone(), raft_id, word: word.clone() })
+    pub(super) fn encode(&self, raft_id: RaftId, word: &AnchorRecord) -> Vec<u8> {
+        checksummed::encode(&AnchorFileRecord { machine_boot: self.machine_boot.clone(), raft_id, word: word.clone() })
     }
 
     /// Decodes an anchor record. Returns `None` if it is damaged, belongs to another Raft id, or was written before the last
     /// reboot.
-    pub(super) fn decode(&self, raft_id: RaftId, bytes: &[u8]) -> Option<LastWord> {
-        let record: Record = sealed::open(bytes).ok()?;
+    pub(super) fn decode(&self, raft_id: RaftId, bytes: &[u8]) -> Option<AnchorRecord> {
+        let record: AnchorFileRecord = checksummed::decode(bytes).ok()?;
         ((record.machine_boot == self.machine_boot || planted(Fault::AnchorOfEarlierBoot)) && record.raft_id == raft_id)
             .then_some(record.word)
     }
 }
 
 impl Anchor for AnchorFile {
-    fn read(&self, raft_id: RaftId) -> Option<LastWord> {
+    fn read(&self, raft_id: RaftId) -> Option<AnchorRecord> {
         self.decode(raft_id, record(&fs::read(&self.path).ok()?)?)
     }
 
-    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
+    fn write(&self, raft_id: RaftId, word: &AnchorRecord) -> io::Result<()> {
         let record = self.encode(raft_id, word);
         let length = u32::try_from(record.len()).map_err(io::Error::other)?;
         let bytes = [length.to_be_bytes().as_slice(), &record].concat();
@@ -174,7 +174,12 @@ pub(super) fn record(file: &[u8]) -> Option<&[u8]> {
 }
 
 /// Compares a store with the anchor.
-pub(crate) fn continuity(anchor: Option<&LastWord>, descent: &Descent, store: &Promise, log: &ChainIndex) -> Continuity {
+pub(crate) fn continuity(
+    anchor: Option<&AnchorRecord>,
+    descent: &StoreBootHistory,
+    store: &DurableState,
+    log: &ChainIndex,
+) -> Continuity {
     let Some(word) = anchor else { return Continuity::Unknown };
     let is_last = descent.last().is_some_and(|last| word.left_by.contains(&last)) || planted(Fault::ExchangeBelieved);
     // The anchor is stale if a later process used the store with no anchor, or with an anchor elsewhere. It is also ignored if
@@ -193,7 +198,7 @@ pub(crate) fn continuity(anchor: Option<&LastWord>, descent: &Descent, store: &P
 ///
 /// # Errors
 /// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
-pub(crate) fn replace(anchor: &dyn Anchor, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
+pub(crate) fn write_or_remove(anchor: &dyn Anchor, raft_id: RaftId, word: &AnchorRecord) -> io::Result<()> {
     anchor.write(raft_id, word).or_else(|error| {
         tracing::warn!(%error, "the anchor cannot be written: after a restart all other replicas will be asked");
         anchor.remove()
@@ -202,23 +207,23 @@ pub(crate) fn replace(anchor: &dyn Anchor, raft_id: RaftId, word: &LastWord) -> 
 
 /// Checks whether the store still holds the vote and the last entry that the anchor recorded. The log may be longer, because the
 /// anchor is written after the sync. The anchor's entry must be in the log unless the log was purged past it.
-fn continues(store: &Promise, log: &ChainIndex, anchor: &Promise) -> bool {
+fn continues(store: &DurableState, log: &ChainIndex, anchor: &DurableState) -> bool {
     let Some(last) = anchor.last else {
-        return !store.forgets(anchor);
+        return !store.has_lost(anchor);
     };
     let purged = log.base().is_some_and(|base| base.index > last.index);
-    !store.forgets(anchor) && (purged || log.at(last.index) == Some(last))
+    !store.has_lost(anchor) && (purged || log.at(last.index) == Some(last))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::{Chain, Position};
-    use crate::recovery::promise::tests::promise;
+    use crate::chain::{EntryHash, Position};
+    use crate::recovery::durable_state::tests::promise;
 
     fn log(count: u64) -> ChainIndex {
         let mut index = ChainIndex::default();
-        let mut chain = Chain::default();
+        let mut chain = EntryHash::default();
         for number in 0..count {
             chain = chain.extend(1, number, b"body");
             index.push(Position { term: 1, index: number, chain });
@@ -226,24 +231,24 @@ mod tests {
         index
     }
 
-    fn compare(anchor: &AnchorFile, store: &Promise, log: &ChainIndex) -> Continuity {
+    fn compare(anchor: &AnchorFile, store: &DurableState, log: &ChainIndex) -> Continuity {
         continuity(anchor.read(RaftId::new(1)).as_ref(), &had_by(&[3, PROCESS]), store, log)
     }
 
     const PROCESS: u64 = 7;
 
-    fn had_by(processes: &[u64]) -> Descent {
-        let mut descent = Descent::default();
-        processes.iter().for_each(|boot| descent.pass_to(*boot));
+    fn had_by(processes: &[u64]) -> StoreBootHistory {
+        let mut descent = StoreBootHistory::default();
+        processes.iter().for_each(|boot| descent.push(*boot));
         descent
     }
 
-    fn word(promise: Promise) -> LastWord {
-        LastWord { promise, left_by: vec![PROCESS], ..LastWord::default() }
+    fn word(promise: DurableState) -> AnchorRecord {
+        AnchorRecord { promise, left_by: vec![PROCESS], ..AnchorRecord::default() }
     }
 
-    fn held(log: &ChainIndex) -> Promise {
-        Promise { last: log.last_position(), ..promise(1, 1, None) }
+    fn held(log: &ChainIndex) -> DurableState {
+        DurableState { last: log.last_position(), ..promise(1, 1, None) }
     }
 
     #[test]
@@ -257,11 +262,11 @@ mod tests {
         assert_eq!(compare(&anchor, &held(&log(4)), &log(4)), proven, "synced, and died before the anchor");
         let broken = Continuity::Broken(held(&log(3)));
         assert_eq!(compare(&anchor, &held(&log(2)), &log(2)), broken);
-        assert_eq!(compare(&anchor, &Promise::default(), &ChainIndex::default()), broken);
+        assert_eq!(compare(&anchor, &DurableState::default(), &ChainIndex::default()), broken);
         let mut other = log(2);
-        other.push(Position { term: 1, index: 2, chain: Chain::from_bytes([1; 32]) });
+        other.push(Position { term: 1, index: 2, chain: EntryHash::from_bytes([1; 32]) });
         assert_eq!(compare(&anchor, &held(&other), &other), broken, "as long, with another content");
-        let older_vote = Promise { vote: None, ..held(&log(3)) };
+        let older_vote = DurableState { vote: None, ..held(&log(3)) };
         assert_eq!(compare(&anchor, &older_vote, &log(3)), broken);
         assert_eq!(anchor.read(RaftId::new(2)), None, "another Raft id's");
         anchor.remove().unwrap();
@@ -274,12 +279,12 @@ mod tests {
         // A re-created cluster starts with an empty log, so any store of the previous cluster holds at least as much as the
         // anchor.
         let (created_anew, of_before) = (word(promise(1, 1, None)), held(&log(9)));
-        let compare = |word: &LastWord, processes: &[u64]| continuity(Some(word), &had_by(processes), &of_before, &log(9));
+        let compare = |word: &AnchorRecord, processes: &[u64]| continuity(Some(word), &had_by(processes), &of_before, &log(9));
         assert_eq!(compare(&created_anew, &[3, PROCESS]), Continuity::Proven(created_anew.clone()));
         assert_eq!(compare(&created_anew, &[3]), Continuity::Exchanged);
         assert_eq!(compare(&created_anew, &[]), Continuity::Exchanged, "nobody's");
         assert_eq!(compare(&created_anew, &[3, PROCESS, 8]), Continuity::Unknown, "a later process kept its anchor elsewhere");
-        assert_eq!(compare(&word(Promise::default()), &[3]), Continuity::Unknown, "it had an empty directory by mistake");
+        assert_eq!(compare(&word(DurableState::default()), &[3]), Continuity::Unknown, "it had an empty directory by mistake");
     }
 
     #[test]
@@ -301,7 +306,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         for processes in [1, 9, 2, 0, 2000, 3, 2000, 1] {
-            let word = LastWord { left_by: vec![u64::MAX; processes], ..word(held(&log(3))) };
+            let word = AnchorRecord { left_by: vec![u64::MAX; processes], ..word(held(&log(3))) };
             anchor.write(RaftId::new(1), &word).unwrap();
             assert_eq!(AnchorFile::new(directory.path(), "1").unwrap().read(RaftId::new(1)), Some(word));
         }
@@ -332,7 +337,7 @@ mod tests {
     fn a_purged_log_still_continues_its_anchor() {
         let mut purged = log(5);
         let anchor = held(&log(3));
-        purged.purge(crate::chain::Base { term: 1, index: 3, chain: purged.at(3).map(|at| at.chain) });
+        purged.purge(crate::chain::PurgedEntry { term: 1, index: 3, chain: purged.at(3).map(|at| at.chain) });
         assert!(continues(&held(&purged), &purged, &anchor));
     }
 }

@@ -4,13 +4,15 @@
 use ollin_fuzz::Fuzz;
 
 use super::anchor::{AnchorFile, record};
-use super::succession::Heard;
-use super::{Continuity, Descent, LastWord, Marker, Promise, Succession, Successions, continuity};
-use crate::chain::{Chain, ChainIndex, Position};
+use super::member_boot_history::KnownProcess;
+use super::{
+    AnchorRecord, Continuity, DurableState, Marker, MemberBootHistories, MemberBootHistory, StoreBootHistory, continuity,
+};
+use crate::chain::{ChainIndex, EntryHash, Position};
+use crate::checksummed;
 use crate::fuzz::{check_sealed, with_checksum};
 use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
-use crate::sealed;
 
 /// Returns the bytes of a checksummed record that follow its version and checksum.
 fn body(sealed: &[u8]) -> Vec<u8> {
@@ -18,8 +20,8 @@ fn body(sealed: &[u8]) -> Vec<u8> {
 }
 
 /// Builds a boot history from its encoded form, with `boot` as the current process and `gone` as its predecessors.
-fn succession(boot: u64, gone: &[u64]) -> Succession {
-    sealed::from_bytes(&sealed::to_bytes(&(boot, gone))).unwrap()
+fn succession(boot: u64, gone: &[u64]) -> MemberBootHistory {
+    checksummed::from_bytes(&checksummed::to_bytes(&(boot, gone))).unwrap()
 }
 
 #[test]
@@ -29,23 +31,27 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
     // Use a fixed boot id so that saved fuzz inputs work on any machine.
     anchor.machine_boot = "boot".to_owned();
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
-    let last = Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) };
-    let promises = [Promise::default(), Promise { vote: Some(vote), last: None }, Promise { vote: Some(vote), last: Some(last) }];
-    let successions = Successions::from([(RaftId::new(1), succession(7, &[])), (RaftId::new(2), succession(5, &[3, 4]))]);
+    let last = Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) };
+    let promises = [
+        DurableState::default(),
+        DurableState { vote: Some(vote), last: None },
+        DurableState { vote: Some(vote), last: Some(last) },
+    ];
+    let successions = MemberBootHistories::from([(RaftId::new(1), succession(7, &[])), (RaftId::new(2), succession(5, &[3, 4]))]);
     let seeds = promises.map(|promise| {
-        body(&anchor.encode(RaftId::new(1), &LastWord { promise, left_by: vec![7, 5], successions: successions.clone() }))
+        body(&anchor.encode(RaftId::new(1), &AnchorRecord { promise, left_by: vec![7, 5], successions: successions.clone() }))
     });
     let mut log = ChainIndex::default();
     (0..=last.index).for_each(|index| log.push(Position { index, ..last }));
-    let mut descent = Descent::default();
-    descent.pass_to(7);
-    Fuzz::new("anchor").seeds(seeds).longest(2048).run(|bytes| {
+    let mut descent = StoreBootHistory::default();
+    descent.push(7);
+    Fuzz::new("anchor").seeds(seeds).max_input_bytes(2048).run(|bytes| {
         assert_eq!(anchor.decode(RaftId::new(1), bytes), None, "noise with a checksum of its own");
         assert_eq!(record(bytes).and_then(|record| anchor.decode(RaftId::new(1), record)), None, "and with a length");
         let Some(word) = anchor.decode(RaftId::new(1), &with_checksum(bytes)) else { return };
         assert_eq!(anchor.decode(RaftId::new(1), &anchor.encode(RaftId::new(1), &word)).as_ref(), Some(&word));
         assert_eq!(anchor.decode(RaftId::new(2), &anchor.encode(RaftId::new(1), &word)), None);
-        let store = Promise { vote: Some(vote), last: log.last_position() };
+        let store = DurableState { vote: Some(vote), last: log.last_position() };
         if let Continuity::Proven(_) = continuity(Some(&word), &descent, &store, &log) {
             assert!(word.promise.last.is_none_or(|last| log.at(last.index) == Some(last)), "{word:?} is not in the store");
             assert!(word.left_by.contains(&7), "{word:?} is another process's");
@@ -57,14 +63,14 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
 fn a_marker_is_of_one_directory() {
     type Fields = (String, u64, u64);
     let place = (70_000, 1_234_567);
-    let marker = |machine: &str| sealed::to_bytes(&(machine, place.0, place.1));
-    let here: Marker = sealed::from_bytes(&marker("here")).unwrap();
+    let marker = |machine: &str| checksummed::to_bytes(&(machine, place.0, place.1));
+    let here: Marker = checksummed::from_bytes(&marker("here")).unwrap();
     let seeds = ["here", "", "there"].map(marker);
-    Fuzz::new("marker").seeds(seeds).longest(1024).run(|bytes| {
+    Fuzz::new("marker").seeds(seeds).max_input_bytes(1024).run(|bytes| {
         check_sealed::<Marker>(bytes);
         assert!(here.compare(bytes).is_err(), "noise with a checksum of its own");
         if let Ok(None) = here.compare(&with_checksum(bytes)) {
-            let (machine, file_system, inode) = sealed::from_bytes::<Fields>(bytes).unwrap();
+            let (machine, file_system, inode) = checksummed::from_bytes::<Fields>(bytes).unwrap();
             assert!((file_system, inode) == place && ["here", ""].contains(&machine.as_str()));
         }
     });
@@ -78,16 +84,16 @@ fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
     const MOST_BYTES: usize = 65 * 10 + 1;
     let many: Vec<u64> = (100..164).collect();
     let told = [succession(1, &[]), succession(2, &[1]), succession(3, &[1, 2]), succession(2, &[1, 2]), succession(9, &many)];
-    let seeds = (1..=told.len()).map(|count| sealed::to_bytes(&told[..count].to_vec()));
-    Fuzz::new("succession").seeds(seeds).longest(4096).run(|bytes| {
-        let Ok(told) = sealed::from_bytes::<Vec<Succession>>(bytes) else { return };
+    let seeds = (1..=told.len()).map(|count| checksummed::to_bytes(&told[..count].to_vec()));
+    Fuzz::new("succession").seeds(seeds).max_input_bytes(4096).run(|bytes| {
+        let Ok(told) = checksummed::from_bytes::<Vec<MemberBootHistory>>(bytes) else { return };
         let Some(first) = told.first() else { return };
-        let mut heard = Heard::of(first);
+        let mut heard = KnownProcess::of(first);
         for seen in &told {
             heard.learn(seen);
             let after = heard.succession().clone();
             assert!(!heard.is_gone(heard.boot()), "{after:?} after {seen:?}");
-            assert!(sealed::to_bytes(&after).len() <= MOST_BYTES, "{after:?}");
+            assert!(checksummed::to_bytes(&after).len() <= MOST_BYTES, "{after:?}");
             heard.learn(seen);
             assert_eq!(heard.succession(), &after, "the same word again is news: {seen:?}");
         }

@@ -8,7 +8,7 @@ use nix::sys::statvfs::statvfs;
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-use crate::sealed;
+use crate::checksummed;
 
 const FILE: &str = "replica.marker";
 
@@ -33,7 +33,7 @@ impl Marker {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let scratch = directory.join("replica.marker.new");
                 let file = fs::File::create(&scratch)?;
-                io::Write::write_all(&mut &file, &sealed::seal(&here))?;
+                io::Write::write_all(&mut &file, &checksummed::encode(&here))?;
                 file.sync_all()?;
                 fs::rename(&scratch, &path)?;
                 fs::File::open(directory)?.sync_all()?;
@@ -45,7 +45,7 @@ impl Marker {
 
     /// Compares this location with the `stored` marker, and returns a description of the difference if there is any.
     pub(super) fn compare(&self, stored: &[u8]) -> io::Result<Option<String>> {
-        let marked = sealed::open::<Self>(stored);
+        let marked = checksummed::decode::<Self>(stored);
         let marked = marked.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}")))?;
         Ok(marked.difference(self))
     }

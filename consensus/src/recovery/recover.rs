@@ -16,9 +16,9 @@ use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::succession::{Heard, Noted, Successions};
-use super::{Anchor, Demands, LastWord, Memory, Promise, Seen, replace};
-use crate::chain::Place;
+use super::member_boot_history::{KnownProcess, MemberBootHistories, SenderCheck};
+use super::{Anchor, AnchorRecord, CloseDemands, DurableState, RecoveryStatus, RollCallResponse, write_or_remove};
+use crate::chain::TermIndex;
 use crate::entry::StoredMembership;
 use crate::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
@@ -26,10 +26,10 @@ use crate::runtime;
 
 /// The longest time that a vote or acknowledgement from the previous process is assumed to stay in flight to a voter that has not
 /// answered the roll call.
-pub(crate) const LINGER: Duration = Duration::from_secs(2);
+pub(crate) const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for which a vote request from a candidate with a shorter log keeps this replica campaigning. Such a candidate retries
 /// within this time.
-const OUTRANKED: Duration = Duration::from_secs(2);
+const SHORTER_CANDIDATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The Raft id used to cast a vote for nobody. Real ids start at 1.
 const NOBODY: RaftId = RaftId::new(0);
 
@@ -42,21 +42,21 @@ pub(crate) struct Recovery {
 
 #[derive(Debug)]
 struct Inner {
-    memory: watch::Sender<Memory>,
+    memory: watch::Sender<RecoveryStatus>,
     /// This replica's durable vote and last log entry.
-    own: watch::Sender<Promise>,
+    own: watch::Sender<DurableState>,
     anchor: Mutex<Option<Anchored>>,
     /// The log position that this replica must reach after a roll call. Until then it neither campaigns nor votes for a candidate
     /// whose log ends earlier.
-    target: Mutex<Option<Place>>,
+    target: Mutex<Option<TermIndex>>,
     missing: Mutex<BTreeSet<RaftId>>,
     /// The names of the members seen during the roll call, by Raft id. Some may have joined after this replica's last log entry.
     names: Mutex<BTreeMap<RaftId, ReplicaId>>,
     excused: watch::Sender<BTreeSet<RaftId>>,
-    campaigns: Mutex<Campaigns>,
-    demands: Demands,
+    campaigns: Mutex<CampaignConditions>,
+    demands: CloseDemands,
     /// The current process under each Raft id, with its predecessors and the durable state that it last reported.
-    heard: Mutex<BTreeMap<RaftId, Heard>>,
+    heard: Mutex<BTreeMap<RaftId, KnownProcess>>,
 }
 
 /// The anchor that this process writes, with the Raft id and boot nonce to write into it.
@@ -69,7 +69,7 @@ struct Anchored {
 
 /// The recovery information that a frame carries about its sender.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Said<'a> {
+pub(crate) struct SenderReport<'a> {
     pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
     /// True if the sender is active in the cluster or announces that it will be. False if it is only querying, in which case the
@@ -77,12 +77,12 @@ pub(crate) struct Said<'a> {
     pub(crate) takes_part: bool,
     pub(crate) demands: &'a [Incarnation],
     pub(crate) begun: Slot,
-    pub(crate) promise: &'a Promise,
+    pub(crate) promise: &'a DurableState,
 }
 
 /// The conditions under which this replica campaigns. Recovery must permit it, and the leader policy must want it.
 #[derive(Clone, Copy, Debug)]
-struct Campaigns {
+struct CampaignConditions {
     may: bool,
     /// The leader policy's choice on whether to campaign, or `None` if it has not decided yet.
     wanted: Option<bool>,
@@ -90,14 +90,14 @@ struct Campaigns {
     outranked: Option<Instant>,
 }
 
-impl Campaigns {
+impl CampaignConditions {
     /// Returns true if this replica should campaign.
     ///
     /// A replica that the leader policy holds back normally leaves elections to fitter replicas. It still campaigns if a
     /// candidate with a shorter log recently requested its vote. That candidate gets neither this vote nor the vote of a
     /// recovering replica that waits for the same entries (safety rule R6), so it cannot win among three voters.
     fn enabled(&self) -> bool {
-        let is_needed = || self.outranked.is_some_and(|at| runtime::elapsed(at) < OUTRANKED);
+        let is_needed = || self.outranked.is_some_and(|at| runtime::elapsed(at) < SHORTER_CANDIDATE_TIMEOUT);
         self.may && self.wanted.is_some_and(|wanted| wanted || is_needed())
     }
 }
@@ -109,17 +109,21 @@ type RaftHandle<Machine> = openraft::Raft<Raft, Machine>;
 impl Recovery {
     /// Creates the state of a newly started process, which begins as recovering. `own` is the vote and last entry found on its
     /// disk.
-    pub(crate) fn new(own: Promise) -> Self {
+    pub(crate) fn new(own: DurableState) -> Self {
         let inner = Inner {
-            memory: watch::Sender::new(if planted(Fault::NoRollCall) { Memory::Whole } else { Memory::Recovering }),
+            memory: watch::Sender::new(if planted(Fault::NoRollCall) {
+                RecoveryStatus::Whole
+            } else {
+                RecoveryStatus::Recovering
+            }),
             own: watch::Sender::new(own),
             anchor: Mutex::default(),
             target: Mutex::default(),
             missing: Mutex::default(),
             names: Mutex::default(),
             excused: watch::Sender::default(),
-            campaigns: Mutex::new(Campaigns { may: false, wanted: Some(true), outranked: None }),
-            demands: Demands::default(),
+            campaigns: Mutex::new(CampaignConditions { may: false, wanted: Some(true), outranked: None }),
+            demands: CloseDemands::default(),
             heard: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
@@ -127,48 +131,48 @@ impl Recovery {
 
     /// Starts maintaining `anchor` for this Raft id. `boot` is this process's boot nonce, which identifies it as the store's
     /// user.
-    pub(crate) fn anchored(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
+    pub(crate) fn attach_anchor(&self, anchor: Box<dyn Anchor>, raft_id: RaftId, boot: u64) {
         *self.inner.anchor.lock() = Some(Anchored { anchor, raft_id, boot });
     }
 
     /// Marks the store as intact because the anchor proved it. Takes over `known`, the members' boot histories that the previous
     /// process left in the anchor.
-    pub(crate) fn continues(&self, known: &Successions) {
+    pub(crate) fn mark_proven(&self, known: &MemberBootHistories) {
         if !planted(Fault::SuccessionForgotten) {
             self.learn(known);
         }
-        self.inner.memory.send_replace(Memory::Whole);
+        self.inner.memory.send_replace(RecoveryStatus::Whole);
     }
 
     /// Creates a state that has already finished recovery, for tests.
     #[cfg(test)]
-    pub(crate) fn whole(own: Promise) -> Self {
+    pub(crate) fn whole(own: DurableState) -> Self {
         let recovery = Self::new(own);
-        recovery.inner.memory.send_replace(Memory::Whole);
+        recovery.inner.memory.send_replace(RecoveryStatus::Whole);
         recovery
     }
 
     /// Returns this process's recovery status. A process with an intact store still reports `Doubtful` while it knows of any open
     /// demand to close slots.
-    pub(crate) fn memory(&self) -> Memory {
+    pub(crate) fn status(&self) -> RecoveryStatus {
         let own = *self.inner.memory.borrow();
-        if own == Memory::Whole && !self.inner.demands.is_empty() && !planted(Fault::DoubtHidden) {
-            Memory::Doubtful
+        if own == RecoveryStatus::Whole && !self.inner.demands.is_empty() && !planted(Fault::DoubtHidden) {
+            RecoveryStatus::Doubtful
         } else {
             own
         }
     }
 
-    pub(crate) fn watch_memory(&self) -> watch::Receiver<Memory> {
+    pub(crate) fn watch_status(&self) -> watch::Receiver<RecoveryStatus> {
         self.inner.memory.subscribe()
     }
 
     /// Returns this replica's durable vote and last log entry.
-    pub(crate) fn promise(&self) -> Promise {
+    pub(crate) fn durable_state(&self) -> DurableState {
         *self.inner.own.borrow()
     }
 
-    pub(crate) fn demands(&self) -> &Demands {
+    pub(crate) fn demands(&self) -> &CloseDemands {
         &self.inner.demands
     }
 
@@ -188,11 +192,11 @@ impl Recovery {
     }
 
     /// Sets the log position that a candidate must have reached to get this replica's vote. `None` lifts the restriction.
-    pub(crate) fn set_target(&self, target: Option<Place>) {
+    pub(crate) fn set_target(&self, target: Option<TermIndex>) {
         *self.inner.target.lock() = target;
     }
 
-    pub(crate) fn watch_promise(&self) -> watch::Receiver<Promise> {
+    pub(crate) fn watch_durable_state(&self) -> watch::Receiver<DurableState> {
         self.inner.own.subscribe()
     }
 
@@ -205,7 +209,7 @@ impl Recovery {
     /// it may have lost entries.
     pub(crate) fn doubt(&self, own: Incarnation) {
         self.inner.demands.adopt(&[own]);
-        self.inner.memory.send_replace(Memory::Doubtful);
+        self.inner.memory.send_replace(RecoveryStatus::Doubtful);
     }
 
     /// Records an operator's declaration that `raft_id` is down. Recovery stops waiting for that replica and demands that the
@@ -220,27 +224,27 @@ impl Recovery {
     /// # Errors
     /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose an
     /// adopted demand.
-    pub(crate) fn note(&self, said: &Said<'_>) -> io::Result<Noted> {
+    pub(crate) fn record_sender(&self, said: &SenderReport<'_>) -> io::Result<SenderCheck> {
         if !said.takes_part {
-            return Ok(Noted::Heard);
+            return Ok(SenderCheck::Accepted);
         }
         // Check and update under one lock. Otherwise a concurrent frame could change which process is current for this Raft id in
         // between.
         let (noted, is_another) = {
             let mut heard = self.inner.heard.lock();
-            let before = heard.get(&said.raft_id).map(Heard::boot);
-            let noted = heard.entry(said.raft_id).or_insert_with(|| Heard::first(said)).hear(said);
+            let before = heard.get(&said.raft_id).map(KnownProcess::boot);
+            let noted = heard.entry(said.raft_id).or_insert_with(|| KnownProcess::first(said)).record(said);
             (noted, before != Some(said.boot))
         };
-        if noted == Noted::Superseded {
+        if noted == SenderCheck::Superseded {
             return Ok(noted);
         }
         // Record the slot before adopting the demands, so that a task that sees a new demand also sees the slot that must be
         // closed.
-        self.inner.demands.saw(said.begun);
+        self.inner.demands.record_begun_slot(said.begun);
         let doubts = !planted(Fault::DoubtNotAdopted) && self.inner.demands.adopt(said.demands);
         if is_another || doubts {
-            self.anchor()?;
+            self.update_anchor()?;
         }
         Ok(noted)
     }
@@ -251,25 +255,25 @@ impl Recovery {
     /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose the
     /// demand.
     pub(crate) fn demand(&self, demand: Incarnation) -> io::Result<()> {
-        if self.inner.demands.adopt(&[demand]) { self.anchor() } else { Ok(()) }
+        if self.inner.demands.adopt(&[demand]) { self.update_anchor() } else { Ok(()) }
     }
 
     /// Merges the members' boot histories, as another process has seen them, into this process's own.
-    fn learn(&self, seen: &Successions) {
+    fn learn(&self, seen: &MemberBootHistories) {
         let mut heard = self.inner.heard.lock();
         for (id, succession) in seen {
-            heard.entry(*id).or_insert_with(|| Heard::of(succession)).learn(succession);
+            heard.entry(*id).or_insert_with(|| KnownProcess::of(succession)).learn(succession);
         }
     }
 
     /// Returns the current and earlier processes under each Raft id, as far as this process knows.
-    fn successions(&self) -> Successions {
+    fn successions(&self) -> MemberBootHistories {
         self.inner.heard.lock().iter().map(|(id, heard)| (*id, heard.succession().clone())).collect()
     }
 
     /// Merges the boot histories from the roll call responses, then drops each response whose sender has been replaced. Such a
     /// process was suspended while another process took over its Raft id, so its response does not represent its replica.
-    pub(crate) fn hear_out(&self, answers: &mut BTreeMap<RaftId, Seen>) {
+    pub(crate) fn merge_responses(&self, answers: &mut BTreeMap<RaftId, RollCallResponse>) {
         if planted(Fault::SuccessionNotTold) {
             return;
         }
@@ -285,12 +289,12 @@ impl Recovery {
     /// # Errors
     /// If the anchor can neither be written nor removed.
     pub(crate) fn settle(&self, settled: &VecDeque<Incarnation>) -> io::Result<()> {
-        if self.inner.demands.settle(settled) { self.anchor() } else { Ok(()) }
+        if self.inner.demands.settle(settled) { self.update_anchor() } else { Ok(()) }
     }
 
     /// Returns the last durable state that `raft_id` has reported since this process started.
-    pub(crate) fn heard_of(&self, raft_id: RaftId) -> Option<Promise> {
-        self.inner.heard.lock().get(&raft_id).and_then(Heard::promise)
+    pub(crate) fn reported_state(&self, raft_id: RaftId) -> Option<DurableState> {
+        self.inner.heard.lock().get(&raft_id).and_then(KnownProcess::promise)
     }
 
     /// Checks whether `boot` is the boot nonce of the latest process seen under `raft_id`.
@@ -312,7 +316,7 @@ impl Recovery {
     }
 
     /// Keeps this replica from campaigning until [`Self::set_campaigns`] is called.
-    pub(crate) fn stand_back(&self) {
+    pub(crate) fn defer_campaigns(&self) {
         self.inner.campaigns.lock().wanted = None;
     }
 
@@ -325,8 +329,8 @@ impl Recovery {
 
     /// Handles a vote request from a candidate whose log ends at `last`. If that log is shorter than this replica's, campaigning
     /// is enabled even if the leader policy has turned it off.
-    pub(crate) fn hear_candidate(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, last: Option<Place>) {
-        if last < self.promise().place() {
+    pub(crate) fn on_vote_request(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, last: Option<TermIndex>) {
+        if last < self.durable_state().place() {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.outranked = Some(runtime::now());
             raft.runtime_config().elect(campaigns.enabled());
@@ -339,17 +343,17 @@ impl Recovery {
             campaigns.may = true;
             raft.runtime_config().elect(campaigns.enabled());
         }
-        self.anchor()
+        self.update_anchor()
     }
 
     /// Writes the anchor, or removes it if recovery is unfinished or a demand is open.
-    fn anchor(&self) -> io::Result<()> {
+    fn update_anchor(&self) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
-        self.write(anchor.as_ref(), &self.promise())
+        self.write(anchor.as_ref(), &self.durable_state())
     }
 
     /// Checks whether recovery allows a vote for a candidate whose log ends at `last`.
-    pub(crate) fn admits(&self, last: Option<Place>) -> bool {
+    pub(crate) fn may_vote_for(&self, last: Option<TermIndex>) -> bool {
         self.inner.target.lock().is_none_or(|target| last >= Some(target) || planted(Fault::ShortLogVotedFor))
     }
 
@@ -358,21 +362,21 @@ impl Recovery {
     ///
     /// # Errors
     /// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
-    pub(crate) fn synced(&self, promise: Promise) -> io::Result<()> {
+    pub(crate) fn synced(&self, promise: DurableState) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
         self.inner.own.send_replace(promise);
         self.write(anchor.as_ref(), &promise)
     }
 
-    fn write(&self, anchored: Option<&Anchored>, promise: &Promise) -> io::Result<()> {
+    fn write(&self, anchored: Option<&Anchored>, promise: &DurableState) -> io::Result<()> {
         let Some(Anchored { anchor, raft_id, boot }) = anchored else { return Ok(()) };
         // A restart must not skip catching up after a roll call, nor lose an open demand. Removing the anchor makes the next
         // process repeat the roll call.
-        if (self.memory() != Memory::Whole || !self.may_campaign()) && !planted(Fault::AnchorWhileOwed) {
+        if (self.status() != RecoveryStatus::Whole || !self.may_campaign()) && !planted(Fault::AnchorWhileOwed) {
             return anchor.remove();
         }
-        let word = LastWord { promise: *promise, left_by: vec![*boot], successions: self.successions() };
-        replace(anchor.as_ref(), *raft_id, &word)
+        let word = AnchorRecord { promise: *promise, left_by: vec![*boot], successions: self.successions() };
+        write_or_remove(anchor.as_ref(), *raft_id, &word)
     }
 
     /// Puts this process back into recovery, because its store lacks something that was acknowledged under its Raft id. The
@@ -381,14 +385,14 @@ impl Recovery {
     /// # Errors
     /// If the anchor cannot be removed.
     pub(crate) fn distrust(&self) -> io::Result<()> {
-        self.inner.memory.send_replace(Memory::Recovering);
-        self.anchor()
+        self.inner.memory.send_replace(RecoveryStatus::Recovering);
+        self.update_anchor()
     }
 
     /// Raises this replica's term to `term` by durably voting for nobody. The previous process may already have voted in that
     /// term.
     pub(crate) async fn raise_vote(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
-        let promise = self.promise();
+        let promise = self.durable_state();
         if promise.term() >= term || planted(Fault::TermNotRaised) {
             return Ok(());
         }
@@ -396,25 +400,25 @@ impl Recovery {
         let answer = raft.vote(VoteRequest::new(Vote::new(term, NOBODY), last)).await.map_err(|error| error.to_string())?;
         let mut own = self.inner.own.subscribe();
         let durable = own.wait_for(|promise| promise.term() >= term);
-        match runtime::timeout(LINGER, durable).await {
+        match runtime::timeout(IN_FLIGHT_TIMEOUT, durable).await {
             Ok(_) => Ok(()),
             Err(_) => Err(format!("the term cannot be raised to {term}: raft responded with {answer}")),
         }
     }
 
     pub(crate) fn become_whole(&self) -> io::Result<()> {
-        self.inner.memory.send_replace(Memory::Whole);
-        self.anchor()
+        self.inner.memory.send_replace(RecoveryStatus::Whole);
+        self.update_anchor()
     }
 }
 
 /// Builds this replica's response to a roll call from the replica `to`.
-pub(crate) fn seen(recovery: &Recovery, boot: u64, to: RaftId, membership: StoredMembership) -> Seen {
-    Seen {
+pub(crate) fn roll_call_response(recovery: &Recovery, boot: u64, to: RaftId, membership: StoredMembership) -> RollCallResponse {
+    RollCallResponse {
         boot,
-        memory: recovery.memory(),
-        promise: recovery.promise(),
-        heard_of_you: recovery.heard_of(to),
+        memory: recovery.status(),
+        promise: recovery.durable_state(),
+        heard_of_you: recovery.reported_state(to),
         successions: recovery.successions(),
         membership,
     }

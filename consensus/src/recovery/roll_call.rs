@@ -6,28 +6,28 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use super::{Descent, Memory, Promise, StartRefusal, Successions};
-use crate::chain::Place;
+use super::{DurableState, MemberBootHistories, RecoveryStatus, StartRefusal, StoreBootHistory};
+use crate::chain::TermIndex;
 use crate::entry::StoredMembership;
-use crate::incarnation::{Label, RaftId};
+use crate::incarnation::{MemberLabel, RaftId};
 
 /// The number of terms to skip when rejoining without some voters, chosen so that no absent voter can have reached a higher term.
 /// At four elections a second, that would take three days.
-const BEYOND_THE_UNHEARD: u64 = 1 << 20;
+const TERMS_TO_SKIP: u64 = 1 << 20;
 
 /// One replica's response to another replica's roll call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Seen {
+pub(crate) struct RollCallResponse {
     /// The boot nonce of the responding process.
     pub(crate) boot: u64,
     /// The responder's own recovery status.
-    pub(crate) memory: Memory,
+    pub(crate) memory: RecoveryStatus,
     /// The responder's own durable vote and last log entry.
-    pub(crate) promise: Promise,
+    pub(crate) promise: DurableState,
     /// The last durable state that the caller's Raft id has reported to the responder since the responder started.
-    pub(crate) heard_of_you: Option<Promise>,
+    pub(crate) heard_of_you: Option<DurableState>,
     /// The current and earlier processes under each Raft id, as far as the responder knows.
-    pub(crate) successions: Successions,
+    pub(crate) successions: MemberBootHistories,
     /// The latest membership in the responder's log.
     pub(crate) membership: StoredMembership,
 }
@@ -40,36 +40,36 @@ pub(crate) struct RollCall<'a> {
     /// The calling replica's number in `cluster.json`, used in messages to the operator.
     pub(crate) name: ReplicaId,
     /// The vote and last entry in the calling replica's store.
-    pub(crate) promise: &'a Promise,
+    pub(crate) promise: &'a DurableState,
     /// The boot nonces of the processes that have used the calling replica's store.
-    pub(crate) descent: &'a Descent,
+    pub(crate) descent: &'a StoreBootHistory,
     /// The membership in the calling replica's store, or the cluster file's members if the store has none.
     pub(crate) membership: &'a StoredMembership,
     /// The latest response from each replica that has responded since this process started.
-    pub(crate) answers: &'a BTreeMap<RaftId, Seen>,
+    pub(crate) answers: &'a BTreeMap<RaftId, RollCallResponse>,
     /// The replicas that an operator has declared to be down.
     pub(crate) excused: &'a BTreeSet<RaftId>,
 }
 
 /// The outcome of a roll call, given the responses so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum RollCallOutcome {
     /// Too few voters have responded. `missing` lists the voters that are still awaited.
     Waiting { missing: BTreeSet<RaftId> },
     /// The replica must not rejoin with this store.
     Refused(StartRefusal),
     /// The replica may rejoin under these conditions.
-    Ready(Terms),
+    Ready(RejoinConditions),
 }
 
 /// The conditions under which a replica rejoins after a roll call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Terms {
+pub(crate) struct RejoinConditions {
     /// The term to which the replica raises its vote. It votes for no candidate in this term or an earlier term.
     pub(crate) term: u64,
     /// The end of each other voter's log, by Raft id. Until its own log reaches these positions, the replica neither campaigns
     /// nor votes for a shorter log.
-    pub(crate) awaited: BTreeMap<RaftId, Place>,
+    pub(crate) awaited: BTreeMap<RaftId, TermIndex>,
     /// True if data loss cannot be ruled out, so the slots that have begun must be closed.
     pub(crate) doubtful: bool,
     /// The voters that have not responded. A vote or acknowledgement from this replica's previous process may still be in flight
@@ -77,28 +77,33 @@ pub(crate) struct Terms {
     pub(crate) unheard: BTreeSet<RaftId>,
 }
 
-impl Terms {
+impl RejoinConditions {
     /// Returns the voters whose logs end after `place`, with the end of each log.
-    pub(crate) fn ahead_of(&self, place: Option<Place>) -> BTreeMap<RaftId, Place> {
+    pub(crate) fn ahead_of(&self, place: Option<TermIndex>) -> BTreeMap<RaftId, TermIndex> {
         self.awaited.iter().filter(|(_, end)| Some(**end) > place).map(|(id, end)| (*id, *end)).collect()
     }
 }
 
 impl RollCall<'_> {
     /// Decides from the responses so far whether the replica must wait, must halt, or may rejoin.
-    pub(crate) fn conclude(&self) -> Standing {
+    pub(crate) fn conclude(&self) -> RollCallOutcome {
         if let Some(refusal) = self.refusal() {
-            return Standing::Refused(refusal);
+            return RollCallOutcome::Refused(refusal);
         }
         let configurations = self.configurations();
         if self.promise.is_empty() && self.membership.set_by.is_none() && self.is_newcomer() {
-            return Standing::Ready(Terms { term: 0, awaited: BTreeMap::new(), doubtful: false, unheard: BTreeSet::new() });
+            return RollCallOutcome::Ready(RejoinConditions {
+                term: 0,
+                awaited: BTreeMap::new(),
+                doubtful: false,
+                unheard: BTreeSet::new(),
+            });
         }
         let voters: BTreeSet<RaftId> = configurations.iter().flatten().copied().filter(|id| *id != self.own).collect();
         let enough = configurations.iter().all(|configuration| self.is_enough(configuration));
         let unheard: BTreeSet<RaftId> = voters.iter().copied().filter(|id| !self.answers.contains_key(id)).collect();
         if !enough {
-            return Standing::Waiting { missing: unheard.difference(self.excused).copied().collect() };
+            return RollCallOutcome::Waiting { missing: unheard.difference(self.excused).copied().collect() };
         }
         let heard = || voters.iter().filter_map(|id| self.answers.get(id));
         // If this store and all the other voters' stores are unused, the cluster has not been created yet.
@@ -110,11 +115,13 @@ impl RollCall<'_> {
         // knows of a process that used this store, the store may belong to a cluster that they know nothing about.
         let unlike = heard().any(|answer| answer.promise.last.is_none()) && !planted(Fault::UnusedVoterBelieved);
         let unknown = !voters.is_empty()
-            && !heard().any(|answer| self.names_us(answer) == Some(true))
+            && !heard().any(|answer| self.knows_this_store(answer) == Some(true))
             && !planted(Fault::StrangeLogBelieved);
         let is_strange = !self.promise.is_empty() && (unlike || unknown);
-        let sure =
-            !alone && !is_strange && (unheard.is_empty() || excused) && heard().all(|answer| answer.memory == Memory::Whole);
+        let sure = !alone
+            && !is_strange
+            && (unheard.is_empty() || excused)
+            && heard().all(|answer| answer.memory == RecoveryStatus::Whole);
         let promises = || self.answers.values().map(|answer| &answer.promise).chain([self.promise]);
         // Wait only for voters' logs, since every committed entry is held by a voter that responded. A learner may hold entries
         // that no voter will ever get, if the leader that sent them has died.
@@ -126,11 +133,11 @@ impl RollCall<'_> {
         // Do not skip with an unused store, because openraft would then treat the cluster as created. There is also no need to
         // skip if the other voters have lost nothing.
         let votes = configurations.iter().any(|voters| voters.contains(&self.own));
-        let forgets = !unheard.is_disjoint(self.excused) || heard().any(|answer| answer.memory != Memory::Whole);
+        let forgets = !unheard.is_disjoint(self.excused) || heard().any(|answer| answer.memory != RecoveryStatus::Whole);
         let is_given_up = !unheard.is_empty() && self.latest().set_by.is_some() && votes && forgets;
-        let beyond = if is_given_up && !planted(Fault::UnheardLogOutlives) { BEYOND_THE_UNHEARD } else { 0 };
-        Standing::Ready(Terms {
-            term: promises().map(Promise::term).max().unwrap_or(0).saturating_add(beyond),
+        let beyond = if is_given_up && !planted(Fault::UnheardLogOutlives) { TERMS_TO_SKIP } else { 0 };
+        RollCallOutcome::Ready(RejoinConditions {
+            term: promises().map(DurableState::term).max().unwrap_or(0).saturating_add(beyond),
             awaited: awaited.filter(|_| !planted(Fault::EntryNotAwaited)).collect(),
             doubtful: !sure && !unused && !planted(Fault::NoDoubt),
             unheard,
@@ -142,18 +149,18 @@ impl RollCall<'_> {
     fn refusal(&self) -> Option<StartRefusal> {
         let replica = self.name;
         let named = |id: RaftId| {
-            self.latest().membership.members.get(&id).map_or(Label::Unlisted(id), |member| Label::Member(member.name))
+            self.latest().membership.members.get(&id).map_or(MemberLabel::Unlisted(id), |member| MemberLabel::Member(member.name))
         };
-        let rolled_back = |(from, answer): (&RaftId, &Seen)| {
+        let rolled_back = |(from, answer): (&RaftId, &RollCallResponse)| {
             let promised =
-                answer.heard_of_you.filter(|promised| self.promise.forgets(promised) && !planted(Fault::HeardPromiseIgnored))?;
-            Some(StartRefusal::of(replica, named(*from).to_string(), &promised, self.promise))
+                answer.heard_of_you.filter(|promised| self.promise.has_lost(promised) && !planted(Fault::HeardPromiseIgnored))?;
+            Some(StartRefusal::for_lost_state(replica, named(*from).to_string(), &promised, self.promise))
         };
         let is_unused = self.promise.is_empty() && self.descent.is_empty();
-        let exchanged = |(from, answer): (&RaftId, &Seen)| {
+        let exchanged = |(from, answer): (&RaftId, &RollCallResponse)| {
             // If either store is unused, the reported process dates from before the cluster was created and is ignored.
             let counts = !is_unused && !answer.promise.is_empty() && !planted(Fault::LastProcessIgnored);
-            let is_other = counts && self.names_us(answer) == Some(false);
+            let is_other = counts && self.knows_this_store(answer) == Some(false);
             is_other.then(|| StartRefusal::Exchanged { replica, witness: named(*from).to_string() })
         };
         self.answers.iter().find_map(rolled_back).or_else(|| self.answers.iter().find_map(exchanged))
@@ -161,7 +168,7 @@ impl RollCall<'_> {
 
     /// Checks whether the process that the responder last saw under our Raft id has used this store. Returns `None` if the
     /// responder knows of no such process.
-    fn names_us(&self, answer: &Seen) -> Option<bool> {
+    fn knows_this_store(&self, answer: &RollCallResponse) -> Option<bool> {
         answer.successions.get(&self.own).map(|succession| self.descent.has(succession.boot()))
     }
 

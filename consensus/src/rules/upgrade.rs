@@ -7,16 +7,16 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use super::{RulesVersion, Supported};
+use super::{RulesVersion, SupportedRules};
 use crate::incarnation::RaftId;
 
 /// The maximum age of a member's report of its supported rules versions, in milliseconds. An older report is ignored, because the
 /// member's binary may have been replaced since.
-pub(crate) const FRESH_MS: u64 = 3_000;
+pub(crate) const MAX_REPORT_AGE_MS: u64 = 3_000;
 
 /// The leader's view of the cluster, from which an upgrade of the rules version is decided.
 #[derive(Clone, Debug)]
-pub(crate) struct Standing {
+pub(crate) struct UpgradeContext {
     /// True if the membership is committed and no joint change is in progress.
     pub(crate) settled: bool,
     /// The current rules version.
@@ -25,12 +25,12 @@ pub(crate) struct Standing {
     pub(crate) leader: RaftId,
     /// All members by Raft id, including learners and witnesses. Each has its name and, if it reported them recently, its
     /// supported rules versions.
-    pub(crate) members: BTreeMap<RaftId, (ReplicaId, Option<Supported>)>,
+    pub(crate) members: BTreeMap<RaftId, (ReplicaId, Option<SupportedRules>)>,
 }
 
 /// The decision on a request to raise the rules version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Plan {
+pub(crate) enum UpgradePlan {
     /// The rules version is to be raised to this value.
     Raise(RulesVersion),
     /// No member supports a newer version than the current version, so nothing changes.
@@ -64,7 +64,7 @@ pub enum UpgradeRefusal {
     Unsupported {
         version: RulesVersion,
         /// The replicas that lack support, each with the versions that it does support.
-        lacking: Vec<(ReplicaId, Supported)>,
+        lacking: Vec<(ReplicaId, SupportedRules)>,
     },
     /// Some members have not recently reported which rules versions they support.
     #[error(
@@ -94,7 +94,7 @@ impl UpgradeRefusal {
 }
 
 /// Decides whether the rules version can be raised, which requires that every member supports the next version.
-pub(crate) fn plan(now: &Standing) -> Result<Plan, UpgradeRefusal> {
+pub(crate) fn plan(now: &UpgradeContext) -> Result<UpgradePlan, UpgradeRefusal> {
     if !now.settled {
         return Err(UpgradeRefusal::UnderWay);
     }
@@ -111,8 +111,8 @@ pub(crate) fn plan(now: &Standing) -> Result<Plan, UpgradeRefusal> {
     match (supporting, lacking.is_empty(), unheard.is_empty()) {
         (1.., false, _) => Err(UpgradeRefusal::Unsupported { version, lacking }),
         (_, _, false) => Err(UpgradeRefusal::Unheard { replicas: unheard }),
-        (0, _, true) => Ok(Plan::Newest),
-        (1.., true, true) => Ok(Plan::Raise(version)),
+        (0, _, true) => Ok(UpgradePlan::Newest),
+        (1.., true, true) => Ok(UpgradePlan::Raise(version)),
     }
 }
 
@@ -122,20 +122,20 @@ mod tests {
 
     use super::*;
 
-    const OLD: Supported = Supported::FIRST;
-    const NEW: Supported = Supported::RELEASED;
+    const OLD: SupportedRules = SupportedRules::FIRST;
+    const NEW: SupportedRules = SupportedRules::RELEASED;
 
-    fn standing(supported: &[Option<Supported>]) -> Standing {
+    fn standing(supported: &[Option<SupportedRules>]) -> UpgradeContext {
         let members = (1..).zip(supported).map(|(id, supported)| (RaftId::new(id), (ReplicaId::new(id), *supported))).collect();
-        Standing { settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
+        UpgradeContext { settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
     }
 
     #[test]
     fn the_version_is_raised_when_every_member_supports_the_next_one() {
-        assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(Plan::Raise(RulesVersion::DROP_IN)));
-        let raised = Standing { version: RulesVersion::GOSSIP, ..standing(&[Some(NEW); 4]) };
-        assert_eq!(plan(&raised), Ok(Plan::Newest));
-        assert_eq!(plan(&standing(&[Some(OLD); 3])), Ok(Plan::Newest), "there is no newer one here");
+        assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(UpgradePlan::Raise(RulesVersion::DROP_IN)));
+        let raised = UpgradeContext { version: RulesVersion::GOSSIP, ..standing(&[Some(NEW); 4]) };
+        assert_eq!(plan(&raised), Ok(UpgradePlan::Newest));
+        assert_eq!(plan(&standing(&[Some(OLD); 3])), Ok(UpgradePlan::Newest), "there is no newer one here");
     }
 
     #[test]
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn not_while_the_members_change() {
         let all = standing(&[Some(NEW); 3]);
-        assert_eq!(plan(&Standing { settled: false, ..all }), Err(UpgradeRefusal::UnderWay));
+        assert_eq!(plan(&UpgradeContext { settled: false, ..all }), Err(UpgradeRefusal::UnderWay));
     }
 
     proptest! {
@@ -162,7 +162,7 @@ mod tests {
         #[test]
         fn nobody_is_left_behind(reported in prop::collection::vec(prop::option::of(prop::bool::ANY), 1..8)) {
             let reported: Vec<_> = reported.into_iter().map(|new| new.map(|new| if new { NEW } else { OLD })).collect();
-            if let Ok(Plan::Raise(version)) = plan(&standing(&reported)) {
+            if let Ok(UpgradePlan::Raise(version)) = plan(&standing(&reported)) {
                 prop_assert!(reported.iter().all(|supported| supported.is_some_and(|supported| supported.includes(version))));
             }
         }

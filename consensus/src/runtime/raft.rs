@@ -12,7 +12,7 @@ use super::{Elapsed, JoinError, JoinHandle, Sleep, Timeout};
 
 /// The async runtime given to openraft. It uses tokio's channels, which also work without a tokio runtime.
 #[derive(Debug)]
-pub(crate) struct Runtime(TokioRuntime);
+pub(crate) struct RaftRuntime(TokioRuntime);
 
 /// An instant from [`super::now`], wrapped for openraft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +21,7 @@ pub(crate) struct RaftInstant(Instant);
 /// A random number generator for openraft that draws from [`super::random`].
 pub(crate) struct RaftRandom;
 
-impl openraft::AsyncRuntime for Runtime {
+impl openraft::AsyncRuntime for RaftRuntime {
     type JoinError = JoinError;
     type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
     type Sleep = Sleep;

@@ -7,7 +7,7 @@ use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 
 use crate::incarnation::RaftId;
-use crate::recovery::{Anchor, LastWord, Promise};
+use crate::recovery::{Anchor, AnchorRecord, DurableState};
 
 /// The anchor of one simulated machine. Clones share the same record.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +21,7 @@ struct Kept {
     boot: u64,
     /// The anchor record, with the boot count and Raft id under which it was written. Unlike real memory it is kept across a
     /// reboot, so that the boot count alone must invalidate it.
-    record: Option<(u64, RaftId, LastWord)>,
+    record: Option<(u64, RaftId, AnchorRecord)>,
 }
 
 impl MemoryAnchor {
@@ -31,21 +31,21 @@ impl MemoryAnchor {
     }
 
     /// Returns the durable state in the anchor, or `None` if there is no record from the current boot.
-    pub fn promise(&self) -> Option<Promise> {
+    pub fn promise(&self) -> Option<DurableState> {
         let kept = self.kept.lock();
         kept.record.as_ref().filter(|(boot, _, _)| *boot == kept.boot).map(|(_, _, word)| word.promise)
     }
 }
 
 impl Anchor for MemoryAnchor {
-    fn read(&self, raft_id: RaftId) -> Option<LastWord> {
+    fn read(&self, raft_id: RaftId) -> Option<AnchorRecord> {
         let kept = self.kept.lock();
         let believed = |boot| boot == kept.boot || planted(Fault::AnchorOfEarlierBoot);
         let found = kept.record.as_ref().filter(|(boot, written_by, _)| believed(*boot) && *written_by == raft_id);
         found.map(|(_, _, word)| word.clone())
     }
 
-    fn write(&self, raft_id: RaftId, word: &LastWord) -> io::Result<()> {
+    fn write(&self, raft_id: RaftId, word: &AnchorRecord) -> io::Result<()> {
         let mut kept = self.kept.lock();
         kept.record = Some((kept.boot, raft_id, word.clone()));
         Ok(())
@@ -65,15 +65,15 @@ mod tests {
     fn it_outlives_a_process_and_not_the_machine() {
         let anchor = MemoryAnchor::default();
         assert_eq!(anchor.read(RaftId::new(1)), None);
-        anchor.write(RaftId::new(1), &LastWord::default()).unwrap();
+        anchor.write(RaftId::new(1), &AnchorRecord::default()).unwrap();
         let of_the_next_process = anchor.clone();
-        assert_eq!(of_the_next_process.promise(), Some(Promise::default()));
-        assert_eq!(of_the_next_process.read(RaftId::new(1)), Some(LastWord::default()));
+        assert_eq!(of_the_next_process.promise(), Some(DurableState::default()));
+        assert_eq!(of_the_next_process.read(RaftId::new(1)), Some(AnchorRecord::default()));
         assert_eq!(of_the_next_process.read(RaftId::new(2)), None, "another Raft id's");
         anchor.reboot();
         assert_eq!(anchor.promise(), None);
         assert_eq!(anchor.read(RaftId::new(1)), None, "of an earlier boot");
-        anchor.write(RaftId::new(1), &LastWord::default()).unwrap();
+        anchor.write(RaftId::new(1), &AnchorRecord::default()).unwrap();
         anchor.remove().unwrap();
         assert_eq!(anchor.read(RaftId::new(1)), None);
     }

@@ -2,7 +2,7 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::state::State;
+use crate::state::ReplicatedState;
 
 /// A digest of a replica's state after it applied an entry. Replicas that applied the same history have equal digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct StateDigest {
 }
 
 impl StateDigest {
-    pub(crate) fn of(state: &State) -> Option<Self> {
+    pub(crate) fn of(state: &ReplicatedState) -> Option<Self> {
         let applied = state.applied()?;
         let hash = Sha256::new_with_prefix(state.encode()).finalize().into();
         Some(Self { index: applied.index, chain: *applied.chain.as_bytes(), state: hash })

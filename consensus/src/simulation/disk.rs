@@ -9,14 +9,14 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::world::World;
-use crate::recovery::{Descent, Promise};
-use crate::store::{Batch, Change, Database, Disk, DiskError, Record, Table};
+use super::world::SimulatedWorld;
+use crate::recovery::{DurableState, StoreBootHistory};
+use crate::store::{Database, Disk, DiskBatch, DiskError, StoreTable, TableChange, TableRecord};
 
 /// The contents of a simulated disk at one moment. Clones share their data until one of them changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image {
-    tables: BTreeMap<Table, Arc<BTreeMap<Bytes, Bytes>>>,
+pub struct DiskImage {
+    tables: BTreeMap<StoreTable, Arc<BTreeMap<Bytes, Bytes>>>,
 }
 
 /// The range of durations for a simulated sync.
@@ -37,33 +37,33 @@ pub struct MemoryDisk {
 
 struct Inner {
     /// The contents that reads see, including unsynced writes.
-    seen: Image,
+    seen: DiskImage,
     /// The contents as of the last sync, which survive a crash.
-    durable: Image,
+    durable: DiskImage,
     /// The batches that were written but not yet synced, oldest first.
-    unsynced: VecDeque<Batch>,
+    unsynced: VecDeque<DiskBatch>,
     /// The total number of batches that have become durable.
     synced: u64,
     times: SyncTimes,
     failure: Option<String>,
 }
 
-impl Image {
-    fn make(&mut self, batch: &Batch) {
+impl DiskImage {
+    fn make(&mut self, batch: &DiskBatch) {
         for change in &batch.changes {
-            let (Change::Put { table, .. } | Change::Delete { table, .. }) = change;
+            let (TableChange::Put { table, .. } | TableChange::Delete { table, .. }) = change;
             let table = Arc::make_mut(self.tables.entry(*table).or_default());
             match change {
-                Change::Put { key, value, .. } => drop(table.insert(key.clone(), value.clone())),
-                Change::Delete { key, .. } => drop(table.remove(key)),
+                TableChange::Put { key, value, .. } => drop(table.insert(key.clone(), value.clone())),
+                TableChange::Delete { key, .. } => drop(table.remove(key)),
             }
         }
     }
 
     /// Returns the vote and last entry that a replica would find on this image, or `None` if the store cannot be opened.
-    pub fn promise(&self) -> Option<Promise> {
+    pub fn promise(&self) -> Option<DurableState> {
         let (database, log) = Database::open(Box::new(MemoryDisk::of("read", self.clone()))).ok()?;
-        Some(Promise { vote: database.vote().ok()?, last: log.last_promised() })
+        Some(DurableState { vote: database.vote().ok()?, last: log.last_stored() })
     }
 
     /// Returns the boot nonce of the last process that was active with this store.
@@ -76,13 +76,13 @@ impl Image {
         self.descent().has(process)
     }
 
-    fn descent(&self) -> Descent {
+    fn descent(&self) -> StoreBootHistory {
         let opened = Database::open(Box::new(MemoryDisk::of("read", self.clone())));
-        opened.ok().and_then(|(database, _)| database.descent().ok()).unwrap_or_default()
+        opened.ok().and_then(|(database, _)| database.boot_history().ok()).unwrap_or_default()
     }
 
     /// Returns the records of one table.
-    pub fn table(&self, table: Table) -> Arc<BTreeMap<Bytes, Bytes>> {
+    pub fn table(&self, table: StoreTable) -> Arc<BTreeMap<Bytes, Bytes>> {
         self.tables.get(&table).cloned().unwrap_or_default()
     }
 }
@@ -90,11 +90,11 @@ impl Image {
 impl MemoryDisk {
     /// Creates an empty disk whose syncs take no time.
     pub fn new(name: impl Into<String>) -> Self {
-        Self::of(name, Image::default())
+        Self::of(name, DiskImage::default())
     }
 
     /// Creates a disk that holds `image`, with all of it durable.
-    pub fn of(name: impl Into<String>, image: Image) -> Self {
+    pub fn of(name: impl Into<String>, image: DiskImage) -> Self {
         let inner = Inner {
             seen: image.clone(),
             durable: image,
@@ -138,7 +138,7 @@ impl MemoryDisk {
     }
 
     /// Returns the durable contents, as a backup of the disk would hold them.
-    pub fn image(&self) -> Image {
+    pub fn image(&self) -> DiskImage {
         self.inner.lock().durable.clone()
     }
 }
@@ -165,13 +165,13 @@ impl Disk for MemoryDisk {
         self.name.clone()
     }
 
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+    fn get(&self, table: StoreTable, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         let inner = self.inner.lock();
         inner.check()?;
         Ok(inner.seen.table(table).get(key).cloned())
     }
 
-    fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_> {
+    fn scan(&self, table: StoreTable, first: &[u8]) -> Box<dyn Iterator<Item = Result<TableRecord, DiskError>> + '_> {
         let (records, checked) = {
             let inner = self.inner.lock();
             (inner.seen.table(table), inner.check())
@@ -187,7 +187,7 @@ impl Disk for MemoryDisk {
         }))
     }
 
-    fn write(&self, batch: Batch) -> Result<(), DiskError> {
+    fn write(&self, batch: DiskBatch) -> Result<(), DiskError> {
         let mut inner = self.inner.lock();
         inner.check()?;
         inner.seen.make(&batch);
@@ -205,7 +205,7 @@ impl Disk for MemoryDisk {
 
     /// Starts a sync that takes simulated time. Batches written while it runs are not made durable by it.
     fn sync_in_task(&self) -> Option<BoxFuture<'_, Result<(), DiskError>>> {
-        let world = World::current()?;
+        let world = SimulatedWorld::current()?;
         let (times, goal) = {
             let inner = self.inner.lock();
             (inner.times, inner.synced + inner.unsynced.len() as u64)
@@ -228,15 +228,15 @@ impl Disk for MemoryDisk {
 mod tests {
     use super::*;
 
-    fn batch(key: &str) -> Batch {
-        let mut batch = Batch::default();
-        batch.put(Table::Log, key, key.to_owned());
-        batch.put(Table::Meta, "last", key.to_owned());
+    fn batch(key: &str) -> DiskBatch {
+        let mut batch = DiskBatch::default();
+        batch.put(StoreTable::Log, key, key.to_owned());
+        batch.put(StoreTable::Meta, "last", key.to_owned());
         batch
     }
 
     fn keys(disk: &MemoryDisk) -> Vec<String> {
-        disk.scan(Table::Log, b"").map(|record| String::from_utf8(record.unwrap().0.to_vec()).unwrap()).collect()
+        disk.scan(StoreTable::Log, b"").map(|record| String::from_utf8(record.unwrap().0.to_vec()).unwrap()).collect()
     }
 
     #[test]
@@ -252,7 +252,7 @@ mod tests {
             assert_eq!(disk.unsynced(), 2);
             disk.crash(kept);
             assert_eq!(keys(&disk), ["a", "b", "c"][..(1 + kept).min(3)]);
-            let last = disk.get(Table::Meta, b"last").unwrap().unwrap();
+            let last = disk.get(StoreTable::Meta, b"last").unwrap().unwrap();
             assert_eq!(last.as_ref(), keys(&disk).last().unwrap().as_bytes(), "a batch is kept whole or not at all");
         }
     }
@@ -262,7 +262,7 @@ mod tests {
         let disk = MemoryDisk::new("disk");
         disk.write(batch("a")).unwrap();
         disk.sync().unwrap();
-        let mut scan = disk.scan(Table::Log, b"");
+        let mut scan = disk.scan(StoreTable::Log, b"");
         disk.write(batch("b")).unwrap();
         assert_eq!((scan.next().is_some(), scan.next().is_some()), (true, false));
         drop(scan);
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn what_is_written_during_a_sync_is_not_part_of_it() {
-        let world = World::new(1);
+        let world = SimulatedWorld::new(1);
         let disk = MemoryDisk::new("disk");
         let time = Duration::from_millis(10);
         disk.set_sync_times(SyncTimes { least: time, most: time });
@@ -293,8 +293,8 @@ mod tests {
     fn a_failed_disk_fails_every_call_until_the_machine_restarts() {
         let disk = MemoryDisk::new("disk");
         disk.fail("no medium");
-        assert!(disk.write(batch("a")).is_err() && disk.sync().is_err() && disk.get(Table::Log, b"a").is_err());
-        assert!(disk.scan(Table::Log, b"").next().unwrap().is_err());
+        assert!(disk.write(batch("a")).is_err() && disk.sync().is_err() && disk.get(StoreTable::Log, b"a").is_err());
+        assert!(disk.scan(StoreTable::Log, b"").next().unwrap().is_err());
         disk.crash(0);
         disk.write(batch("a")).unwrap();
     }

@@ -15,7 +15,7 @@ use super::world::ProcessId;
 /// The ids of the tasks that are ready to run, from which the simulation draws the next task. They are kept sorted so that the
 /// wake-up order has no effect, because tokio's channels randomize that order with their own generator.
 #[derive(Clone, Default)]
-pub(super) struct Ready {
+pub(super) struct ReadyQueue {
     ids: Arc<Mutex<Vec<usize>>>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Task {
 struct TaskWake {
     id: usize,
     queued: AtomicBool,
-    ready: Ready,
+    ready: ReadyQueue,
 }
 
 /// A future that resolves to a simulated task's output, or to `None` if the task panicked or was killed.
@@ -41,7 +41,7 @@ pub struct Joined<T> {
     output: oneshot::Receiver<T>,
 }
 
-impl Ready {
+impl ReadyQueue {
     /// Adds a task to the queue, unless it is already there.
     pub(super) fn add(&self, id: usize) {
         let mut ids = self.ids.lock();
@@ -63,7 +63,7 @@ impl Ready {
 
 impl Task {
     /// Creates a task, queues it as ready, and returns it with its join handle.
-    pub(super) fn new<F>(id: usize, process: ProcessId, ready: &Ready, future: F) -> (Self, Joined<F::Output>)
+    pub(super) fn new<F>(id: usize, process: ProcessId, ready: &ReadyQueue, future: F) -> (Self, Joined<F::Output>)
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 /// The simulated clock and the tasks that are sleeping on it. Timers with equal deadlines fire in the order in which they were
 /// registered.
 #[derive(Clone, Debug)]
-pub(super) struct Timers {
+pub(super) struct SimulatedClock {
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -26,13 +26,13 @@ struct Inner {
 
 /// A future that completes at its deadline on the simulated clock.
 #[derive(Debug)]
-pub struct Sleep {
+pub struct SimulatedSleep {
     deadline: Instant,
-    timers: Timers,
+    timers: SimulatedClock,
     registered: Option<u64>,
 }
 
-impl Timers {
+impl SimulatedClock {
     pub(super) fn new(now: Instant) -> Self {
         Self { inner: Arc::new(Mutex::new(Inner { now, next: 0, waiting: BTreeMap::new() })) }
     }
@@ -41,8 +41,8 @@ impl Timers {
         self.inner.lock().now
     }
 
-    pub(super) fn sleep_until(&self, deadline: Instant) -> Sleep {
-        Sleep { deadline, timers: self.clone(), registered: None }
+    pub(super) fn sleep_until(&self, deadline: Instant) -> SimulatedSleep {
+        SimulatedSleep { deadline, timers: self.clone(), registered: None }
     }
 
     /// Advances the clock to the next deadline and wakes the tasks that wait for it. If no deadline is at or before `limit`,
@@ -67,7 +67,7 @@ impl Timers {
     }
 }
 
-impl Future for Sleep {
+impl Future for SimulatedSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
@@ -89,7 +89,7 @@ impl Future for Sleep {
     }
 }
 
-impl Drop for Sleep {
+impl Drop for SimulatedSleep {
     fn drop(&mut self) {
         if let Some(id) = self.registered {
             self.timers.inner.lock().waiting.remove(&(self.deadline, id));

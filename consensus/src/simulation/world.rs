@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng};
 
-use super::task::{Joined, Ready, Task};
-use super::timer::{Sleep, Timers};
+use super::task::{Joined, ReadyQueue, Task};
+use super::timer::{SimulatedClock, SimulatedSleep};
 
 /// The maximum number of polls without the clock advancing. More polls are reported as a livelock.
-const POLLS_AT_ONE_TIME: u64 = 200_000;
+const MAX_POLLS_PER_INSTANT: u64 = 200_000;
 /// The maximum number of live tasks. More are reported as a livelock, in which tasks spawn each other endlessly.
-const TASKS: usize = 20_000;
+const MAX_LIVE_TASKS: usize = 20_000;
 
 thread_local! {
-    static CURRENT: RefCell<Option<World>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<SimulatedWorld>> = const { RefCell::new(None) };
 }
 
 /// The id of a simulated process, a group of tasks that are killed, paused and resumed together. Ids are never reused.
@@ -29,14 +29,14 @@ pub struct ProcessId(u64);
 
 /// A handle to one simulation. Clones share the same simulation, which cannot leave its thread.
 #[derive(Clone)]
-pub struct World {
+pub struct SimulatedWorld {
     inner: Rc<Inner>,
 }
 
 struct Inner {
     started: Instant,
-    timers: Timers,
-    ready: Ready,
+    timers: SimulatedClock,
+    ready: ReadyQueue,
     /// The tasks, indexed by id. An element is `None` while its task is being polled and after the task has ended.
     tasks: RefCell<Vec<Option<Task>>>,
     /// The number of tasks that have not ended.
@@ -56,27 +56,27 @@ struct Inner {
 #[derive(Debug, thiserror::Error)]
 pub enum Livelock {
     /// Tasks kept waking each other without the clock advancing.
-    #[error("{POLLS_AT_ONE_TIME} polls at one time, {at_ms} ms after the start")]
+    #[error("{MAX_POLLS_PER_INSTANT} polls at one time, {at_ms} ms after the start")]
     Polls {
         /// The simulated time of detection, in milliseconds since the start.
         at_ms: u128,
     },
     /// Tasks kept spawning more tasks until the limit was exceeded.
-    #[error("more than {TASKS} tasks, {at_ms} ms after the start")]
+    #[error("more than {MAX_LIVE_TASKS} tasks, {at_ms} ms after the start")]
     Tasks {
         /// The simulated time of detection, in milliseconds since the start.
         at_ms: u128,
     },
 }
 
-impl World {
+impl SimulatedWorld {
     /// Creates an empty simulation. The whole run is determined by `seed` and by the tasks that are spawned.
     pub fn new(seed: u64) -> Self {
         let started = Instant::now();
         let inner = Inner {
             started,
-            timers: Timers::new(started),
-            ready: Ready::default(),
+            timers: SimulatedClock::new(started),
+            ready: ReadyQueue::default(),
             tasks: RefCell::default(),
             living: Cell::default(),
             paused: RefCell::default(),
@@ -121,12 +121,12 @@ impl World {
     }
 
     /// Returns a future that completes at `deadline` on the simulated clock.
-    pub fn sleep_until(&self, deadline: Instant) -> Sleep {
+    pub fn sleep_until(&self, deadline: Instant) -> SimulatedSleep {
         self.inner.timers.sleep_until(deadline)
     }
 
     /// Returns a future that completes after `duration` of simulated time.
-    pub fn sleep(&self, duration: Duration) -> Sleep {
+    pub fn sleep(&self, duration: Duration) -> SimulatedSleep {
         self.sleep_until(self.now() + duration)
     }
 
@@ -234,11 +234,11 @@ impl World {
             while let Some(id) = self.pick() {
                 self.poll(id);
                 polls += 1;
-                if polls > POLLS_AT_ONE_TIME {
+                if polls > MAX_POLLS_PER_INSTANT {
                     return Err(Livelock::Polls { at_ms: self.elapsed().as_millis() });
                 }
             }
-            if self.inner.living.get() > TASKS {
+            if self.inner.living.get() > MAX_LIVE_TASKS {
                 return Err(Livelock::Tasks { at_ms: self.elapsed().as_millis() });
             }
             if !self.inner.timers.advance(limit) {
@@ -308,14 +308,14 @@ mod tests {
         Box::pin(async {
             runtime::sleep(Duration::from_millis(1)).await;
             for _ in 0..2 {
-                drop(World::current().unwrap().spawn(breed()));
+                drop(SimulatedWorld::current().unwrap().spawn(breed()));
             }
         })
     }
 
     #[test]
     fn tasks_that_start_more_and_more_others_are_an_error_and_not_the_end_of_memory() {
-        let world = World::new(1);
+        let world = SimulatedWorld::new(1);
         drop(world.spawn(breed()));
         let error = world.run_until(Duration::from_secs(60)).unwrap_err();
         assert!(matches!(error, Livelock::Tasks { at_ms: 14..=16 }), "{error}");
@@ -323,14 +323,14 @@ mod tests {
 
     /// Runs three tasks for a minute of simulated time, and returns a trace of when each task ran.
     fn story(seed: u64) -> Vec<(u64, u128)> {
-        let world = World::new(seed);
+        let world = SimulatedWorld::new(seed);
         let told = Arc::new(Mutex::new(Vec::new()));
         for task in 0..3 {
             let told = Arc::clone(&told);
             drop(world.spawn(async move {
                 for _ in 0..20 {
                     runtime::sleep(Duration::from_millis(runtime::random() % 50 * 10)).await;
-                    let world = World::current().unwrap();
+                    let world = SimulatedWorld::current().unwrap();
                     told.lock().push((task, world.elapsed().as_millis()));
                 }
             }));
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_killed_process_runs_no_further_and_a_paused_one_goes_on_later() {
-        let world = World::new(3);
+        let world = SimulatedWorld::new(3);
         let ticks = Arc::new(Mutex::new(BTreeMap::<ProcessId, u32>::new()));
         let (killed, paused) = (world.process(), world.process());
         for process in [killed, paused] {
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn a_panic_ends_one_task_and_is_reported() {
-        let world = World::new(4);
+        let world = SimulatedWorld::new(4);
         let process = world.process();
         let joined = world.spawn_in(process, async { panic!("expected by this test") });
         let without_output = Arc::new(Mutex::new(false));
@@ -396,7 +396,7 @@ mod tests {
 
     #[test]
     fn tasks_that_wake_each_other_for_ever_are_noticed() {
-        let world = World::new(5);
+        let world = SimulatedWorld::new(5);
         drop(world.spawn(std::future::poll_fn(|context| {
             context.waker().wake_by_ref();
             Poll::<()>::Pending

@@ -6,16 +6,16 @@ use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
-use super::State;
+use super::ReplicatedState;
 use super::holder_register::HolderRegister;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Progress};
+use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgress};
 use crate::rules::RulesVersion;
 
 /// The number of extra slots that floors and closed ranges cover when official nodes sign. It is the furthest that any official
 /// node builds ahead (safety rule R7).
-const LEAD: u64 = Family::V5.slots_ahead();
+const LOOKAHEAD_SLOTS: u64 = Family::V5.slots_ahead();
 
-impl State {
+impl ReplicatedState {
     /// Returns the family of official nodes that the cluster signs for, if it has declared one.
     pub fn family(&self) -> Option<Family> {
         self.family
@@ -43,9 +43,9 @@ impl State {
 
     /// Returns `begun` plus the look-ahead if the cluster signs for official nodes or `binding` is for them. Otherwise returns
     /// `begun` unchanged.
-    pub(crate) fn with_lead(&self, begun: Slot, binding: Usage) -> Slot {
+    pub(crate) fn with_lookahead(&self, begun: Slot, binding: Usage) -> Slot {
         let leads = (self.family.is_some() || binding == Usage::DropIn) && !planted(Fault::FloorWithoutLead);
-        if leads { begun.saturating_add(LEAD) } else { begun }
+        if leads { begun.saturating_add(LOOKAHEAD_SLOTS) } else { begun }
     }
 
     pub(super) fn declare(&mut self, family: Family) -> Result<(), DropInRefusal> {
@@ -54,27 +54,27 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn hold(&mut self, hold: &Hold, index: u64) -> Result<(), HoldRefusal> {
-        let Hold { duty, hash, holder, replaces } = hold;
+    pub(super) fn hold(&mut self, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
+        let HoldRequest { duty, hash, holder, replaces } = hold;
         if holder.is_none() && self.holders.of(duty).is_none() {
             return Err(HoldRefusal::Unclaimed);
         }
-        if !(planted(Fault::ReleasedRootForgotten) && self.holders.is(duty, Progress::GivenBack)) {
+        if !(planted(Fault::ReleasedRootForgotten) && self.holders.is(duty, HolderProgress::GivenBack)) {
             self.bind(hold, index)?;
         }
         let holds = self.holders.token(duty);
         let Some(holder) = holder.as_ref().filter(|holder| Some(&holder.token) != holds) else { return Ok(()) };
         let is_free = holds.is_none() || holds == replaces.as_ref() || planted(Fault::TakeOverUnnamed) && replaces.is_some();
-        if !is_free || self.holders.is(duty, Progress::Signed) {
+        if !is_free || self.holders.is(duty, HolderProgress::Signed) {
             return Err(HoldRefusal::Held);
         }
-        self.holders.seat(*duty, *hash, holder.clone());
+        self.holders.set_holder(*duty, *hash, holder.clone());
         Ok(())
     }
 
     /// Binds the duty to the claim's root in the guard. Refuses if the same message hash is already bound to another duty of the
     /// attester.
-    fn bind(&mut self, hold: &Hold, index: u64) -> Result<(), HoldRefusal> {
+    fn bind(&mut self, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
         let (duty, payload) = (hold.duty, hold.payload(self.require_family()?));
         let root = payload.signing_root();
         if let Some(other) = self.holders.duty_of(duty.attester, hold.hash).filter(|other| *other != duty)

@@ -8,13 +8,13 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::holder::{Holder, Progress, Token};
+use crate::holder::{Holder, HolderProgress, HolderToken};
 
 /// The holders of the duties that official nodes have claimed. An entry is kept as long as its duty is bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "BTreeMap<Duty, Holding>")]
+#[serde(from = "BTreeMap<Duty, HolderRecord>")]
 pub(crate) struct HolderRegister {
-    holdings: BTreeMap<Duty, Holding>,
+    holdings: BTreeMap<Duty, HolderRecord>,
     /// An index from attester and message hash to the duty. It is needed because a request to the signer port includes neither
     /// the slot nor the block index.
     #[serde(skip)]
@@ -23,18 +23,18 @@ pub(crate) struct HolderRegister {
 
 /// The latest holder of a duty, with the claimed message hash and the signing progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Holding {
+pub(crate) struct HolderRecord {
     pub(crate) hash: B256,
     pub(crate) holder: Holder,
-    progress: Progress,
+    progress: HolderProgress,
 }
 
 impl HolderRegister {
-    pub(crate) fn of(&self, duty: &Duty) -> Option<&Holding> {
+    pub(crate) fn of(&self, duty: &Duty) -> Option<&HolderRecord> {
         self.holdings.get(duty)
     }
 
-    pub(crate) fn is(&self, duty: &Duty, progress: Progress) -> bool {
+    pub(crate) fn is(&self, duty: &Duty, progress: HolderProgress) -> bool {
         self.of(duty).is_some_and(|holding| holding.progress == progress)
     }
 
@@ -43,30 +43,30 @@ impl HolderRegister {
     }
 
     /// Returns the token of the duty's current holder, or `None` if the duty has no holder or was given back.
-    pub(crate) fn token(&self, duty: &Duty) -> Option<&Token> {
-        self.of(duty).filter(|holding| holding.progress != Progress::GivenBack).map(|holding| &holding.holder.token)
+    pub(crate) fn token(&self, duty: &Duty) -> Option<&HolderToken> {
+        self.of(duty).filter(|holding| holding.progress != HolderProgress::GivenBack).map(|holding| &holding.holder.token)
     }
 
     pub(crate) fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
         self.by_hash.get(&(attester, hash)).copied()
     }
 
-    pub(super) fn seat(&mut self, duty: Duty, hash: B256, holder: Holder) {
+    pub(super) fn set_holder(&mut self, duty: Duty, hash: B256, holder: Holder) {
         self.by_hash.insert((duty.attester, hash), duty);
-        self.holdings.insert(duty, Holding { hash, holder, progress: Progress::Signing });
+        self.holdings.insert(duty, HolderRecord { hash, holder, progress: HolderProgress::Signing });
     }
 
-    pub(super) fn give_back(&mut self, duty: &Duty, token: &Token) {
+    pub(super) fn give_back(&mut self, duty: &Duty, token: &HolderToken) {
         if let Some(holding) = self.holdings.get_mut(duty).filter(|holding| holding.holder.token == *token)
-            && holding.progress == Progress::Signing
+            && holding.progress == HolderProgress::Signing
         {
-            holding.progress = Progress::GivenBack;
+            holding.progress = HolderProgress::GivenBack;
         }
     }
 
     pub(super) fn finish(&mut self, duty: &Duty) {
         if let Some(holding) = self.holdings.get_mut(duty) {
-            holding.progress = Progress::Signed;
+            holding.progress = HolderProgress::Signed;
         }
     }
 
@@ -79,15 +79,15 @@ impl HolderRegister {
     }
 
     pub(super) fn is_consistent(&self, guard: &Guard, family: Option<Family>) -> bool {
-        let is_bound = |(duty, holding): (&Duty, &Holding)| {
+        let is_bound = |(duty, holding): (&Duty, &HolderRecord)| {
             guard.bound(duty).zip(family).is_some_and(|(bound, family)| bound.root == family.form(duty.kind).root(holding.hash))
         };
         self.by_hash.len() == self.holdings.len() && self.holdings.iter().all(is_bound)
     }
 }
 
-impl From<BTreeMap<Duty, Holding>> for HolderRegister {
-    fn from(holdings: BTreeMap<Duty, Holding>) -> Self {
+impl From<BTreeMap<Duty, HolderRecord>> for HolderRegister {
+    fn from(holdings: BTreeMap<Duty, HolderRecord>) -> Self {
         let by_hash = holdings.iter().map(|(duty, holding)| ((duty.attester, holding.hash), *duty)).collect();
         Self { holdings, by_hash }
     }

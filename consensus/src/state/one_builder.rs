@@ -12,9 +12,9 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use ollin_protocol::units::BlockIndex;
 
-use super::State;
-use super::holder_register::Holding;
-use crate::holder::{Hold, NodeId, Progress};
+use super::ReplicatedState;
+use super::holder_register::HolderRecord;
+use crate::holder::{HoldRequest, HolderProgress, NodeId};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
 
@@ -35,7 +35,7 @@ pub enum BuilderRefusal {
     AfterCheckpoint,
 }
 
-impl State {
+impl ReplicatedState {
     /// Checks whether another official node may take over a duty of this kind from an unresponsive holder.
     ///
     /// In versions 5 and 6, blocks are never taken over. The holder may have signed the block and continued, and two nodes would
@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Returns the reason why the claiming official node may not build the slot, if there is one.
-    pub(crate) fn builder_refusal(&self, hold: &Hold) -> Option<BuilderRefusal> {
+    pub(crate) fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
         // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
         let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
         let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
@@ -69,15 +69,15 @@ impl State {
     }
 
     /// Checks whether the leader may propose the claim without letting a second official node build the slot (safety rule R28).
-    pub(crate) fn keeps_one_builder(&self, hold: &Hold) -> bool {
+    pub(crate) fn keeps_one_builder(&self, hold: &HoldRequest) -> bool {
         let takes_over = hold.holder.as_ref().zip(hold.replaces.as_ref()).is_some_and(|(holder, old)| holder.token != *old);
         (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(hold).is_none()
     }
 
     /// Returns the holder record of block 0 in the duty's slot, unless that block was given back.
-    fn first_block_holding(&self, duty: &Duty) -> Option<&Holding> {
+    fn first_block_holding(&self, duty: &Duty) -> Option<&HolderRecord> {
         let first = Duty { kind: FIRST_BLOCK, ..*duty };
-        self.holders.of(&first).filter(|_| !self.holders.is(&first, Progress::GivenBack))
+        self.holders.of(&first).filter(|_| !self.holders.is(&first, HolderProgress::GivenBack))
     }
 }
 

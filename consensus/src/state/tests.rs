@@ -11,9 +11,9 @@ use crate::incarnation::tests::incarnation;
 const ATTESTER: Address = Address::repeat_byte(1);
 const ROOT: SigningRoot = SigningRoot::new(B256::repeat_byte(4));
 
-fn entry(index: u64, command: Command) -> Entry {
-    let origin = Origin { process: incarnation(1, 2), sequence: index };
-    Entry { term: 1, index, body: Body::Command(Bytes::from(Envelope { origin, command }.encode())) }
+fn entry(index: u64, command: Command) -> LogEntry {
+    let origin = ProposalId { process: incarnation(1, 2), sequence: index };
+    LogEntry { term: 1, index, body: EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode())) }
 }
 
 fn duty() -> Duty {
@@ -24,7 +24,7 @@ fn signature(byte: u8) -> Signature {
     Signature::new(B256::repeat_byte(byte), B256::repeat_byte(1), 27).unwrap()
 }
 
-fn history() -> Vec<Entry> {
+fn history() -> Vec<LogEntry> {
     let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
     let claim = Claim::native(vec![duty()], ROOT, vec![1]);
     let attempt = AttemptRequest {
@@ -47,17 +47,18 @@ fn history() -> Vec<Entry> {
 
 #[test]
 fn a_bundle_is_recorded_only_once_its_duty_is_bound() {
-    let mut state = State::default();
-    let replies: Vec<Reply> = history().iter().map(|entry| state.apply(entry, None).unwrap().unwrap().reply).collect();
+    let mut state = ReplicatedState::default();
+    let replies: Vec<StateMachineReply> =
+        history().iter().map(|entry| state.apply(entry, None).unwrap().unwrap().reply).collect();
     let no_bundle = AttemptRefusal::NoBundle { duty: duty(), slot: Slot::new(9) };
     assert_eq!(
         replies,
         [
-            Reply::Guard(GuardReply::Done),
-            Reply::Guard(GuardReply::Done),
-            Reply::Attempt(Err(no_bundle)),
-            Reply::Guard(GuardReply::Verdicts(vec![Verdict::Granted { newly_bound: true }])),
-            Reply::Attempt(Ok(0)),
+            StateMachineReply::Guard(GuardReply::Done),
+            StateMachineReply::Guard(GuardReply::Done),
+            StateMachineReply::Attempt(Err(no_bundle)),
+            StateMachineReply::Guard(GuardReply::Verdicts(vec![Verdict::Granted { newly_bound: true }])),
+            StateMachineReply::Attempt(Ok(0)),
         ]
     );
 }
@@ -65,11 +66,11 @@ fn a_bundle_is_recorded_only_once_its_duty_is_bound() {
 /// Checks safety rule R18 with a signer that returns a different signature each time.
 #[test]
 fn the_first_signature_of_a_duty_stays_as_long_as_the_duty_is_bound() {
-    let mut state = State::default();
+    let mut state = ReplicatedState::default();
     let mut apply = |command| {
         let index = state.applied().map_or(0, |applied| applied.index + 1);
         state.apply(&entry(index, command), None).unwrap();
-        assert_eq!(State::decode(&state.encode()).unwrap(), state);
+        assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
         state.signatures().of(&duty()).copied()
     };
     let record = |root, byte| Command::RecordSignature { duty: duty(), root, signature: signature(byte) };
@@ -116,28 +117,28 @@ fn a_snapshot_of_ten_thousand_live_duties_stays_under_five_mebibytes() {
         commands.push(Command::Guard(GuardCommand::Claim(claims)));
         commands.extend(records);
     }
-    let mut state = State::default();
+    let mut state = ReplicatedState::default();
     for (index, command) in (0..).zip(commands) {
         state.apply(&entry(index, command), None).unwrap();
     }
     let bytes = state.encode();
     assert_eq!((state.guard().live_duties(), state.audit().head().count), (10_100, 122));
     assert!(bytes.len() < 5 << 20, "{} bytes", bytes.len());
-    assert_eq!(State::decode(&bytes).unwrap(), state);
+    assert_eq!(ReplicatedState::decode(&bytes).unwrap(), state);
 }
 
 #[test]
 fn equal_histories_give_equal_bytes_and_a_snapshot_goes_on_where_it_was_taken() {
-    let mut whole = State::default();
+    let mut whole = ReplicatedState::default();
     for entry in history() {
         whole.apply(&entry, None).unwrap();
     }
     for cut in 0..history().len() {
-        let mut state = State::default();
+        let mut state = ReplicatedState::default();
         for entry in &history()[..cut] {
             state.apply(entry, None).unwrap();
         }
-        let mut resumed = State::decode(&state.encode()).unwrap();
+        let mut resumed = ReplicatedState::decode(&state.encode()).unwrap();
         assert_eq!(resumed, state);
         for entry in &history()[cut..] {
             resumed.apply(entry, None).unwrap();
@@ -148,12 +149,12 @@ fn equal_histories_give_equal_bytes_and_a_snapshot_goes_on_where_it_was_taken() 
 
 #[test]
 fn an_unknown_command_and_a_repeated_entry_stop_before_anything_changes() {
-    let mut state = State::default();
+    let mut state = ReplicatedState::default();
     state.apply(&history()[0], None).unwrap();
     let before = state.clone();
-    let unknown = Entry { term: 1, index: 1, body: Body::Command(Bytes::from_static(&[3, 0])) };
-    assert!(matches!(state.apply(&unknown, None), Err(ApplyError::Command { index: 1, .. })));
-    assert!(matches!(state.apply(&history()[0], None), Err(ApplyError::Repeated { index: 0, applied: 0 })));
+    let unknown = LogEntry { term: 1, index: 1, body: EntryBody::Command(Bytes::from_static(&[3, 0])) };
+    assert!(matches!(state.apply(&unknown, None), Err(EntryApplyError::Command { index: 1, .. })));
+    assert!(matches!(state.apply(&history()[0], None), Err(EntryApplyError::Repeated { index: 0, applied: 0 })));
     assert_eq!(state, before);
 }
 
@@ -166,36 +167,36 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
         let claim = Claim::native(vec![duty], ROOT, vec![1]);
         entry(index, Command::Guard(GuardCommand::Claim(vec![claim])))
     };
-    let (mut old, mut new) = (State::default(), State::default());
-    let begun: Vec<Entry> = history().into_iter().take(2).chain([claim(2, 9)]).collect();
+    let (mut old, mut new) = (ReplicatedState::default(), ReplicatedState::default());
+    let begun: Vec<LogEntry> = history().into_iter().take(2).chain([claim(2, 9)]).collect();
     for entry in &begun {
-        old.apply_as(Supported::RELEASED, entry, None).unwrap();
-        new.apply_as(Supported::BUILD, entry, None).unwrap();
+        old.apply_as(SupportedRules::RELEASED, entry, None).unwrap();
+        new.apply_as(SupportedRules::BUILD, entry, None).unwrap();
     }
     assert_eq!((old.rules(), new.encode()), (RulesVersion::FIRST, old.encode()), "whoever supports more judges by the old rules");
     assert_eq!(new.guard().floor(), Some(Slot::new(3)));
 
-    let first = old.clone().apply_as(Supported::FIRST, &raise(3, RulesVersion::DROP_IN), None);
+    let first = old.clone().apply_as(SupportedRules::FIRST, &raise(3, RulesVersion::DROP_IN), None);
     for state in [&mut old, &mut new] {
-        state.apply_as(Supported::RELEASED, &raise(3, RulesVersion::DROP_IN), None).unwrap();
-        state.apply_as(Supported::RELEASED, &raise(4, RulesVersion::GOSSIP), None).unwrap();
+        state.apply_as(SupportedRules::RELEASED, &raise(3, RulesVersion::DROP_IN), None).unwrap();
+        state.apply_as(SupportedRules::RELEASED, &raise(4, RulesVersion::GOSSIP), None).unwrap();
     }
     let before = old.clone();
-    let stopped = old.apply_as(Supported::RELEASED, &raise(5, RulesVersion::NEXT), None);
-    assert!(matches!(stopped, Err(ApplyError::Rules { index: 5, version: RulesVersion::NEXT, .. })), "{stopped:?}");
+    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(5, RulesVersion::NEXT), None);
+    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 5, version: RulesVersion::NEXT, .. })), "{stopped:?}");
     assert_eq!(old, before, "it stops before the entry");
-    assert!(matches!(first, Err(ApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
+    assert!(matches!(first, Err(EntryApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
 
-    let raised = new.apply_as(Supported::BUILD, &raise(5, RulesVersion::NEXT), None).unwrap().unwrap();
-    assert_eq!((raised.reply, new.rules()), (Reply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
+    let raised = new.apply_as(SupportedRules::BUILD, &raise(5, RulesVersion::NEXT), None).unwrap().unwrap();
+    assert_eq!((raised.reply, new.rules()), (StateMachineReply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
     for again in [RulesVersion::NEXT, RulesVersion::FIRST] {
         let index = new.applied().unwrap().index + 1;
-        new.apply_as(Supported::BUILD, &raise(index, again), None).unwrap();
+        new.apply_as(SupportedRules::BUILD, &raise(index, again), None).unwrap();
         assert_eq!(new.rules(), RulesVersion::NEXT, "it only rises");
     }
-    let mut other = State::decode(&new.encode()).unwrap();
+    let mut other = ReplicatedState::decode(&new.encode()).unwrap();
     for state in [&mut new, &mut other] {
-        state.apply_as(Supported::BUILD, &claim(8, 20), None).unwrap();
+        state.apply_as(SupportedRules::BUILD, &claim(8, 20), None).unwrap();
         assert_eq!(state.guard().floor(), Some(Slot::new(18)), "the rules of the next version");
     }
     assert_eq!(new.encode(), other.encode(), "a snapshot carries the version");
@@ -203,14 +204,14 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
 
 #[test]
 fn a_snapshot_under_rules_of_another_program_is_named_whatever_else_is_in_it() {
-    let unknown = sealed::seal(&(9_u16, "a form that is not known here"));
-    assert_eq!(State::rules_of(&unknown).map(RulesVersion::get), Ok(9));
-    assert!(matches!(State::decode(&unknown), Err(StateBytesError::Rules { .. })));
+    let unknown = checksummed::encode(&(9_u16, "a form that is not known here"));
+    assert_eq!(ReplicatedState::rules_of(&unknown).map(RulesVersion::get), Ok(9));
+    assert!(matches!(ReplicatedState::decode(&unknown), Err(StateBytesError::Rules { .. })));
 }
 
 #[test]
 fn damaged_bytes_are_no_state() {
-    let mut state = State::default();
+    let mut state = ReplicatedState::default();
     for entry in history() {
         state.apply(&entry, None).unwrap();
     }
@@ -218,6 +219,6 @@ fn damaged_bytes_are_no_state() {
     for position in (0..bytes.len()).step_by(7) {
         let mut changed = bytes.clone();
         changed[position] ^= 1;
-        assert!(State::decode(&changed).is_err(), "changed at {position}");
+        assert!(ReplicatedState::decode(&changed).is_err(), "changed at {position}");
     }
 }

@@ -8,18 +8,18 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::disk::{Batch, Disk, DiskError, Table};
+use super::disk::{Disk, DiskBatch, DiskError, StoreTable};
 use super::error::StoreError;
 use super::sync_clock::SyncClock;
-use crate::chain::{Base, Chain, ChainIndex, Place, Position};
-use crate::entry::{Body, Entry, StoredEntry, StoredMembership};
+use crate::chain::{ChainIndex, EntryHash, Position, PurgedEntry, TermIndex};
+use crate::checksummed;
+use crate::entry::{EntryBody, LogEntry, StoredEntry, StoredMembership};
 use crate::incarnation::RaftId;
 use crate::membership::EnlistToken;
 use crate::raft::VoteRecord;
-use crate::recovery::{Descent, Promise};
+use crate::recovery::{DurableState, StoreBootHistory};
 use crate::retired::Retired;
-use crate::sealed;
-use crate::state::State;
+use crate::state::ReplicatedState;
 
 pub(super) const VOTE: &str = "vote";
 pub(super) const COMMITTED: &str = "committed";
@@ -40,7 +40,7 @@ pub(crate) struct Database {
 
 /// The cluster, replica and Raft id that a store belongs to. A store without an identity has never been part of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Identity {
+pub(crate) struct StoreIdentity {
     pub(crate) cluster: [u8; 16],
     /// The replica's number in `cluster.json`, which stays the same when its Raft id changes.
     pub(crate) name: ReplicaId,
@@ -73,17 +73,17 @@ impl Database {
 
     /// Syncs the store, then returns its vote and last entry. The sync is needed because the previous process may have left
     /// unsynced writes.
-    pub(crate) async fn promise(&self, log: &ChainIndex) -> Result<Promise, StoreError> {
+    pub(crate) async fn durable_state(&self, log: &ChainIndex) -> Result<DurableState, StoreError> {
         match self.flush_in_task() {
             Some(flushed) => flushed.await?,
             None => self.flush()?,
         }
-        Ok(Promise { vote: self.value(VOTE)?, last: log.last_promised() })
+        Ok(DurableState { vote: self.value(VOTE)?, last: log.last_stored() })
     }
 
     /// Returns the store's identity, if it has one. Fails if the store belongs to another replica or cluster.
-    pub(crate) fn identity(&self, cluster: [u8; 16], name: ReplicaId) -> Result<Option<Identity>, StoreError> {
-        match self.value::<Identity>(IDENTITY)? {
+    pub(crate) fn identity(&self, cluster: [u8; 16], name: ReplicaId) -> Result<Option<StoreIdentity>, StoreError> {
+        match self.value::<StoreIdentity>(IDENTITY)? {
             Some(found) if (found.cluster, found.name) != (cluster, name) && !planted(Fault::StoreOfOther) => {
                 Err(StoreError::OtherReplica {
                     found_replica: found.name.get(),
@@ -99,25 +99,25 @@ impl Database {
     /// Returns the replica that the store belongs to, or `None` if the store cannot be opened or has no identity.
     pub(crate) fn owner(disk: Box<dyn Disk>) -> Option<ReplicaId> {
         let (database, _) = Self::open(disk).ok()?;
-        database.value::<Identity>(IDENTITY).ok()?.map(|identity| identity.name)
+        database.value::<StoreIdentity>(IDENTITY).ok()?.map(|identity| identity.name)
     }
 
     /// Durably writes the store's identity.
-    pub(crate) fn adopt(&self, identity: &Identity) -> Result<(), StoreError> {
-        let mut batch = Batch::default();
+    pub(crate) fn write_identity(&self, identity: &StoreIdentity) -> Result<(), StoreError> {
+        let mut batch = DiskBatch::default();
         self.put_value(&mut batch, IDENTITY, identity);
         self.write(batch)?;
         self.flush()
     }
 
     /// Returns the boot nonces of the processes that have been active with this store.
-    pub(crate) fn descent(&self) -> Result<Descent, StoreError> {
+    pub(crate) fn boot_history(&self) -> Result<StoreBootHistory, StoreError> {
         Ok(self.value(DESCENT)?.unwrap_or_default())
     }
 
     /// Writes the list of processes that have used this store. It becomes durable with the next sync.
-    pub(crate) fn write_descent(&self, descent: &Descent) -> Result<(), StoreError> {
-        let mut batch = Batch::default();
+    pub(crate) fn write_boot_history(&self, descent: &StoreBootHistory) -> Result<(), StoreError> {
+        let mut batch = DiskBatch::default();
         self.put_value(&mut batch, DESCENT, descent);
         self.write(batch)
     }
@@ -129,7 +129,7 @@ impl Database {
 
     /// Durably records that this store's cluster was retired.
     pub(crate) fn retire(&self, retired: &Retired) -> Result<(), StoreError> {
-        let mut batch = Batch::default();
+        let mut batch = DiskBatch::default();
         self.put_value(&mut batch, RETIRED, retired);
         self.write(batch)?;
         self.flush()
@@ -137,13 +137,13 @@ impl Database {
 
     /// Converts the store into that of a new cluster's only member, in one atomic and durable write. `entries` are appended to
     /// the log and marked as committed.
-    pub(crate) fn begin_anew(
+    pub(crate) fn start_new_cluster(
         &self,
-        identity: &Identity,
+        identity: &StoreIdentity,
         vote: &VoteRecord,
-        entries: &[(Entry, Chain, Chain)],
+        entries: &[(LogEntry, EntryHash, EntryHash)],
     ) -> Result<(), StoreError> {
-        let mut batch = Batch::default();
+        let mut batch = DiskBatch::default();
         self.put_value(&mut batch, IDENTITY, identity);
         self.put_value(&mut batch, VOTE, vote);
         for (entry, before, chain) in entries {
@@ -159,8 +159,8 @@ impl Database {
     pub(crate) fn membership(&self) -> Result<Option<StoredMembership>, StoreError> {
         let mut latest = None;
         for stored in self.entries(0) {
-            let Entry { term, index, body } = stored?.entry;
-            if let Body::Membership(membership) = body {
+            let LogEntry { term, index, body } = stored?.entry;
+            if let EntryBody::Membership(membership) = body {
                 latest = Some(StoredMembership { set_by: Some((term, index)), membership });
             }
         }
@@ -168,28 +168,28 @@ impl Database {
             return Ok(latest);
         }
         let Some(snapshot) = self.snapshot()? else { return Ok(None) };
-        let state = State::decode(&snapshot).map_err(|source| StoreError::Snapshot { source: Box::new(source) })?;
+        let state = ReplicatedState::decode(&snapshot).map_err(|source| StoreError::Snapshot { source: Box::new(source) })?;
         Ok(Some(state.membership().clone()))
     }
 
     /// Returns the stored identity without checking it against the expected replica and cluster.
-    pub(crate) fn said_identity(&self) -> Result<Option<Identity>, StoreError> {
+    pub(crate) fn stored_identity(&self) -> Result<Option<StoreIdentity>, StoreError> {
         self.value(IDENTITY)
     }
 
     /// Returns the state in the stored snapshot, or an empty state if there is no snapshot.
-    pub(crate) fn snapshot_state(&self) -> Result<State, StoreError> {
-        let Some(snapshot) = self.snapshot()? else { return Ok(State::default()) };
-        State::decode(&snapshot).map_err(|source| StoreError::Snapshot { source: Box::new(source) })
+    pub(crate) fn snapshot_state(&self) -> Result<ReplicatedState, StoreError> {
+        let Some(snapshot) = self.snapshot()? else { return Ok(ReplicatedState::default()) };
+        ReplicatedState::decode(&snapshot).map_err(|source| StoreError::Snapshot { source: Box::new(source) })
     }
 
     /// Returns the term and index of the last entry that this replica knows to be committed.
-    pub(crate) fn committed(&self) -> Result<Option<Place>, StoreError> {
-        Ok(self.value::<Option<Place>>(COMMITTED)?.flatten())
+    pub(crate) fn committed(&self) -> Result<Option<TermIndex>, StoreError> {
+        Ok(self.value::<Option<TermIndex>>(COMMITTED)?.flatten())
     }
 
     fn verify(&self) -> Result<ChainIndex, StoreError> {
-        let mut index = ChainIndex::new(self.value::<Base>(BASE)?);
+        let mut index = ChainIndex::new(self.value::<PurgedEntry>(BASE)?);
         for stored in self.entries(0) {
             let StoredEntry { before, chain, entry } = stored?;
             let (expected_chain, expected_index) = index.tail();
@@ -207,11 +207,11 @@ impl Database {
 
     /// Iterates over the entries from index `first`, verifying each entry's hash. Concurrent writes do not affect the iterator.
     pub(crate) fn entries(&self, first: u64) -> impl Iterator<Item = Result<StoredEntry, StoreError>> {
-        self.disk.scan(Table::Log, &first.to_be_bytes()).map(|record| {
+        self.disk.scan(StoreTable::Log, &first.to_be_bytes()).map(|record| {
             let (key, record) = record.map_err(|source| self.failed("read", source))?;
             let key = <[u8; 8]>::try_from(key.as_ref()).map_err(|_| StoreError::Key { bytes: key.len() })?;
             let index = u64::from_be_bytes(key);
-            Entry::from_record(index, &record).map_err(|source| StoreError::Entry { index, source })
+            LogEntry::from_record(index, &record).map_err(|source| StoreError::Entry { index, source })
         })
     }
 
@@ -221,35 +221,35 @@ impl Database {
         self.value(VOTE)
     }
 
-    pub(super) fn put_entry(&self, batch: &mut Batch, entry: &Entry, before: Chain, chain: Chain) {
-        batch.put(Table::Log, entry.index.to_be_bytes(), entry.to_record(before, chain));
+    pub(super) fn put_entry(&self, batch: &mut DiskBatch, entry: &LogEntry, before: EntryHash, chain: EntryHash) {
+        batch.put(StoreTable::Log, entry.index.to_be_bytes(), entry.to_record(before, chain));
     }
 
-    pub(super) fn delete_entry(&self, batch: &mut Batch, index: u64) {
-        batch.delete(Table::Log, index.to_be_bytes());
+    pub(super) fn delete_entry(&self, batch: &mut DiskBatch, index: u64) {
+        batch.delete(StoreTable::Log, index.to_be_bytes());
     }
 
     pub(super) fn value<T: DeserializeOwned>(&self, name: &'static str) -> Result<Option<T>, StoreError> {
-        let bytes = self.disk.get(Table::Meta, name.as_bytes()).map_err(|source| self.failed("read", source))?;
-        bytes.map(|bytes| sealed::open(&bytes).map_err(|source| StoreError::Value { name, source })).transpose()
+        let bytes = self.disk.get(StoreTable::Meta, name.as_bytes()).map_err(|source| self.failed("read", source))?;
+        bytes.map(|bytes| checksummed::decode(&bytes).map_err(|source| StoreError::Value { name, source })).transpose()
     }
 
-    pub(super) fn put_value(&self, batch: &mut Batch, name: &'static str, value: &impl Serialize) {
-        batch.put(Table::Meta, name, sealed::seal(value));
+    pub(super) fn put_value(&self, batch: &mut DiskBatch, name: &'static str, value: &impl Serialize) {
+        batch.put(StoreTable::Meta, name, checksummed::encode(value));
     }
 
-    /// Returns the stored snapshot. It is an encoded [`crate::state::State`], which includes its own checksum, log position and
+    /// Returns the stored snapshot. It is an encoded [`crate::state::ReplicatedState`], which includes its own checksum, log position and
     /// membership.
     pub(crate) fn snapshot(&self) -> Result<Option<Bytes>, StoreError> {
-        self.disk.get(Table::State, SNAPSHOT.as_bytes()).map_err(|source| self.failed("read", source))
+        self.disk.get(StoreTable::State, SNAPSHOT.as_bytes()).map_err(|source| self.failed("read", source))
     }
 
-    pub(super) fn put_snapshot(&self, batch: &mut Batch, bytes: &Bytes) {
-        batch.put(Table::State, SNAPSHOT, bytes.clone());
+    pub(super) fn put_snapshot(&self, batch: &mut DiskBatch, bytes: &Bytes) {
+        batch.put(StoreTable::State, SNAPSHOT, bytes.clone());
     }
 
     /// Writes a batch. It is readable at once, and durable after the next [`Database::flush`].
-    pub(super) fn write(&self, batch: Batch) -> Result<(), StoreError> {
+    pub(super) fn write(&self, batch: DiskBatch) -> Result<(), StoreError> {
         // The watchdog must see writes too. A batch that fills RocksDB's buffer goes to the kernel at once, and that call may
         // hang.
         let _under_way = self.clock.begin();

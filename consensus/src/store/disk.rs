@@ -5,7 +5,7 @@ use futures::future::BoxFuture;
 
 /// A table of a replica's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Table {
+pub enum StoreTable {
     /// The table of log entries, keyed by index as eight big-endian bytes.
     Log,
     /// The table of single values, such as the vote, the commit position, the purge position and the store's identity.
@@ -16,11 +16,11 @@ pub enum Table {
 
 /// A single write or deletion in a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum TableChange {
     /// The key is set to the value.
     Put {
         /// The table to write to.
-        table: Table,
+        table: StoreTable,
         /// The key to set.
         key: Bytes,
         /// The new value.
@@ -29,7 +29,7 @@ pub enum Change {
     /// The key is removed.
     Delete {
         /// The table to delete from.
-        table: Table,
+        table: StoreTable,
         /// The key to remove.
         key: Bytes,
     },
@@ -37,9 +37,9 @@ pub enum Change {
 
 /// A list of changes that are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
+pub struct DiskBatch {
     /// The changes, in the order in which they are applied.
-    pub changes: Vec<Change>,
+    pub changes: Vec<TableChange>,
 }
 
 /// An error from a disk operation. It is always fatal for the replica.
@@ -72,7 +72,7 @@ impl DiskError {
 }
 
 /// A key and its value.
-pub type Record = (Bytes, Bytes);
+pub type TableRecord = (Bytes, Bytes);
 
 /// The storage behind a replica's store. Every reader sees a write immediately.
 ///
@@ -86,16 +86,16 @@ pub trait Disk: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`DiskError`].
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
+    fn get(&self, table: StoreTable, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
     /// Iterates over the records from key `first`, in key order. Concurrent writes do not affect the iterator.
-    fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_>;
+    fn scan(&self, table: StoreTable, first: &[u8]) -> Box<dyn Iterator<Item = Result<TableRecord, DiskError>> + '_>;
 
     /// Applies a batch of changes atomically.
     ///
     /// # Errors
     /// [`DiskError`].
-    fn write(&self, batch: Batch) -> Result<(), DiskError>;
+    fn write(&self, batch: DiskBatch) -> Result<(), DiskError>;
 
     /// Blocks until everything written so far is durable.
     ///
@@ -110,12 +110,12 @@ pub trait Disk: Send + Sync + 'static {
     }
 }
 
-impl Batch {
-    pub(crate) fn put(&mut self, table: Table, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
-        self.changes.push(Change::Put { table, key: Bytes::copy_from_slice(key.as_ref()), value: value.into() });
+impl DiskBatch {
+    pub(crate) fn put(&mut self, table: StoreTable, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
+        self.changes.push(TableChange::Put { table, key: Bytes::copy_from_slice(key.as_ref()), value: value.into() });
     }
 
-    pub(crate) fn delete(&mut self, table: Table, key: impl AsRef<[u8]>) {
-        self.changes.push(Change::Delete { table, key: Bytes::copy_from_slice(key.as_ref()) });
+    pub(crate) fn delete(&mut self, table: StoreTable, key: impl AsRef<[u8]>) {
+        self.changes.push(TableChange::Delete { table, key: Bytes::copy_from_slice(key.as_ref()) });
     }
 }

@@ -1,8 +1,8 @@
 //! Errors from opening and using a replica's store.
 
 use super::disk::DiskError;
+use crate::checksummed::ChecksummedError;
 use crate::entry::EntryError;
-use crate::sealed::SealError;
 use crate::state::StateBytesError;
 
 /// An error from opening or using a replica's store. It is never worked around, because a replica with an untrustworthy store
@@ -26,7 +26,7 @@ pub enum StoreError {
         /// The key of the damaged value.
         name: &'static str,
         #[source]
-        source: SealError,
+        source: ChecksummedError,
     },
     /// An entry of the log is damaged.
     #[error("entry {index} of the log is damaged")]
@@ -61,7 +61,7 @@ pub enum StoreError {
     /// The directory belongs to another replica or cluster.
     #[error(
         "the store belongs to replica {found_replica} of cluster {found_cluster}, this is replica {replica} of cluster {cluster}. {}",
-        if found_cluster == cluster { exchanged(*replica) } else { of_other_cluster(*found_replica, *replica) }
+        if found_cluster == cluster { advice_for_other_replica(*replica) } else { advice_for_other_cluster(*found_replica, *replica) }
     )]
     OtherReplica {
         /// The replica that the store belongs to.
@@ -80,8 +80,8 @@ impl StoreError {
     /// does not count as corrupt, because that version can open it.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
-            Self::Value { source: SealError::Version { .. }, .. }
-            | Self::Entry { source: EntryError::Seal(SealError::Version { .. }), .. } => false,
+            Self::Value { source: ChecksummedError::Version { .. }, .. }
+            | Self::Entry { source: EntryError::Seal(ChecksummedError::Version { .. }), .. } => false,
             Self::Snapshot { source } if source.is_of_other_version() => false,
             Self::Disk { source, .. } => source.is_damage(),
             Self::Value { .. }
@@ -97,7 +97,7 @@ impl StoreError {
 
 /// Returns the advice for a replica that was started with another replica's data directory. It does not suggest discarding the
 /// store, because the other replica may still need it.
-fn exchanged(replica: u64) -> String {
+fn advice_for_other_replica(replica: u64) -> String {
     format!(
         "Give each replica its own data directory again (DATA_DIRECTORY, OLLIN_REPLICA_ID). If this one's own is lost, start it with an \
          empty one, and bring it back as a new member: `ollin cluster heal {replica}`"
@@ -106,7 +106,7 @@ fn exchanged(replica: u64) -> String {
 
 /// Returns the advice for a store that belongs to a different cluster than `cluster.json` names. Discarding is suggested last,
 /// because the store may be all that is left of its cluster.
-fn of_other_cluster(found: u64, replica: u64) -> String {
+fn advice_for_other_cluster(found: u64, replica: u64) -> String {
     format!(
         "Put the cluster.json of the store's cluster back; if an `ollin cluster recover` was cut off, give the same command again. If that \
          cluster is no more, lay the store aside (`ollin cluster discard --data-directory DIRECTORY --confirm {found}`), start this \

@@ -9,20 +9,20 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub(super) const BLOCK: usize = 32_768;
+pub(super) const BLOCK_BYTES: usize = 32_768;
 /// The size of a RocksDB log record header, which is a 4-byte CRC, a 2-byte length and a 1-byte type.
-pub(super) const HEADER: usize = 7;
+pub(super) const HEADER_BYTES: usize = 7;
 
 /// The location and type of a recycled-log record, which never occurs in an intact log file of this store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Foreign {
+pub(super) struct RecycledRecord {
     pub(super) file: PathBuf,
     pub(super) offset: usize,
     pub(super) kind: u8,
 }
 
 /// Returns the first recycled-log record in a directory's write-ahead logs and manifests. A missing directory yields `None`.
-pub(super) fn foreign_in(directory: &Path) -> io::Result<Option<Foreign>> {
+pub(super) fn find_recycled_record_in(directory: &Path) -> io::Result<Option<RecycledRecord>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -34,8 +34,8 @@ pub(super) fn foreign_in(directory: &Path) -> io::Result<Option<Foreign>> {
         if !name.starts_with("MANIFEST-") && !name.ends_with(".log") {
             continue;
         }
-        if let Some((offset, kind)) = foreign(&fs::read(&file)?) {
-            return Ok(Some(Foreign { file, offset, kind }));
+        if let Some((offset, kind)) = find_recycled_record(&fs::read(&file)?) {
+            return Ok(Some(RecycledRecord { file, offset, kind }));
         }
     }
     Ok(None)
@@ -43,21 +43,21 @@ pub(super) fn foreign_in(directory: &Path) -> io::Result<Option<Foreign>> {
 
 /// Returns the offset and type of the first recycled-log record in one file. The scan stops where the record lengths no longer
 /// fit, because RocksDB detects all other corruption itself.
-pub(super) fn foreign(bytes: &[u8]) -> Option<(usize, u8)> {
+pub(super) fn find_recycled_record(bytes: &[u8]) -> Option<(usize, u8)> {
     let mut at = 0;
     loop {
-        let left = BLOCK - at % BLOCK;
-        if left < HEADER {
+        let left = BLOCK_BYTES - at % BLOCK_BYTES;
+        if left < HEADER_BYTES {
             at += left;
             continue;
         }
-        let header = bytes.get(at..at.checked_add(HEADER)?)?;
+        let header = bytes.get(at..at.checked_add(HEADER_BYTES)?)?;
         let (length, kind) = (usize::from(u16::from_le_bytes([header[4], header[5]])), header[6]);
         match kind {
             5..=8 | 11 | 131 => return Some((at, kind)),
             0 => return None,
-            _ if HEADER + length > left => return None,
-            _ => at += HEADER + length,
+            _ if HEADER_BYTES + length > left => return None,
+            _ => at += HEADER_BYTES + length,
         }
     }
 }
@@ -70,32 +70,32 @@ mod tests {
         let mut bytes = vec![1, 2, 3, 4];
         bytes.extend(length.to_le_bytes());
         bytes.push(kind);
-        bytes.resize(HEADER + usize::from(length), 0xab);
+        bytes.resize(HEADER_BYTES + usize::from(length), 0xab);
         bytes
     }
 
     #[test]
     fn a_record_of_a_reused_log_is_found_wherever_the_frames_lead() {
         for kind in [5, 6, 7, 8, 11, 131] {
-            assert_eq!(foreign(&record(kind, 3)), Some((0, kind)));
+            assert_eq!(find_recycled_record(&record(kind, 3)), Some((0, kind)));
             let behind = [record(1, 5), record(3, 8), record(kind, 0)].concat();
-            assert_eq!(foreign(&behind), Some((2 * HEADER + 13, kind)));
+            assert_eq!(find_recycled_record(&behind), Some((2 * HEADER_BYTES + 13, kind)));
         }
-        assert_eq!(foreign(&[record(1, 5), record(4, 8)].concat()), None);
-        assert_eq!(foreign(&[]), None);
-        assert_eq!(foreign(&record(1, 5)[..6]), None, "torn");
+        assert_eq!(find_recycled_record(&[record(1, 5), record(4, 8)].concat()), None);
+        assert_eq!(find_recycled_record(&[]), None);
+        assert_eq!(find_recycled_record(&record(1, 5)[..6]), None, "torn");
     }
 
     #[test]
     fn the_rest_of_a_block_that_holds_no_header_is_passed_over() {
-        let filled = u16::try_from(BLOCK - HEADER - 3).unwrap();
+        let filled = u16::try_from(BLOCK_BYTES - HEADER_BYTES - 3).unwrap();
         let blocks = [record(1, filled), vec![0; 3], record(5, 1)].concat();
-        assert_eq!(foreign(&blocks), Some((BLOCK, 5)));
+        assert_eq!(find_recycled_record(&blocks), Some((BLOCK_BYTES, 5)));
     }
 
     #[test]
     fn zeros_and_lengths_beyond_the_block_are_left_to_rocksdb() {
-        assert_eq!(foreign(&[record(1, 5), vec![0; 100], record(5, 1)].concat()), None);
-        assert_eq!(foreign(&[record(1, u16::MAX), record(5, 1)].concat()), None);
+        assert_eq!(find_recycled_record(&[record(1, 5), vec![0; 100], record(5, 1)].concat()), None);
+        assert_eq!(find_recycled_record(&[record(1, u16::MAX), record(5, 1)].concat()), None);
     }
 }

@@ -6,52 +6,52 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::database::{BASE, COMMITTED, VOTE};
-use super::framing::{BLOCK, HEADER, foreign};
-use super::{Batch, Database, Disk, Identity, Table};
-use crate::chain::{Base, Chain};
-use crate::entry::Entry;
+use super::framing::{BLOCK_BYTES, HEADER_BYTES, find_recycled_record};
+use super::{Database, Disk, DiskBatch, StoreIdentity, StoreTable};
+use crate::chain::{EntryHash, PurgedEntry};
+use crate::checksummed;
+use crate::entry::LogEntry;
 use crate::fuzz::{log, state_after};
 use crate::incarnation::RaftId;
 use crate::raft::VoteRecord;
-use crate::sealed;
 use crate::simulation::MemoryDisk;
 
 /// One fuzzed table record. The variant selects which parts are made valid before it is written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Record {
+enum FuzzedRecord {
     /// The key and value are written unchanged.
     Raw { table: u8, key: Bytes, value: Bytes },
     /// The entry is written with the correct key and a hash that continues the chain.
-    Chained(Entry),
+    Chained(LogEntry),
     /// The bytes are written as a named value with a valid checksum.
     Sealed { name: u8, body: Bytes },
 }
 
 const NAMES: [&str; 4] = [VOTE, COMMITTED, BASE, "identity"];
 
-fn table(number: u8) -> Table {
+fn table(number: u8) -> StoreTable {
     match number % 3 {
-        0 => Table::Log,
-        1 => Table::Meta,
-        _ => Table::State,
+        0 => StoreTable::Log,
+        1 => StoreTable::Meta,
+        _ => StoreTable::State,
     }
 }
 
 /// Returns a simulated disk that holds these records.
-fn disk_of(records: &[Record]) -> MemoryDisk {
+fn disk_of(records: &[FuzzedRecord]) -> MemoryDisk {
     let disk = MemoryDisk::new("fuzz");
-    let (mut batch, mut before) = (Batch::default(), Chain::default());
+    let (mut batch, mut before) = (DiskBatch::default(), EntryHash::default());
     for record in records {
         match record {
-            Record::Raw { table: number, key, value } => batch.put(table(*number), key, value.clone()),
-            Record::Chained(entry) => {
+            FuzzedRecord::Raw { table: number, key, value } => batch.put(table(*number), key, value.clone()),
+            FuzzedRecord::Chained(entry) => {
                 let chain = entry.chain_after(before);
-                batch.put(Table::Log, entry.index.to_be_bytes(), entry.to_record(before, chain));
+                batch.put(StoreTable::Log, entry.index.to_be_bytes(), entry.to_record(before, chain));
                 before = chain;
             }
-            Record::Sealed { name, body } => {
+            FuzzedRecord::Sealed { name, body } => {
                 // The body is arbitrary bytes and not a serializable value, so add only the checksum instead of calling `seal`.
-                batch.put(Table::Meta, NAMES[usize::from(*name) % NAMES.len()], crate::fuzz::with_checksum(body));
+                batch.put(StoreTable::Meta, NAMES[usize::from(*name) % NAMES.len()], crate::fuzz::with_checksum(body));
             }
         }
     }
@@ -60,25 +60,25 @@ fn disk_of(records: &[Record]) -> MemoryDisk {
     disk
 }
 
-fn records() -> Vec<Record> {
+fn records() -> Vec<FuzzedRecord> {
     let log = log();
-    let sealed = |name, body: Vec<u8>| Record::Sealed { name, body: Bytes::from(body) };
-    let identity = Identity { cluster: [1; 16], name: ReplicaId::new(1), id: RaftId::new(1), token: None, enlisted: true };
-    let mut records: Vec<Record> = log.iter().cloned().map(Record::Chained).collect();
+    let sealed = |name, body: Vec<u8>| FuzzedRecord::Sealed { name, body: Bytes::from(body) };
+    let identity = StoreIdentity { cluster: [1; 16], name: ReplicaId::new(1), id: RaftId::new(1), token: None, enlisted: true };
+    let mut records: Vec<FuzzedRecord> = log.iter().cloned().map(FuzzedRecord::Chained).collect();
     records.extend([
-        sealed(0, sealed::to_bytes(&VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true })),
-        sealed(1, sealed::to_bytes(&Some((1u64, 3u64)))),
-        sealed(3, sealed::to_bytes(&identity)),
-        Record::Raw { table: 2, key: Bytes::from_static(b"snapshot"), value: state_after(&log).encode().into() },
+        sealed(0, checksummed::to_bytes(&VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true })),
+        sealed(1, checksummed::to_bytes(&Some((1u64, 3u64)))),
+        sealed(3, checksummed::to_bytes(&identity)),
+        FuzzedRecord::Raw { table: 2, key: Bytes::from_static(b"snapshot"), value: state_after(&log).encode().into() },
     ]);
     records
 }
 
 /// Returns the records of a log whose first entries were purged.
-fn purged() -> Vec<Record> {
-    let base = Base { term: 1, index: 4, chain: None };
-    let mut records: Vec<Record> = log()[5..].iter().cloned().map(Record::Chained).collect();
-    records.push(Record::Sealed { name: 2, body: sealed::to_bytes(&base).into() });
+fn purged() -> Vec<FuzzedRecord> {
+    let base = PurgedEntry { term: 1, index: 4, chain: None };
+    let mut records: Vec<FuzzedRecord> = log()[5..].iter().cloned().map(FuzzedRecord::Chained).collect();
+    records.push(FuzzedRecord::Sealed { name: 2, body: checksummed::to_bytes(&base).into() });
     records
 }
 
@@ -87,9 +87,9 @@ fn purged() -> Vec<Record> {
 fn a_store_that_opens_holds_an_unbroken_log() {
     let whole = records();
     let parts = (1..whole.len()).map(|count| whole[..count].to_vec());
-    let seeds = parts.chain([whole.clone(), purged()]).map(|records| sealed::to_bytes(&records));
+    let seeds = parts.chain([whole.clone(), purged()]).map(|records| checksummed::to_bytes(&records));
     Fuzz::new("store").seeds(seeds).run(|bytes| {
-        let Ok(records) = sealed::from_bytes::<Vec<Record>>(bytes) else { return };
+        let Ok(records) = checksummed::from_bytes::<Vec<FuzzedRecord>>(bytes) else { return };
         let Ok((database, index)) = Database::open(Box::new(disk_of(&records))) else { return };
         let mut entries = database.entries(0);
         let mut at = index.first().map(|first| first.index);
@@ -118,18 +118,18 @@ fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
     let record = |kind: u8, length: u16| [&[kind][..], &length.to_le_bytes()].concat();
     let long = [record(1, 5), record(2, u16::MAX), record(3, u16::MAX), record(4, 9), record(5, 1)].concat();
     let seeds = [long, record(131, 0), record(1, 32_758), [record(1, 32_755), record(11, 3)].concat(), vec![0; 3]];
-    Fuzz::new("log-records").seeds(seeds).longest(96).run(|bytes| {
-        if let Some((offset, kind)) = foreign(bytes) {
-            assert_eq!(bytes[offset + HEADER - 1], kind);
+    Fuzz::new("log-records").seeds(seeds).max_input_bytes(96).run(|bytes| {
+        if let Some((offset, kind)) = find_recycled_record(bytes) {
+            assert_eq!(bytes[offset + HEADER_BYTES - 1], kind);
         }
         let (mut log, mut expected) = (Vec::new(), None);
         for [kind, low, high] in bytes.as_chunks::<3>().0 {
-            let left = BLOCK - log.len() % BLOCK;
-            if left < HEADER {
+            let left = BLOCK_BYTES - log.len() % BLOCK_BYTES;
+            if left < HEADER_BYTES {
                 log.resize(log.len() + left, 0);
             }
-            let left = BLOCK - log.len() % BLOCK;
-            let length = u16::from_le_bytes([*low, *high]).min(u16::try_from(left - HEADER).unwrap());
+            let left = BLOCK_BYTES - log.len() % BLOCK_BYTES;
+            let length = u16::from_le_bytes([*low, *high]).min(u16::try_from(left - HEADER_BYTES).unwrap());
             // Type 0 marks preallocated space, so no record follows it.
             if *kind == 0 {
                 break;
@@ -140,6 +140,6 @@ fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
             log.extend([0; 4].into_iter().chain(length.to_le_bytes()).chain([*kind]));
             log.resize(log.len() + usize::from(length), 0xab);
         }
-        assert_eq!(foreign(&log), expected);
+        assert_eq!(find_recycled_record(&log), expected);
     });
 }

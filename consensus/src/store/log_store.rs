@@ -11,19 +11,19 @@ use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::RwLock;
 
 use super::database::{BASE, COMMITTED, Database, VOTE};
-use super::disk::Batch;
-use super::durable::Durable;
+use super::disk::DiskBatch;
+use super::durable::DurabilityTracker;
+use super::entry_cache::{EntryCache, bytes_of};
 use super::error::StoreError;
 use super::machine::SharedState;
-use super::recent::{Recent, bytes_of};
 use super::sync::SyncQueue;
-use crate::chain::{Base, Chain, ChainIndex, Place, Position};
-use crate::entry::Entry;
+use crate::chain::{ChainIndex, EntryHash, Position, PurgedEntry, TermIndex};
+use crate::entry::LogEntry;
 use crate::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 
 /// The number of bytes of entries after which a read for replication stops.
-const READ_BYTES: usize = 4 << 20;
+const MAX_READ_BYTES: usize = 4 << 20;
 
 /// The Raft log storage, which also serves as openraft's log reader. Clones share the same log.
 #[derive(Clone)]
@@ -33,18 +33,18 @@ pub(crate) struct LogStore {
     /// always matches the stored log.
     chain: Arc<RwLock<ChainIndex>>,
     /// The cache of the newest entries. It is changed only while the lock on `chain` is held.
-    recent: Arc<RwLock<Recent>>,
+    recent: Arc<RwLock<EntryCache>>,
     /// The vote as reported to openraft. It equals the stored vote, except that a committed vote for this replica itself is
     /// reported as uncommitted after a restart.
     vote: Arc<RwLock<Option<VoteRecord>>>,
     state: SharedState,
     sync: SyncQueue,
-    durable: Durable,
+    durable: DurabilityTracker,
 }
 
 /// An error from an append, read or purge that would be inconsistent with the log.
 #[derive(Debug, thiserror::Error)]
-enum LogError {
+enum LogStoreError {
     #[error("entry {found} cannot follow, expected {expected}")]
     Hole { expected: u64, found: u64 },
     #[error("entry {index} cannot follow: the chain before it is unknown")]
@@ -61,7 +61,7 @@ impl LogStore {
         chain: Arc<RwLock<ChainIndex>>,
         state: SharedState,
         sync: SyncQueue,
-        durable: Durable,
+        durable: DurabilityTracker,
         raft_id: RaftId,
     ) -> Result<Self, StoreError> {
         let mut vote: Option<VoteRecord> = database.value(VOTE)?;
@@ -80,7 +80,7 @@ impl LogStore {
         Self { recent: Arc::default(), ..self.clone() }
     }
 
-    fn write(&self, batch: Batch) -> io::Result<()> {
+    fn write(&self, batch: DiskBatch) -> io::Result<()> {
         self.database.write(batch).map_err(io::Error::other)
     }
 
@@ -104,7 +104,7 @@ impl LogStore {
             if let Some(last) = entries.last()
                 && index != last.log_id.index + 1
             {
-                return Err(io::Error::other(LogError::Hole { expected: last.log_id.index + 1, found: index }));
+                return Err(io::Error::other(LogStoreError::Hole { expected: last.log_id.index + 1, found: index }));
             }
             // Only a different hash within the same term is corruption. An entry of another term may have been replaced since the
             // read began.
@@ -120,10 +120,10 @@ impl LogStore {
 
     /// Returns the chain hash of the last entry to be purged. It is taken from the log, from a just-installed snapshot, or from
     /// the following entry.
-    fn chain_of_purged(&self, term: u64, index: u64) -> io::Result<Option<Chain>> {
+    fn chain_of_purged(&self, term: u64, index: u64) -> io::Result<Option<EntryHash>> {
         if let Some(held) = self.chain.read().at(index) {
             if held.term != term {
-                return Err(io::Error::other(LogError::OtherTerm { index, term, held: held.term }));
+                return Err(io::Error::other(LogStoreError::OtherTerm { index, term, held: held.term }));
             }
             return Ok(Some(held.chain));
         }
@@ -149,7 +149,7 @@ impl RaftLogReader<Raft> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntryOf>> {
-        self.read(start..end, READ_BYTES)
+        self.read(start..end, MAX_READ_BYTES)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -173,7 +173,7 @@ impl RaftLogStorage<Raft> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let record = VoteRecord::from(vote);
-        let mut batch = Batch::default();
+        let mut batch = DiskBatch::default();
         self.database.put_value(&mut batch, VOTE, &record);
         self.write(batch)?;
         self.durable.vote_written(record);
@@ -187,13 +187,13 @@ impl RaftLogStorage<Raft> for LogStore {
     /// Stores the commit position without a sync. If it is lost, the leader sends it again. The write-ahead log keeps writes in
     /// order, so the position never survives without the entries that it covers.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let mut batch = Batch::default();
+        let mut batch = DiskBatch::default();
         self.database.put_value(&mut batch, COMMITTED, &committed.as_ref().map(from_log_id));
         self.write(batch)
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        let committed: Option<Option<Place>> = self.database.value(COMMITTED).map_err(io::Error::other)?;
+        let committed: Option<Option<TermIndex>> = self.database.value(COMMITTED).map_err(io::Error::other)?;
         Ok(committed.flatten().map(|(term, index)| log_id(term, index)))
     }
 
@@ -204,16 +204,16 @@ impl RaftLogStorage<Raft> for LogStore {
     {
         {
             let mut index = self.chain.write();
-            let mut batch = Batch::default();
+            let mut batch = DiskBatch::default();
             let mut added = Vec::new();
             let (mut before, mut next) = index.tail();
             for given in entries {
-                let entry = Entry::from(&given);
+                let entry = LogEntry::from(&given);
                 let expected = next.unwrap_or(entry.index);
                 if entry.index != expected {
-                    return Err(io::Error::other(LogError::Hole { expected, found: entry.index }));
+                    return Err(io::Error::other(LogStoreError::Hole { expected, found: entry.index }));
                 }
-                let known = before.ok_or(io::Error::other(LogError::NoChain { index: entry.index }))?;
+                let known = before.ok_or(io::Error::other(LogStoreError::NoChain { index: entry.index }))?;
                 let chain = entry.chain_after(known);
                 self.database.put_entry(&mut batch, &entry, known, chain);
                 added.push((Position { term: entry.term, index: entry.index, chain }, given));
@@ -234,12 +234,12 @@ impl RaftLogStorage<Raft> for LogStore {
         {
             let mut index = self.chain.write();
             let Some(last) = index.last().copied() else { return Ok(()) };
-            let mut batch = Batch::default();
+            let mut batch = DiskBatch::default();
             let held = index.first().map_or(first, |held| held.index.max(first));
             for gone in held..=last.index {
                 self.database.delete_entry(&mut batch, gone);
             }
-            self.durable.cut(&index, first)?;
+            self.durable.before_truncate(&index, first)?;
             self.write(batch)?;
             index.truncate_from(first);
             self.recent.write().truncate_from(first);
@@ -249,10 +249,10 @@ impl RaftLogStorage<Raft> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let (term, index) = from_log_id(&upto);
-        let base = Base { term, index, chain: self.chain_of_purged(term, index)? };
+        let base = PurgedEntry { term, index, chain: self.chain_of_purged(term, index)? };
         let is_all = {
             let mut chain = self.chain.write();
-            let mut batch = Batch::default();
+            let mut batch = DiskBatch::default();
             self.database.put_value(&mut batch, BASE, &base);
             if let (Some(first), Some(last)) = (chain.first(), chain.last()) {
                 for gone in first.index..=last.index.min(index) {

@@ -13,32 +13,32 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::database::Database;
-use super::disk::Batch;
+use super::disk::DiskBatch;
 use super::sync::SyncQueue;
 use crate::chain::{ChainIndex, Position};
-use crate::entry::{Body, Entry};
+use crate::entry::{EntryBody, LogEntry};
 use crate::failpoint;
-use crate::halt::Halt;
+use crate::halt::HaltSwitch;
 use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, SnapshotMeta, log_id};
-use crate::rules::Supported;
-use crate::state::State;
+use crate::rules::SupportedRules;
+use crate::state::ReplicatedState;
 
 /// The applied state, shared behind a lock. A lock fits better than a channel to an owning task, because there is one writer and
 /// many short reads, none of them across an await.
-pub(crate) type SharedState = Arc<RwLock<State>>;
+pub(crate) type SharedState = Arc<RwLock<ReplicatedState>>;
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
 
 /// Watch channels that let tasks wait for the state machine to advance.
 #[derive(Clone, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ApplyProgress {
     /// The index of the last applied entry, or 0 before the first.
     pub(crate) applied: Arc<watch::Sender<u64>>,
     /// The number of snapshots that were received and installed in place of entries.
     pub(crate) installed: Arc<watch::Sender<u64>>,
 }
 
-impl Progress {
+impl ApplyProgress {
     pub(crate) fn new() -> Self {
         Self { applied: Arc::new(watch::Sender::new(0)), installed: Arc::new(watch::Sender::new(0)) }
     }
@@ -59,15 +59,15 @@ pub(crate) struct StateMachine {
     snapshots: Snapshots,
     chain: Arc<RwLock<ChainIndex>>,
     state: SharedState,
-    progress: Progress,
-    halt: Halt,
-    rules: Supported,
+    progress: ApplyProgress,
+    halt: HaltSwitch,
+    rules: SupportedRules,
 }
 
 /// A copy of the state at one log index, from which a snapshot is built and stored.
 pub(crate) struct SnapshotBuilder {
     snapshots: Snapshots,
-    state: State,
+    state: ReplicatedState,
 }
 
 /// The reason why a received snapshot must not be installed.
@@ -85,9 +85,9 @@ impl StateMachine {
         chain: Arc<RwLock<ChainIndex>>,
         state: SharedState,
         sync: SyncQueue,
-        progress: Progress,
-        halt: Halt,
-        rules: Supported,
+        progress: ApplyProgress,
+        halt: HaltSwitch,
+        rules: SupportedRules,
     ) -> Self {
         let snapshots = Snapshots { database, sync, newest: Arc::default() };
         Self { snapshots, chain, state, progress, halt, rules }
@@ -102,13 +102,13 @@ impl StateMachine {
     }
 }
 
-fn meta(state: &State) -> io::Result<SnapshotMeta> {
+fn meta(state: &ReplicatedState) -> io::Result<SnapshotMeta> {
     let last_log_id = state.applied().map(|applied| log_id(applied.term, applied.index));
     let last_membership = membership(state)?;
     Ok(SnapshotMeta { last_log_id, last_membership })
 }
 
-fn membership(state: &State) -> io::Result<RaftMembership> {
+fn membership(state: &ReplicatedState) -> io::Result<RaftMembership> {
     let stored = state.membership();
     if stored.set_by.is_none() {
         return Ok(RaftMembership::default());
@@ -123,7 +123,7 @@ impl Snapshots {
         {
             let mut newest = self.newest.lock();
             if last >= *newest {
-                let mut batch = Batch::default();
+                let mut batch = DiskBatch::default();
                 self.database.put_snapshot(&mut batch, bytes);
                 self.database.write(batch).map_err(io::Error::other)?;
                 *newest = last;
@@ -149,13 +149,13 @@ impl RaftStateMachine<Raft> for StateMachine {
     {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
-            let entry = Entry::from(&entry);
+            let entry = LogEntry::from(&entry);
             let known = self.chain.read().at(entry.index).filter(|held| held.term == entry.term);
             let applied = self.state.write().apply_as(self.rules, &entry, known);
             let answer = applied.map_err(|error| self.stop(error))?;
             self.progress.applied.send_replace(entry.index);
             if let Some(responder) = responder {
-                if matches!(&entry.body, Body::Membership(membership) if membership.configurations.len() > 1) {
+                if matches!(&entry.body, EntryBody::Membership(membership) if membership.configurations.len() > 1) {
                     failpoint::reach("joint-applied", Slot::new(0)).await;
                 }
                 responder.send(ApplyReply(answer.map(Arc::new)));
@@ -169,7 +169,7 @@ impl RaftStateMachine<Raft> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, announced: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
-        let state = State::decode(&snapshot).map_err(io::Error::other)?;
+        let state = ReplicatedState::decode(&snapshot).map_err(io::Error::other)?;
         let found = meta(&state)?;
         if found != *announced {
             let (found, announced) = (found.last_log_id, announced.last_log_id);
@@ -194,7 +194,7 @@ impl RaftStateMachine<Raft> for StateMachine {
         let Some(bytes) = self.snapshots.database.snapshot().map_err(io::Error::other)? else {
             return Ok(None);
         };
-        let state = State::decode(&bytes).map_err(io::Error::other)?;
+        let state = ReplicatedState::decode(&bytes).map_err(io::Error::other)?;
         Ok(Some(Snapshot { meta: meta(&state)?, snapshot: bytes }))
     }
 }

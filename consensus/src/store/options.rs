@@ -3,9 +3,9 @@
 use ollin_planted::{Fault, planted};
 use rocksdb::{BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBRecoveryMode, Options};
 
-use super::disk::Table;
+use super::disk::StoreTable;
 
-const TABLES: [Table; 3] = [Table::Log, Table::Meta, Table::State];
+const TABLES: [StoreTable; 3] = [StoreTable::Log, StoreTable::Meta, StoreTable::State];
 
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 const CACHE_BYTES: usize = 4 << 20;
@@ -51,10 +51,10 @@ pub(super) fn families() -> Vec<ColumnFamilyDescriptor> {
 }
 
 /// Returns the name of a table's column family.
-pub(super) fn name(table: Table) -> &'static str {
+pub(super) fn name(table: StoreTable) -> &'static str {
     match table {
-        Table::Log => "log",
-        Table::Meta => "meta",
-        Table::State => "state",
+        StoreTable::Log => "log",
+        StoreTable::Meta => "meta",
+        StoreTable::State => "state",
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use super::Database;
-use crate::halt::Halt;
+use crate::halt::HaltSwitch;
 use crate::retired::Retired;
 
 /// A handle for recording in the store that the cluster was retired. Clones refer to the same store.
@@ -19,7 +19,7 @@ impl RetiredMark {
     }
 
     /// Halts this replica and records the retirement, so that it also halts after every restart.
-    pub(crate) fn set(&self, retired: Retired, halt: &Halt) {
+    pub(crate) fn set(&self, retired: Retired, halt: &HaltSwitch) {
         halt.halt(retired.to_string());
         let Some(database) = self.database.upgrade() else { return };
         if let Err(error) = database.retire(&retired) {

@@ -11,50 +11,50 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::database::Database;
-use super::durable::Durable;
+use super::durable::DurabilityTracker;
 use super::error::StoreError;
-use crate::causes::in_full;
+use crate::error_chain::format_error_chain;
 use crate::raft::Raft;
-use crate::recovery::Promise;
+use crate::recovery::DurableState;
 use crate::{failpoint, runtime};
 
 /// The maximum number of waiters in the queue, and the maximum served by one sync.
-const CAPACITY: usize = 1024;
+const MAX_WAITERS: usize = 1024;
 
 /// The timeout for the sync thread to exit at shutdown. A hanging sync must not keep the process alive.
-const END: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The handler called when a sync fails or hangs. After it is called, the replica must not continue to operate.
-pub type Fatal = fn(&str);
+pub type FatalHandler = fn(&str);
 
 /// A handle for requesting syncs from the sync thread or task, which exits when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncQueue {
-    sender: Arc<Sending>,
+    sender: Arc<SyncQueueSender>,
 }
 
 #[derive(Debug)]
-struct Sending {
+struct SyncQueueSender {
     /// The queue's sender. It is `None` only during `drop`.
-    waiters: Option<mpsc::Sender<Waiter>>,
+    waiters: Option<mpsc::Sender<SyncWaiter>>,
     /// A channel that closes once the sync thread has released the database.
     ended: Option<Mutex<channel::Receiver<()>>>,
 }
 
-impl Drop for Sending {
+impl Drop for SyncQueueSender {
     /// Waits for the sync thread to exit. If the process exited while that thread still used RocksDB, RocksDB's locks would be
     /// destroyed first and the process would abort.
     fn drop(&mut self) {
         self.waiters = None;
         if let Some(ended) = &self.ended {
             // Nothing is ever sent. The call returns when the thread drops its sender, or at the timeout.
-            let _ = ended.lock().recv_timeout(END);
+            let _ = ended.lock().recv_timeout(SHUTDOWN_TIMEOUT);
         }
     }
 }
 
 /// A caller that is waiting for its writes to become durable.
-enum Waiter {
+enum SyncWaiter {
     Append(IOFlushed<Raft>),
     Barrier(oneshot::Sender<()>),
 }
@@ -65,8 +65,8 @@ enum Waiter {
 pub(crate) struct SyncEnded;
 
 impl SyncQueue {
-    pub(crate) fn start(database: Arc<Database>, durable: Durable, fatal: Fatal) -> std::io::Result<Self> {
-        let (sender, receiver) = mpsc::channel(CAPACITY);
+    pub(crate) fn start(database: Arc<Database>, durable: DurabilityTracker, fatal: FatalHandler) -> std::io::Result<Self> {
+        let (sender, receiver) = mpsc::channel(MAX_WAITERS);
         let ended = if database.flush_in_task().is_some() {
             // The task exits when the queue is dropped, just as the thread does.
             drop(runtime::spawn(run_in_task(database, durable, receiver, fatal)));
@@ -81,7 +81,7 @@ impl SyncQueue {
             thread::Builder::new().name("raft-sync".to_owned()).spawn(run)?;
             Some(Mutex::new(ended))
         };
-        Ok(Self { sender: Arc::new(Sending { waiters: Some(sender), ended }) })
+        Ok(Self { sender: Arc::new(SyncQueueSender { waiters: Some(sender), ended }) })
     }
 
     /// Queues `callback` to be completed once everything written so far is durable. Does not wait for the sync.
@@ -90,23 +90,28 @@ impl SyncQueue {
             callback.io_completed(Ok(()));
             return Ok(());
         }
-        self.send(Waiter::Append(callback)).await
+        self.send(SyncWaiter::Append(callback)).await
     }
 
     /// Waits until everything written so far is durable.
     pub(crate) async fn barrier(&self) -> Result<(), SyncEnded> {
         let (done, wait) = oneshot::channel();
-        self.send(Waiter::Barrier(done)).await?;
+        self.send(SyncWaiter::Barrier(done)).await?;
         wait.await.map_err(|_| SyncEnded)
     }
 
-    async fn send(&self, waiter: Waiter) -> Result<(), SyncEnded> {
+    async fn send(&self, waiter: SyncWaiter) -> Result<(), SyncEnded> {
         let waiters = self.sender.waiters.as_ref().ok_or(SyncEnded)?;
         waiters.send(waiter).await.map_err(|_| SyncEnded)
     }
 }
 
-fn run_on_thread(database: &Database, durable: &Durable, mut receiver: mpsc::Receiver<Waiter>, fatal: Fatal) {
+fn run_on_thread(
+    database: &Database,
+    durable: &DurabilityTracker,
+    mut receiver: mpsc::Receiver<SyncWaiter>,
+    fatal: FatalHandler,
+) {
     while let Some(first) = receiver.blocking_recv() {
         let waiters = gather(first, &mut receiver);
         let written = durable.written();
@@ -121,7 +126,12 @@ fn run_on_thread(database: &Database, durable: &Durable, mut receiver: mpsc::Rec
     }
 }
 
-async fn run_in_task(database: Arc<Database>, durable: Durable, mut receiver: mpsc::Receiver<Waiter>, fatal: Fatal) {
+async fn run_in_task(
+    database: Arc<Database>,
+    durable: DurabilityTracker,
+    mut receiver: mpsc::Receiver<SyncWaiter>,
+    fatal: FatalHandler,
+) {
     while let Some(first) = receiver.recv().await {
         let waiters = gather(first, &mut receiver);
         let written = durable.written();
@@ -135,10 +145,10 @@ async fn run_in_task(database: Arc<Database>, durable: Durable, mut receiver: mp
     }
 }
 
-/// Collects all queued waiters, up to `CAPACITY`, so that one sync serves them all.
-fn gather(first: Waiter, receiver: &mut mpsc::Receiver<Waiter>) -> Vec<Waiter> {
+/// Collects all queued waiters, up to `MAX_WAITERS`, so that one sync serves them all.
+fn gather(first: SyncWaiter, receiver: &mut mpsc::Receiver<SyncWaiter>) -> Vec<SyncWaiter> {
     let mut waiters = vec![first];
-    while waiters.len() < CAPACITY {
+    while waiters.len() < MAX_WAITERS {
         let Ok(next) = receiver.try_recv() else { break };
         waiters.push(next);
     }
@@ -150,11 +160,17 @@ fn gather(first: Waiter, receiver: &mut mpsc::Receiver<Waiter>) -> Vec<Waiter> {
 ///
 /// A failed sync is never retried, because the kernel may have dropped the dirty pages and a second sync would report success
 /// despite the lost data. Ending the process is safe, since the affected writes were never acknowledged.
-fn release(flushed: Result<(), StoreError>, durable: &Durable, written: Promise, waiters: Vec<Waiter>, fatal: Fatal) -> bool {
+fn release(
+    flushed: Result<(), StoreError>,
+    durable: &DurabilityTracker,
+    written: DurableState,
+    waiters: Vec<SyncWaiter>,
+    fatal: FatalHandler,
+) -> bool {
     if let Err(error) = flushed
         && !planted(Fault::FailedSyncIgnored)
     {
-        fatal(&in_full(&error));
+        fatal(&format_error_chain(&error));
         return false;
     }
     if let Err(error) = durable.synced(written) {
@@ -163,9 +179,9 @@ fn release(flushed: Result<(), StoreError>, durable: &Durable, written: Promise,
     }
     for waiter in waiters {
         match waiter {
-            Waiter::Append(callback) => callback.io_completed(Ok(())),
+            SyncWaiter::Append(callback) => callback.io_completed(Ok(())),
             // The caller may have stopped waiting, so a failed send is ignored.
-            Waiter::Barrier(done) => drop(done.send(())),
+            SyncWaiter::Barrier(done) => drop(done.send(())),
         }
     }
     true

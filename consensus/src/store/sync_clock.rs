@@ -23,17 +23,17 @@ struct Inner {
 
 /// A guard for a write or sync in progress. Dropping it marks the operation as finished.
 #[must_use]
-pub(crate) struct UnderWay {
+pub(crate) struct PendingDiskOperation {
     clock: SyncClock,
     since: Instant,
 }
 
 impl SyncClock {
     /// Records the start of a disk operation, which counts as unfinished until the returned guard is dropped.
-    pub(crate) fn begin(&self) -> UnderWay {
+    pub(crate) fn begin(&self) -> PendingDiskOperation {
         let since = runtime::now();
         self.inner.lock().under_way.push(since);
-        UnderWay { clock: self.clone(), since }
+        PendingDiskOperation { clock: self.clone(), since }
     }
 
     /// Returns the age of the oldest unfinished write or sync. The oldest matters because later operations queue behind it.
@@ -47,7 +47,7 @@ impl SyncClock {
     }
 }
 
-impl UnderWay {
+impl PendingDiskOperation {
     /// Records this operation as a completed sync and returns its duration.
     pub(super) fn synced(&self) -> Duration {
         let took = runtime::elapsed(self.since);
@@ -56,7 +56,7 @@ impl UnderWay {
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for PendingDiskOperation {
     fn drop(&mut self) {
         let under_way = &mut self.clock.inner.lock().under_way;
         if let Some(at) = under_way.iter().position(|since| *since == self.since) {

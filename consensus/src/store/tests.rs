@@ -17,19 +17,19 @@ use tempfile::TempDir;
 use super::*;
 use crate::admission::Enlistment;
 use crate::chain::ChainIndex;
+use crate::checksummed::ChecksummedError;
 use crate::directory::DirectoryLock;
-use crate::entry::{Body, Entry};
-use crate::halt::Halt;
+use crate::entry::{EntryBody, LogEntry};
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
 use crate::raft::{CommandBytes, Raft, RaftEntryOf, Vote, log_id};
-use crate::recovery::{Anchor, LastWord, Promise, Recovery};
-use crate::rules::Supported;
-use crate::sealed::SealError;
+use crate::recovery::{Anchor, AnchorRecord, DurableState, Recovery};
+use crate::rules::SupportedRules;
 use crate::simulation::{MemoryAnchor, MemoryDisk};
-use crate::state::State;
+use crate::state::ReplicatedState;
 
-const IDENTITY: Identity =
-    Identity { cluster: [1; 16], name: ReplicaId::new(7), id: RaftId::new(7), token: None, enlisted: true };
+const IDENTITY: StoreIdentity =
+    StoreIdentity { cluster: [1; 16], name: ReplicaId::new(7), id: RaftId::new(7), token: None, enlisted: true };
 
 struct Opened {
     log: LogStore,
@@ -38,35 +38,35 @@ struct Opened {
     state: SharedState,
     chain: Arc<RwLock<ChainIndex>>,
     recovery: Recovery,
-    halt: Halt,
+    halt: HaltSwitch,
 }
 
-fn open_as(directory: &Path, identity: Identity) -> Result<Opened, StoreError> {
+fn open_as(directory: &Path, identity: StoreIdentity) -> Result<Opened, StoreError> {
     let lock = DirectoryLock::take(directory).unwrap();
     let disk = Box::new(RocksDisk::open(directory, lock)?);
     open_on(disk, identity)
 }
 
-fn open_on(disk: Box<dyn Disk>, identity: Identity) -> Result<Opened, StoreError> {
+fn open_on(disk: Box<dyn Disk>, identity: StoreIdentity) -> Result<Opened, StoreError> {
     let (database, index) = Database::open(disk)?;
     if database.identity(identity.cluster, identity.name)?.is_none() {
-        database.adopt(&identity)?;
+        database.write_identity(&identity)?;
     }
     let (database, chain) = (Arc::new(database), Arc::new(RwLock::new(index)));
-    let state = Arc::new(RwLock::new(State::default()));
-    let recovery = Recovery::whole(Promise { vote: database.value("vote")?, last: chain.read().last_promised() });
-    let durable = Durable::new(Arc::clone(&chain), recovery.clone());
+    let state = Arc::new(RwLock::new(ReplicatedState::default()));
+    let recovery = Recovery::whole(DurableState { vote: database.value("vote")?, last: chain.read().last_stored() });
+    let durable = DurabilityTracker::new(Arc::clone(&chain), recovery.clone());
     let sync = SyncQueue::start(Arc::clone(&database), durable.clone(), |reason| panic!("{reason}")).unwrap();
     let log = LogStore::new(Arc::clone(&database), Arc::clone(&chain), Arc::clone(&state), sync.clone(), durable, identity.id)?;
-    let halt = Halt::new();
+    let halt = HaltSwitch::new();
     let machine = StateMachine::new(
         Arc::clone(&database),
         Arc::clone(&chain),
         Arc::clone(&state),
         sync,
-        Progress::new(),
+        ApplyProgress::new(),
         halt.clone(),
-        Supported::RELEASED,
+        SupportedRules::RELEASED,
     );
     Ok(Opened { log, machine, database, state, chain, recovery, halt })
 }
@@ -103,7 +103,7 @@ fn command(term: u64, index: u64) -> RaftEntryOf {
 }
 
 fn blank(term: u64, index: u64) -> RaftEntryOf {
-    Entry { term, index, body: Body::Blank }.into_raft().unwrap()
+    LogEntry { term, index, body: EntryBody::Blank }.into_raft().unwrap()
 }
 
 async fn with_ten_commands(directory: &Path) {
@@ -118,10 +118,10 @@ async fn tamper(directory: &Path, index: u64, change: impl FnOnce(Vec<u8>) -> Op
     {
         let disk = opened.database.disk();
         let key = index.to_be_bytes();
-        let mut batch = Batch::default();
-        match change(disk.get(Table::Log, &key).unwrap().unwrap().to_vec()) {
-            Some(record) => batch.put(Table::Log, key, record),
-            None => batch.delete(Table::Log, key),
+        let mut batch = DiskBatch::default();
+        match change(disk.get(StoreTable::Log, &key).unwrap().unwrap().to_vec()) {
+            Some(record) => batch.put(StoreTable::Log, key, record),
+            None => batch.delete(StoreTable::Log, key),
         }
         disk.write(batch).unwrap();
         disk.sync().unwrap();
@@ -235,8 +235,8 @@ async fn an_entry_with_a_chain_of_its_own_does_not_fit_and_a_missing_one_is_noti
     with_ten_commands(directory.path()).await;
     // The forged entry's own hash is valid, so only the chain through its neighbours can reveal it.
     tamper(directory.path(), 4, |record| {
-        let stored = Entry::from_record(4, &record).unwrap();
-        let forged = Entry { term: 1, index: 4, body: Body::Command(Bytes::from_static(b"forged")) };
+        let stored = LogEntry::from_record(4, &record).unwrap();
+        let forged = LogEntry { term: 1, index: 4, body: EntryBody::Command(Bytes::from_static(b"forged")) };
         Some(forged.to_record(stored.before, forged.chain_after(stored.before)))
     })
     .await;
@@ -259,7 +259,7 @@ async fn entries_continue_the_log_and_the_chain_after_truncation_and_purge() {
     assert!(opened.log.blocking_append([command(2, 6)]).await.is_err(), "an overwritten entry");
     opened.log.blocking_append([command(2, 7)]).await.unwrap();
     let last = opened.chain.read().last_position().unwrap();
-    assert_eq!(last.chain, Entry::from(&command(2, 7)).chain_after(before.chain));
+    assert_eq!(last.chain, LogEntry::from(&command(2, 7)).chain_after(before.chain));
     assert!(opened.log.purge(log_id(2, 5)).await.is_err(), "another entry is held there");
     opened.log.purge(log_id(2, 7)).await.unwrap();
     assert_eq!(opened.chain.read().last_position(), Some(last), "the chain outlives the entries");
@@ -269,7 +269,7 @@ async fn entries_continue_the_log_and_the_chain_after_truncation_and_purge() {
     let state = opened.log.get_log_state().await.unwrap();
     assert_eq!((state.last_purged_log_id, state.last_log_id), (Some(log_id(2, 7)), Some(log_id(2, 7))));
     opened.log.blocking_append([command(2, 8)]).await.unwrap();
-    assert_eq!(opened.chain.read().at(8).unwrap().chain, Entry::from(&command(2, 8)).chain_after(last.chain));
+    assert_eq!(opened.chain.read().at(8).unwrap().chain, LogEntry::from(&command(2, 8)).chain_after(last.chain));
 }
 
 #[tokio::test]
@@ -292,7 +292,8 @@ async fn an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more()
 async fn a_store_of_another_replica_or_cluster_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     close(open(directory.path()).unwrap()).await;
-    let (exchanged, elsewhere) = (Identity { name: ReplicaId::new(8), ..IDENTITY }, Identity { cluster: [2; 16], ..IDENTITY });
+    let (exchanged, elsewhere) =
+        (StoreIdentity { name: ReplicaId::new(8), ..IDENTITY }, StoreIdentity { cluster: [2; 16], ..IDENTITY });
     for (other, remedies) in [
         (exchanged, ["DATA_DIRECTORY", "`ollin cluster heal 8`"].as_slice()),
         (
@@ -329,11 +330,11 @@ async fn a_snapshot_survives_closing_and_one_of_another_history_halts() {
     let stored = opened.machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!((&stored.meta, &stored.snapshot), (&snapshot.meta, &snapshot.snapshot));
 
-    let mut other = State::default();
-    for (index, body) in [(0, Body::Command(Bytes::from_static(&[]))), (1, Body::Blank)] {
+    let mut other = ReplicatedState::default();
+    for (index, body) in [(0, EntryBody::Command(Bytes::from_static(&[]))), (1, EntryBody::Blank)] {
         // The empty command cannot be applied, so the other history differs by the term of its first entry instead.
-        let term = if matches!(body, Body::Blank) { 1 } else { 0 };
-        other.apply(&Entry { term, index, body: Body::Blank }, None).unwrap();
+        let term = if matches!(body, EntryBody::Blank) { 1 } else { 0 };
+        other.apply(&LogEntry { term, index, body: EntryBody::Blank }, None).unwrap();
     }
     let meta = openraft::SnapshotMeta { last_log_id: Some(log_id(1, 1)), last_membership: Default::default() };
     assert!(opened.machine.install_snapshot(&meta, other.encode().into()).await.is_err());
@@ -373,15 +374,15 @@ impl Disk for Unsyncable {
         self.0.place()
     }
 
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+    fn get(&self, table: StoreTable, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         self.0.get(table, key)
     }
 
-    fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_> {
+    fn scan(&self, table: StoreTable, first: &[u8]) -> Box<dyn Iterator<Item = Result<TableRecord, DiskError>> + '_> {
         self.0.scan(table, first)
     }
 
-    fn write(&self, batch: Batch) -> Result<(), DiskError> {
+    fn write(&self, batch: DiskBatch) -> Result<(), DiskError> {
         self.0.write(batch)
     }
 
@@ -423,9 +424,9 @@ async fn after_a_failed_sync_nothing_is_acknowledged() {
 #[tokio::test]
 async fn a_store_that_cannot_keep_its_id_halts_the_replica_and_says_why() {
     let database = Database::open(Box::new(Unsyncable(MemoryDisk::new("memory")))).unwrap().0;
-    let (database, halt) = (Arc::new(database), Halt::new());
+    let (database, halt) = (Arc::new(database), HaltSwitch::new());
     let enlistment = Enlistment::new(&database, IDENTITY, false, halt.clone());
-    assert!(enlistment.found().is_err() && !enlistment.is_done());
+    assert!(enlistment.adopt_founder_id().is_err() && !enlistment.is_done());
     assert!(halt.reason().unwrap().contains("cannot sync the store in memory: input/output error"));
 }
 
@@ -441,15 +442,15 @@ impl Disk for Gated<MemoryDisk> {
         self.written.place()
     }
 
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
+    fn get(&self, table: StoreTable, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
         self.written.get(table, key)
     }
 
-    fn scan(&self, table: Table, first: &[u8]) -> Box<dyn Iterator<Item = Result<Record, DiskError>> + '_> {
+    fn scan(&self, table: StoreTable, first: &[u8]) -> Box<dyn Iterator<Item = Result<TableRecord, DiskError>> + '_> {
         self.written.scan(table, first)
     }
 
-    fn write(&self, batch: Batch) -> Result<(), DiskError> {
+    fn write(&self, batch: DiskBatch) -> Result<(), DiskError> {
         drop(self.gate.read());
         self.written.write(batch)
     }
@@ -460,11 +461,11 @@ impl Disk for Gated<MemoryDisk> {
 }
 
 impl Anchor for Gated<MemoryAnchor> {
-    fn read(&self, replica: RaftId) -> Option<LastWord> {
+    fn read(&self, replica: RaftId) -> Option<AnchorRecord> {
         self.written.read(RaftId::new(replica.get()))
     }
 
-    fn write(&self, replica: RaftId, word: &LastWord) -> std::io::Result<()> {
+    fn write(&self, replica: RaftId, word: &AnchorRecord) -> std::io::Result<()> {
         drop(self.gate.read());
         self.written.write(RaftId::new(replica.get()), word)
     }
@@ -507,15 +508,15 @@ fn the_watchdog_sees_an_anchor_that_does_not_answer_and_no_vote_is_acknowledged_
     let gate = Arc::new(RwLock::new(()));
     let opened = open_on(Box::new(MemoryDisk::new("memory")), IDENTITY).unwrap();
     let anchor = Gated { written: MemoryAnchor::default(), gate: Arc::clone(&gate) };
-    opened.recovery.anchored(Box::new(anchor), IDENTITY.id, 7);
+    opened.recovery.attach_anchor(Box::new(anchor), IDENTITY.id, 7);
     saves_a_vote_behind(&gate, opened);
 }
 
 #[test]
 fn what_another_version_of_the_program_has_written_is_not_laid_aside_as_damaged() {
     let value = |source| StoreError::Value { name: "vote", source };
-    assert!(!value(SealError::Version { found: 9 }).is_damage());
-    assert!(value(SealError::Checksum).is_damage());
+    assert!(!value(ChecksummedError::Version { found: 9 }).is_damage());
+    assert!(value(ChecksummedError::Checksum).is_damage());
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use crate::directory::DirectoryError;
 use crate::incarnation::RaftId;
 use crate::log::OpenError;
 use crate::recovery::StartRefusal;
-use crate::state::ApplyError;
+use crate::state::EntryApplyError;
 use crate::store::StoreError;
 
 /// An error from recovering a cluster from a surviving replica. See [`super::recover_from_survivor`] for which errors can leave
@@ -27,7 +27,7 @@ pub enum RecoverError {
     Store(#[from] StoreError),
     /// The log does not continue from the snapshot, or uses an unsupported version.
     #[error("the log cannot be applied")]
-    Apply(#[from] ApplyError),
+    Apply(#[from] EntryApplyError),
     /// The replica was stopped in the middle of installing a snapshot.
     #[error("the log ends at entry {log} and the state at entry {state}: start this replica once, stop it, and ask again")]
     Halfway {

@@ -6,19 +6,19 @@ use bytes::Bytes;
 
 use super::RecoverError;
 use crate::admission;
-use crate::chain::{Chain, ChainIndex, Position};
-use crate::command::{Command, Envelope, Origin};
-use crate::entry::{Body, Entry};
+use crate::chain::{ChainIndex, EntryHash, Position};
+use crate::command::{Command, CommandEnvelope, ProposalId};
+use crate::entry::{EntryBody, LogEntry};
 use crate::incarnation::Incarnation;
 use crate::membership::{Member, MembershipRecord};
 use crate::raft::VoteRecord;
-use crate::state::State;
-use crate::store::{Database, Identity};
+use crate::state::ReplicatedState;
+use crate::store::{Database, StoreIdentity};
 
 /// A survivor's state with every log entry applied. This includes entries not known to be committed, because the lost quorum may
 /// have committed them.
-pub(super) struct Held {
-    pub(super) state: State,
+pub(super) struct SurvivorState {
+    pub(super) state: ReplicatedState,
     /// The latest membership.
     pub(super) membership: MembershipRecord,
     pub(super) last: Position,
@@ -26,19 +26,19 @@ pub(super) struct Held {
 }
 
 /// The identity, vote and entries to write so that the survivor's store belongs to the new cluster.
-pub(super) struct Begun {
-    pub(super) identity: Identity,
+pub(super) struct NewClusterStart {
+    pub(super) identity: StoreIdentity,
     pub(super) vote: VoteRecord,
     /// The new entries, each with the chain hash before it and after it.
-    pub(super) entries: Vec<(Entry, Chain, Chain)>,
-    pub(super) held: Held,
+    pub(super) entries: Vec<(LogEntry, EntryHash, EntryHash)>,
+    pub(super) held: SurvivorState,
 }
 
-impl Held {
+impl SurvivorState {
     /// Loads the state from a store whose log has been verified, and checks that the state ends at the same entry as the log.
     pub(super) fn read(database: &Database, index: &ChainIndex) -> Result<Self, RecoverError> {
         let held = Self::of(database)?;
-        let log = index.last_promised().map_or(0, |last| last.index);
+        let log = index.last_stored().map_or(0, |last| last.index);
         if log != held.last.index {
             return Err(RecoverError::Halfway { log, state: held.last.index });
         }
@@ -63,32 +63,32 @@ impl Held {
 
     /// Appends two entries in a new term. The first retires the old cluster and gives the survivor a new Raft id, and the second
     /// makes it the only member. `term` is the last term in which the store voted.
-    pub(super) fn begin_anew(
+    pub(super) fn start_new_cluster(
         mut self,
-        identity: &Identity,
+        identity: &StoreIdentity,
         cluster: [u8; 16],
         own: Member,
         term: u64,
-    ) -> Result<Begun, RecoverError> {
+    ) -> Result<NewClusterStart, RecoverError> {
         let term = term.max(self.last.term).saturating_add(1);
         let token = admission::new_token();
-        let origin = Origin { process: Incarnation { raft_id: identity.id, boot: 0 }, sequence: 0 };
+        let origin = ProposalId { process: Incarnation { raft_id: identity.id, boot: 0 }, sequence: 0 };
         let command = Command::Recover { retired: identity.cluster, replica: identity.name, token };
-        let recover = Body::Command(Bytes::from(Envelope { origin, command }.encode()));
+        let recover = EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode()));
         let mut entries = vec![self.append(term, recover)?];
         let id = self.state.roster().highest();
         let membership = MembershipRecord { configurations: vec![BTreeSet::from([id])], members: BTreeMap::from([(id, own)]) };
-        entries.push(self.append(term, Body::Membership(membership.clone()))?);
+        entries.push(self.append(term, EntryBody::Membership(membership.clone()))?);
         self.membership = membership;
-        let identity = Identity { cluster, name: identity.name, id, token: Some(token), enlisted: true };
+        let identity = StoreIdentity { cluster, name: identity.name, id, token: Some(token), enlisted: true };
         // Store the vote as if the survivor had been elected. It must still win an election when it starts (safety rule R1).
         let vote = VoteRecord { term, voted_for: id, committed: true };
-        Ok(Begun { identity, vote, entries, held: self })
+        Ok(NewClusterStart { identity, vote, entries, held: self })
     }
 
-    fn append(&mut self, term: u64, body: Body) -> Result<(Entry, Chain, Chain), RecoverError> {
+    fn append(&mut self, term: u64, body: EntryBody) -> Result<(LogEntry, EntryHash, EntryHash), RecoverError> {
         let before = self.last.chain;
-        let entry = Entry { term, index: self.last.index.saturating_add(1), body };
+        let entry = LogEntry { term, index: self.last.index.saturating_add(1), body };
         let chain = entry.chain_after(before);
         self.state.apply(&entry, None)?;
         self.last = Position { term, index: entry.index, chain };
@@ -104,18 +104,18 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::Reply;
+    use crate::command::StateMachineReply;
     use crate::fuzz::{member, membership};
     use crate::incarnation::RaftId;
     use crate::incarnation::tests::incarnation;
 
     const ATTESTER: Address = Address::repeat_byte(1);
-    const IDENTITY: Identity =
-        Identity { cluster: [1; 16], name: ReplicaId::new(3), id: RaftId::new(3), token: None, enlisted: true };
+    const IDENTITY: StoreIdentity =
+        StoreIdentity { cluster: [1; 16], name: ReplicaId::new(3), id: RaftId::new(3), token: None, enlisted: true };
 
-    fn body(command: Command) -> Body {
-        let origin = Origin { process: incarnation(1, 2), sequence: 3 };
-        Body::Command(Bytes::from(Envelope { origin, command }.encode()))
+    fn body(command: Command) -> EntryBody {
+        let origin = ProposalId { process: incarnation(1, 2), sequence: 3 };
+        EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode()))
     }
 
     fn claim((slot, root): (u64, u8)) -> Command {
@@ -125,24 +125,24 @@ mod tests {
     }
 
     /// Returns the state of replica 3 in a cluster of three, after applying these claims.
-    fn survivor(claims: &[(u64, u8)]) -> Held {
+    fn survivor(claims: &[(u64, u8)]) -> SurvivorState {
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
         let open = GuardCommand::Open { floor: Slot::new(5) };
         let set_up = [GuardCommand::Bind(binding), open].map(|command| body(Command::Guard(command)));
-        let bodies = [Body::Membership(membership(&[1, 2, 3]))].into_iter().chain(set_up);
-        let mut state = State::default();
+        let bodies = [EntryBody::Membership(membership(&[1, 2, 3]))].into_iter().chain(set_up);
+        let mut state = ReplicatedState::default();
         for (index, body) in (0..).zip(bodies.chain(claims.iter().map(|one| body(claim(*one))))) {
-            state.apply(&Entry { term: 2, index, body }, None).unwrap();
+            state.apply(&LogEntry { term: 2, index, body }, None).unwrap();
         }
         let (last, membership) = (state.applied().unwrap(), state.membership().membership.clone());
-        Held { state, membership, last, uncommitted: 0 }
+        SurvivorState { state, membership, last, uncommitted: 0 }
     }
 
     #[test]
     fn the_survivor_alone_is_a_member_under_an_id_that_was_never_used_and_the_log_goes_on() {
         let held = survivor(&[(7, 1)]);
         let (before, audit) = (held.last, held.state.audit().head());
-        let Begun { identity, vote, entries, held } = held.begin_anew(&IDENTITY, [9; 16], member(3), 6).unwrap();
+        let NewClusterStart { identity, vote, entries, held } = held.start_new_cluster(&IDENTITY, [9; 16], member(3), 6).unwrap();
         assert_eq!((identity.cluster, identity.name), ([9; 16], IDENTITY.name));
         assert!(identity.id > RaftId::new(3) && identity.enlisted);
         assert_eq!((vote.term, vote.voted_for), (7, identity.id), "later than any term that it voted in");
@@ -156,10 +156,13 @@ mod tests {
         assert_eq!(state.audit().head(), audit);
         for id in 1..=3 {
             let retired = state.roster().retirement(RaftId::new(id)).unwrap();
-            assert!(state.lineage().ended_by(retired.index), "{id} is of the retired cluster, its own old id as well");
+            assert!(
+                state.lineage().is_from_retired_cluster(retired.index),
+                "{id} is of the retired cluster, its own old id as well"
+            );
         }
         assert!(state.lineage().has_retired(&IDENTITY.cluster));
-        assert_eq!(State::decode(&state.encode()).unwrap(), *state);
+        assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), *state);
     }
 
     proptest! {
@@ -170,15 +173,15 @@ mod tests {
             held in prop::collection::vec((6u64..20, 1u8..4), 0..12),
             lost in prop::collection::vec((6u64..20, 1u8..4), 1..12),
         ) {
-            let begun = survivor(&held).begin_anew(&IDENTITY, [9; 16], member(3), 2).unwrap();
+            let begun = survivor(&held).start_new_cluster(&IDENTITY, [9; 16], member(3), 2).unwrap();
             let (mut state, mut index) = (begun.held.state, begun.held.last.index);
             let mut apply = |command| {
                 index += 1;
-                state.apply(&Entry { term: 9, index, body: body(command) }, None).unwrap().unwrap().reply
+                state.apply(&LogEntry { term: 9, index, body: body(command) }, None).unwrap().unwrap().reply
             };
             apply(Command::Close { slot: Slot::new(21), settles: vec![incarnation(begun.identity.id.get(), 77)] });
             for one in lost.into_iter().chain(held) {
-                let Reply::Guard(GuardReply::Verdicts(verdicts)) = apply(claim(one)) else { panic!("a claim has verdicts") };
+                let StateMachineReply::Guard(GuardReply::Verdicts(verdicts)) = apply(claim(one)) else { panic!("a claim has verdicts") };
                 prop_assert!(matches!(verdicts[..], [Verdict::Refused(Refusal::Closed { .. })]), "{verdicts:?}");
             }
         }

@@ -5,56 +5,62 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use ollin_link::{Lane, Outgoing, Route, Wire, WireError};
+use ollin_link::{Lane, Wire, WireError, WireRequest, WireRoute};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
-use super::frame::{Frame, Refused, Request, Response};
-use super::peers::Shared;
-use super::plausible;
-use crate::admission::Testimony;
-use crate::incarnation::{Incarnation, Label, RaftId};
+use super::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
+use super::peers::TransportState;
+use super::validation;
+use crate::admission::CertificateReport;
+use crate::checksummed;
+use crate::incarnation::{Incarnation, MemberLabel, RaftId};
 use crate::membership::Member;
-use crate::program::Program;
-use crate::recovery::{Memory, Said};
+use crate::recovery::{RecoveryStatus, SenderReport};
+use crate::release_info::ReleaseInfo;
 use crate::retired::Retired;
 use crate::runtime::timeout;
-use crate::sealed;
 use crate::store::RetiredMark;
 
 /// An error from a request to another replica.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CallError {
+pub(crate) enum TransportCallError {
     /// There is no connection, and none could be made.
     #[error("{callee} at {address} cannot be reached: {reason}")]
-    Unreachable { callee: Label, address: String, reason: String },
+    Unreachable { callee: MemberLabel, address: String, reason: String },
     /// No response arrived before the timeout.
     #[error("{callee} did not answer within {waited_ms} ms")]
-    Timeout { callee: Label, waited_ms: u128 },
+    Timeout { callee: MemberLabel, waited_ms: u128 },
     /// The connection broke, or the response was invalid.
     #[error("{callee} gave no usable answer: {reason}")]
-    Broken { callee: Label, reason: String },
+    Broken { callee: MemberLabel, reason: String },
     /// The request was refused by the other replica, or its response was refused here.
     #[error("{callee}: {refused}")]
-    Refused { callee: Label, refused: Refused },
+    Refused { callee: MemberLabel, refused: FrameRefusal },
 }
 
 /// The client with which a replica sends requests to all other replicas.
 #[derive(Clone)]
-pub(crate) struct Client {
-    shared: Shared,
+pub(crate) struct TransportClient {
+    shared: TransportState,
     wire: Arc<dyn Wire>,
     retired: RetiredMark,
 }
 
-impl Client {
-    pub(crate) fn new(shared: Shared, wire: Arc<dyn Wire>, retired: RetiredMark) -> Self {
+impl TransportClient {
+    pub(crate) fn new(shared: TransportState, wire: Arc<dyn Wire>, retired: RetiredMark) -> Self {
         Self { shared, wire, retired }
     }
 
     /// Sends a request to a member, reusing the lane's connection if it is open.
-    pub(crate) async fn call(&self, to: RaftId, lane: Lane, request: Request, wait: Duration) -> Result<Response, CallError> {
-        let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
+    pub(crate) async fn call(
+        &self,
+        to: RaftId,
+        lane: Lane,
+        request: FrameRequest,
+        wait: Duration,
+    ) -> Result<FrameResponse, TransportCallError> {
+        let timed_out = |_| TransportCallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
     }
 
@@ -64,44 +70,49 @@ impl Client {
         let member = self.shared.id(name).and_then(|id| self.shared.member(id));
         let Member { address, fingerprint, .. } =
             member.ok_or_else(|| WireError::Unreachable { reason: "not a member".to_owned() })?;
-        let outgoing = Outgoing { name, address, fingerprint, lane: Some(Lane::Link), route: Route::Envelope, frame };
+        let outgoing = WireRequest { name, address, fingerprint, lane: Some(Lane::Link), route: WireRoute::Envelope, frame };
         let late = |_| WireError::Broken { reason: format!("none within {} ms", wait.as_millis()) };
         timeout(wait, self.wire.carry(outgoing)).await.map_err(late)?
     }
 
     /// Sends `Hello` over a new connection to whichever process listens at a member's address.
-    pub(crate) async fn hello(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
-        self.ask_alone(to, Request::Hello, wait).await
+    pub(crate) async fn hello(&self, to: RaftId, wait: Duration) -> Result<Responder, TransportCallError> {
+        self.call_on_new_connection(to, FrameRequest::Hello, wait).await
     }
 
     /// Finds out which process listens at a member's address, in order to verify the sender of a received frame.
-    pub(super) async fn identify(&self, to: RaftId, wait: Duration) -> Result<Answered, CallError> {
-        self.ask_alone(to, Request::Identify, wait).await
+    pub(super) async fn identify(&self, to: RaftId, wait: Duration) -> Result<Responder, TransportCallError> {
+        self.call_on_new_connection(to, FrameRequest::Identify, wait).await
     }
 
     /// Returns the boot nonce of the process that presents `member`'s certificate at `member`'s address, even if it refuses the
     /// request. Nothing is recorded, because that address may differ from the membership's.
-    pub(crate) async fn occupant(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
-        let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, Request::Identify).encode());
-        let outgoing = Outgoing { name, address, fingerprint, lane: None, route: Route::Frame, frame };
-        let answer = Frame::<Response>::decode(&timeout(wait, self.wire.carry(outgoing)).await.ok()?.ok()?).ok()?;
+    pub(crate) async fn boot_nonce_at(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
+        let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, FrameRequest::Identify).encode());
+        let outgoing = WireRequest { name, address, fingerprint, lane: None, route: WireRoute::Frame, frame };
+        let answer = ReplicaFrame::<FrameResponse>::decode(&timeout(wait, self.wire.carry(outgoing)).await.ok()?.ok()?).ok()?;
         (answer.cluster == self.shared.me.cluster).then_some(answer.boot)
     }
 
-    async fn ask_alone(&self, to: RaftId, request: Request, wait: Duration) -> Result<Answered, CallError> {
-        let timed_out = |_| CallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
+    async fn call_on_new_connection(
+        &self,
+        to: RaftId,
+        request: FrameRequest,
+        wait: Duration,
+    ) -> Result<Responder, TransportCallError> {
+        let timed_out = |_| TransportCallError::Timeout { callee: self.shared.label(to), waited_ms: wait.as_millis() };
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
     }
 
     /// Exchanges binary version information with a process that has just responded to a `Hello`, and records the result.
-    pub(super) async fn exchange_programs(&self, process: Incarnation, own: Program, wait: Duration) {
+    pub(super) async fn exchange_programs(&self, process: Incarnation, own: ReleaseInfo, wait: Duration) {
         let contacts = &self.shared.contacts;
-        match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), Request::Program(own))).await {
-            Ok(Ok((Answered { boot, .. }, Response::Program(program)))) => {
+        match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), FrameRequest::Program(own))).await {
+            Ok(Ok((Responder { boot, .. }, FrameResponse::Program(program)))) => {
                 contacts.note_program(Incarnation { boot, ..process }, program)
             }
-            Ok(Err(CallError::Broken { .. })) if contacts.program(process).is_none() => {
-                contacts.note_program(process, Program::EARLY)
+            Ok(Err(TransportCallError::Broken { .. })) if contacts.program(process).is_none() => {
+                contacts.note_program(process, ReleaseInfo::EARLY)
             }
             Ok(_) | Err(_) => {}
         }
@@ -110,55 +121,66 @@ impl Client {
     /// Queries all other members for their applied membership, which may be later than the membership in the local log.
     pub(super) async fn learn_members(&self, wait: Duration) {
         let others = self.shared.members().into_iter().filter(|(id, _)| *id != self.shared.me.raft_id);
-        let asked = others.map(|(_, member)| async move { testimony(self.wire.as_ref(), &member, wait).await });
-        let own = |testimony: &Testimony| testimony.cluster == self.shared.me.cluster;
+        let asked = others.map(|(_, member)| async move { request_certificate_report(self.wire.as_ref(), &member, wait).await });
+        let own = |testimony: &CertificateReport| testimony.cluster == self.shared.me.cluster;
         for testimony in join_all(asked).await.into_iter().flatten().filter(own) {
-            self.shared.hear_members(testimony.set_by, testimony.members);
+            self.shared.record_reported_members(testimony.set_by, testimony.members);
         }
     }
 
-    async fn ask(&self, to: RaftId, lane: Option<Lane>, request: Request) -> Result<(Answered, Response), CallError> {
+    async fn ask(
+        &self,
+        to: RaftId,
+        lane: Option<Lane>,
+        request: FrameRequest,
+    ) -> Result<(Responder, FrameResponse), TransportCallError> {
         let callee = self.shared.label(to);
-        let unreachable = |address: String, reason: String| CallError::Unreachable { callee, address, reason };
-        let is_hello = matches!(request, Request::Hello);
+        let unreachable = |address: String, reason: String| TransportCallError::Unreachable { callee, address, reason };
+        let is_hello = matches!(request, FrameRequest::Hello);
         if let (Some(reason), false) = (self.shared.halt.reason(), is_hello) {
             return Err(unreachable(String::new(), format!("halted here: {reason}")));
         }
         let member = self.shared.member(to).ok_or_else(|| unreachable(String::new(), "not a member".to_owned()))?;
-        let route = if matches!(request, Request::Snapshot { .. }) { Route::Snapshot } else { Route::Frame };
+        let route = if matches!(request, FrameRequest::Snapshot { .. }) { WireRoute::Snapshot } else { WireRoute::Frame };
         let frame = self.shared.frame(to, request).encode();
         let address = member.address.clone();
         let name = member.name;
-        let outgoing = Outgoing { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
+        let outgoing = WireRequest { name, address: member.address, fingerprint: member.fingerprint, lane, route, frame };
         let answer = self.wire.carry(outgoing).await.map_err(|error| match error {
             WireError::Unreachable { reason } => unreachable(address, reason),
-            WireError::Broken { reason } => CallError::Broken { callee, reason },
+            WireError::Broken { reason } => TransportCallError::Broken { callee, reason },
         })?;
-        let broken = |reason: String| CallError::Broken { callee, reason };
-        let frame = Frame::<Response>::decode(&answer).map_err(|error| broken(error.to_string()))?;
-        plausible::response(&frame).map_err(|nonsense| broken(nonsense.to_string()))?;
+        let broken = |reason: String| TransportCallError::Broken { callee, reason };
+        let frame = ReplicaFrame::<FrameResponse>::decode(&answer).map_err(|error| broken(error.to_string()))?;
+        validation::response(&frame).map_err(|nonsense| broken(nonsense.to_string()))?;
         self.accept(to, name, frame)
     }
 
-    fn accept(&self, to: RaftId, name: ReplicaId, frame: Frame<Response>) -> Result<(Answered, Response), CallError> {
-        let (shared, callee) = (&self.shared, Label::Member(name));
+    fn accept(
+        &self,
+        to: RaftId,
+        name: ReplicaId,
+        frame: ReplicaFrame<FrameResponse>,
+    ) -> Result<(Responder, FrameResponse), TransportCallError> {
+        let (shared, callee) = (&self.shared, MemberLabel::Member(name));
         let sender = frame.sender();
         let is_theirs = (frame.cluster, frame.from, frame.to) == (shared.me.cluster, to, shared.me.raft_id);
         if is_theirs {
             // Ignore the demands of a halted or diverged replica. It can no longer learn that they were settled, and nothing
             // relies on its votes or acknowledgements.
-            let is_out = matches!(frame.body, Response::Refused(Refused::Halted { .. } | Refused::Diverged { .. }));
-            let said = frame.said();
-            let said = if is_out { Said { demands: &[], ..said } } else { said };
-            shared.note(&said).map_err(|refused| CallError::Refused { callee, refused })?;
+            let is_out =
+                matches!(frame.body, FrameResponse::Refused(FrameRefusal::Halted { .. } | FrameRefusal::Diverged { .. }));
+            let said = frame.sender_report();
+            let said = if is_out { SenderReport { demands: &[], ..said } } else { said };
+            shared.record_sender(&said).map_err(|refused| TransportCallError::Refused { callee, refused })?;
         }
-        if let Response::Refused(refused) = frame.body {
-            if let Refused::Retired { id, index, later } = refused
+        if let FrameResponse::Refused(refused) = frame.body {
+            if let FrameRefusal::Retired { id, index, later } = refused
                 && id == shared.me.raft_id
             {
                 shared.retire(index, later);
             }
-            if let Refused::RetiredCluster { by } = refused
+            if let FrameRefusal::RetiredCluster { by } = refused
                 && by == frame.cluster
                 && by != shared.me.cluster
                 && !planted(Fault::RetiredIgnored)
@@ -167,37 +189,37 @@ impl Client {
                 // membership records for it.
                 self.retired.set(Retired { cluster: shared.me.cluster, by, said_by: name }, &shared.halt);
             }
-            if let Refused::Superseded { id, boot } = refused
+            if let FrameRefusal::Superseded { id, boot } = refused
                 && (id, boot) == (shared.me.raft_id, shared.me.boot)
             {
-                shared.supersede(callee);
+                shared.halt_as_superseded(callee);
             }
-            if let Refused::Diverged { term, index } = refused
+            if let FrameRefusal::Diverged { term, index } = refused
                 && is_theirs
             {
-                shared.contradicted(sender, (term, index));
+                shared.on_divergence(sender, (term, index));
             }
-            return Err(CallError::Refused { callee, refused });
+            return Err(TransportCallError::Refused { callee, refused });
         }
         if !is_theirs {
             let reason = format!("the answer is from {} for {}", frame.from, frame.to);
-            return Err(CallError::Broken { callee, reason });
+            return Err(TransportCallError::Broken { callee, reason });
         }
         // The responder went back into recovery after it accepted the request, so its Raft response must not be counted.
         if frame.body.is_of_raft() && !frame.counts_for_raft() {
-            return Err(CallError::Broken { callee, reason: "it takes no part any more".to_owned() });
+            return Err(TransportCallError::Broken { callee, reason: "it takes no part any more".to_owned() });
         }
         if let Some(position) = &frame.last {
-            shared.compare(sender, position).map_err(|refused| CallError::Refused { callee, refused })?;
+            shared.compare(sender, position).map_err(|refused| TransportCallError::Refused { callee, refused })?;
         }
-        shared.hear_at_address(sender);
-        Ok((Answered { boot: frame.boot, has_log: frame.last.is_some(), memory: frame.memory }, frame.body))
+        shared.confirm_process(sender);
+        Ok((Responder { boot: frame.boot, has_log: frame.last.is_some(), memory: frame.memory }, frame.body))
     }
 }
 
 /// An error from requesting a certificate report from another replica.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoTestimony {
+pub(crate) enum CertificateReportError {
     /// No process with the member's certificate responded at its address.
     #[error("{reason}")]
     Silent { reason: String },
@@ -207,22 +229,26 @@ pub(crate) enum NoTestimony {
 }
 
 /// Requests a replica's report on this process's certificate. The caller needs neither a Raft id nor membership.
-pub(crate) async fn testimony(wire: &dyn Wire, member: &Member, wait: Duration) -> Result<Testimony, NoTestimony> {
+pub(crate) async fn request_certificate_report(
+    wire: &dyn Wire,
+    member: &Member,
+    wait: Duration,
+) -> Result<CertificateReport, CertificateReportError> {
     let Member { name, address, fingerprint, .. } = member.clone();
-    let (lane, route, frame) = (None, Route::Admission, Bytes::new());
-    let outgoing = Outgoing { name, address, fingerprint, lane, route, frame };
-    let late = |_| NoTestimony::Silent { reason: format!("no answer within {} ms", wait.as_millis()) };
+    let (lane, route, frame) = (None, WireRoute::Admission, Bytes::new());
+    let outgoing = WireRequest { name, address, fingerprint, lane, route, frame };
+    let late = |_| CertificateReportError::Silent { reason: format!("no answer within {} ms", wait.as_millis()) };
     let answer = timeout(wait, wire.carry(outgoing)).await.map_err(late)?.map_err(|error| match error {
-        WireError::Unreachable { reason } => NoTestimony::Silent { reason },
-        WireError::Broken { reason } => NoTestimony::Unreadable { reason },
+        WireError::Unreachable { reason } => CertificateReportError::Silent { reason },
+        WireError::Broken { reason } => CertificateReportError::Unreadable { reason },
     })?;
-    sealed::open(&answer).map_err(|error| NoTestimony::Unreadable { reason: error.to_string() })
+    checksummed::decode(&answer).map_err(|error| CertificateReportError::Unreadable { reason: error.to_string() })
 }
 
 /// Information about the process that responded to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answered {
+pub(crate) struct Responder {
     pub(crate) boot: u64,
     pub(crate) has_log: bool,
-    pub(crate) memory: Memory,
+    pub(crate) memory: RecoveryStatus,
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::incarnation::{Incarnation, RaftId};
-use crate::program::Program;
+use crate::release_info::ReleaseInfo;
 use crate::runtime;
 use crate::sample::Samples;
 
@@ -23,7 +23,7 @@ struct Contact {
     round_trips: Samples,
     /// The member's binary version, with the boot nonce of the process that reported it. The member's next process may run a
     /// different release.
-    program: Option<(u64, Program)>,
+    program: Option<(u64, ReleaseInfo)>,
 }
 
 impl Contacts {
@@ -44,7 +44,7 @@ impl Contacts {
         self.0.lock().entry(member).or_default().round_trips.add(took);
     }
 
-    pub(crate) fn note_program(&self, process: Incarnation, program: Program) {
+    pub(crate) fn note_program(&self, process: Incarnation, program: ReleaseInfo) {
         self.0.lock().entry(process.raft_id).or_default().program = Some((process.boot, program.printable()));
     }
 
@@ -58,7 +58,7 @@ impl Contacts {
         self.0.lock().get(&member)?.round_trips.median()
     }
 
-    pub(super) fn program(&self, process: Incarnation) -> Option<Program> {
+    pub(super) fn program(&self, process: Incarnation) -> Option<ReleaseInfo> {
         let (boot, program) = self.0.lock().get(&process.raft_id)?.program.clone()?;
         (boot == process.boot).then_some(program)
     }

@@ -8,18 +8,18 @@ use ollin_protocol::units::Slot;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::inline::Inline;
-use super::right::Right;
-use crate::chain::{Chain, Place, Position};
-use crate::entry::Entry;
+use super::inline::InlineMessage;
+use super::permission::Permission;
+use crate::chain::{EntryHash, Position, TermIndex};
+use crate::checksummed::{self, ChecksummedError};
+use crate::entry::LogEntry;
 use crate::incarnation::{Incarnation, RaftId};
-use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
-use crate::program::Program;
+use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberRefusal, MemberRequest};
 use crate::raft::VoteRecord;
-use crate::recovery::{Memory, Promise, Said, Seen};
-use crate::relayed::{Receipt, Relayed};
-use crate::rules::{Supported, UpgradeRefusal, Upgraded};
-use crate::sealed::{self, SealError};
+use crate::recovery::{DurableState, RecoveryStatus, RollCallResponse, SenderReport};
+use crate::relayed::{RelayReceipt, RelayedRequest};
+use crate::release_info::ReleaseInfo;
+use crate::rules::{SupportedRules, UpgradeRefusal, Upgraded};
 use crate::seen_signature::SeenSignature;
 
 /// The version of the frame format. Appending a request variant does not need a new version, because an older release refuses
@@ -29,7 +29,7 @@ pub const FRAME_VERSION: u8 = 10;
 /// A request or response, with the sender's identity and recovery state. A frame addressed to another cluster or replica is
 /// refused.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Frame<B> {
+pub(crate) struct ReplicaFrame<B> {
     pub(crate) cluster: [u8; 16],
     pub(crate) from: RaftId,
     pub(crate) to: RaftId,
@@ -38,13 +38,13 @@ pub(crate) struct Frame<B> {
     /// The sender's last log entry, with its chain hash (safety rule R2).
     pub(crate) last: Option<Position>,
     /// The sender's recovery status (safety rules R6, R7).
-    pub(crate) memory: Memory,
+    pub(crate) memory: RecoveryStatus,
     /// The open demands to close slots that the sender knows of, each identified by the doubtful process that made it.
     pub(crate) demands: Vec<Incarnation>,
     /// The latest slot that the sender knows to have begun, or 0 if `demands` is empty.
     pub(crate) begun: Slot,
     /// The sender's durable vote and last log entry.
-    pub(crate) promise: Promise,
+    pub(crate) promise: DurableState,
     pub(crate) body: B,
 }
 
@@ -57,18 +57,18 @@ pub(super) enum FrameError {
     )]
     Version { found: u8 },
     #[error(transparent)]
-    Body(#[from] SealError),
+    Body(#[from] ChecksummedError),
 }
 
 /// A request from one replica to another. The order of the variants is part of the wire format, so append new variants and never
 /// reorder them.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Request {
+pub(crate) enum FrameRequest {
     /// The sender checks that the receiver is reachable, and learns which process responds.
     Hello,
-    Append(AppendAsked),
-    Vote(VoteAsked),
-    PreVote(VoteAsked),
+    Append(AppendRequestBody),
+    Vote(VoteRequestBody),
+    PreVote(VoteRequestBody),
     /// The leader sends a snapshot. The encoded state includes its log position and membership.
     Snapshot {
         vote: VoteRecord,
@@ -77,14 +77,14 @@ pub(crate) enum Request {
     TransferLeader {
         vote: VoteRecord,
         to: RaftId,
-        last: Option<Place>,
+        last: Option<TermIndex>,
     },
     /// The receiver should hand leadership over to the sender. This is allowed only while the cluster is being created.
     Yield,
     /// The sender reports its fitness, and the receiver responds with its own report.
-    Report(Inline),
+    Report(InlineMessage),
     /// The sender forwards an operator's request about the receiver's leadership.
-    Ask(Inline),
+    Ask(InlineMessage),
     /// The sender is about to create the cluster and has checked that no replica has a log. The receiver should record its
     /// initial Raft id in its store.
     Found,
@@ -92,10 +92,10 @@ pub(crate) enum Request {
     Enlist {
         token: EnlistToken,
         /// The rules versions that the sender's binary supports.
-        rules: Supported,
+        rules: SupportedRules,
     },
     /// The receiver should change the membership, if it is the leader.
-    Members(MemberOrder),
+    Members(MemberRequest),
     /// A restarted process requests the receiver's log position and what the receiver knows about the sender's Raft id (safety
     /// rule R6).
     RollCall,
@@ -107,67 +107,67 @@ pub(crate) enum Request {
     /// The receiver should raise the rules version, if it is the leader.
     Upgrade,
     /// The receiver should execute a draft that the sender is about to claim (safety rule R17). This binds no duty.
-    Draft(Inline),
+    Draft(InlineMessage),
     /// The sender dials back to check which process listens at the receiver's address, after receiving a frame. The receiver
     /// responds at once without dialling back itself. Otherwise two replicas that have not verified each other would loop
     /// forever.
     Identify,
     /// The sender reports its binary version, and the receiver responds with its own.
-    Program(Program),
+    Program(ReleaseInfo),
     /// The sender relays an official node's request, which the receiver should carry out if it is the leader.
-    Relay(Relayed),
+    Relay(RelayedRequest),
 }
 
 /// A Raft append request with the entries that follow `prev`. Without entries it is a heartbeat.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct AppendAsked {
+pub(crate) struct AppendRequestBody {
     pub(crate) vote: VoteRecord,
-    pub(crate) prev: Option<Place>,
+    pub(crate) prev: Option<TermIndex>,
     /// The sender's chain hash at `prev`.
-    pub(crate) prev_chain: Option<Chain>,
-    pub(crate) entries: Vec<Entry>,
-    pub(crate) commit: Option<Place>,
+    pub(crate) prev_chain: Option<EntryHash>,
+    pub(crate) entries: Vec<LogEntry>,
+    pub(crate) commit: Option<TermIndex>,
     /// True if the previous append, which ends at `prev`, may still be in flight.
     pub(crate) follows: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct VoteAsked {
+pub(crate) struct VoteRequestBody {
     pub(crate) vote: VoteRecord,
-    pub(crate) last: Option<Place>,
+    pub(crate) last: Option<TermIndex>,
     pub(crate) transfer: bool,
 }
 
-/// A response from one replica to another replica's `Request`.
+/// A response from one replica to another replica's `FrameRequest`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Response {
+pub(crate) enum FrameResponse {
     Hello,
     Append(Appended),
     Vote {
         vote: VoteRecord,
         granted: bool,
-        last: Option<Place>,
+        last: Option<TermIndex>,
     },
     Snapshot {
         vote: VoteRecord,
     },
     TransferLeader(Result<(), TransferRefused>),
     Yield,
-    Refused(Refused),
-    Report(Inline),
-    Answer(Inline),
+    Refused(FrameRefusal),
+    Report(InlineMessage),
+    Answer(InlineMessage),
     Found,
     Enlist(Result<(), EnlistRefusal>),
     Members(Result<MemberChanged, MemberRefusal>),
-    RollCall(Seen),
+    RollCall(RollCallResponse),
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
-    Ready(Inline),
+    Ready(InlineMessage),
     /// The request may or may not have been carried out. The first release cannot decode this variant, and also treats the
     /// outcome as unknown.
     Unknown,
-    Program(Program),
-    Receipt(Receipt),
+    Program(ReleaseInfo),
+    Receipt(RelayReceipt),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -180,12 +180,12 @@ pub(crate) enum Appended {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum TransferRefused {
     VoteChanged { expected: VoteRecord, actual: VoteRecord },
-    LogNotFlushed { expected: Option<Place>, actual: Option<Place> },
+    LogNotFlushed { expected: Option<TermIndex>, actual: Option<TermIndex> },
 }
 
 /// The reason why a replica refused to serve a frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum Refused {
+pub(crate) enum FrameRefusal {
     /// The frame is addressed to another cluster.
     #[error("the frame is for another cluster")]
     Cluster,
@@ -237,7 +237,7 @@ pub(crate) enum Refused {
         /// The sender's member kind.
         kind: MemberKind,
         /// The permission that the request needs.
-        right: Right,
+        right: Permission,
     },
     /// The request is invalid, or cannot be served in the receiver's current state.
     #[error("the request was refused: {reason}")]
@@ -268,19 +268,19 @@ pub(crate) enum Refused {
     },
 }
 
-impl<B> Frame<B> {
+impl<B> ReplicaFrame<B> {
     pub(super) const fn sender(&self) -> Incarnation {
         Incarnation { raft_id: self.from, boot: self.boot }
     }
 
-    pub(super) fn said(&self) -> Said<'_> {
+    pub(super) fn sender_report(&self) -> SenderReport<'_> {
         let takes_part = self.takes_part();
         let (demands, begun) = (self.demands.as_slice(), self.begun);
-        Said { raft_id: self.from, boot: self.boot, takes_part, demands, begun, promise: &self.promise }
+        SenderReport { raft_id: self.from, boot: self.boot, takes_part, demands, begun, promise: &self.promise }
     }
 
     fn takes_part(&self) -> bool {
-        self.memory != Memory::Recovering
+        self.memory != RecoveryStatus::Recovering
     }
 
     /// Checks whether Raft may count the sender's votes, entries and responses. They do not count while the sender is recovering,
@@ -290,7 +290,7 @@ impl<B> Frame<B> {
     }
 }
 
-impl Response {
+impl FrameResponse {
     /// Returns true if this is a response to a Raft request.
     pub(super) fn is_of_raft(&self) -> bool {
         match self {
@@ -315,36 +315,36 @@ impl Response {
 
 /// Decodes a request frame and returns the sender's durable state. For a vote request, also returns the sender's vote for itself.
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) fn asked(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
-    let Frame { promise, body, .. } = Frame::<Request>::decode(frame).ok()?;
-    let vote = if let Request::Vote(VoteAsked { vote, .. }) = body { Some(vote) } else { None };
+pub(crate) fn inspect_request(frame: &[u8]) -> Option<(DurableState, Option<VoteRecord>)> {
+    let ReplicaFrame { promise, body, .. } = ReplicaFrame::<FrameRequest>::decode(frame).ok()?;
+    let vote = if let FrameRequest::Vote(VoteRequestBody { vote, .. }) = body { Some(vote) } else { None };
     Some((promise, vote))
 }
 
 /// Decodes a response frame and returns the sender's durable state. For a granted vote, also returns that vote.
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) fn answered(frame: &[u8]) -> Option<(Promise, Option<VoteRecord>)> {
-    let Frame { promise, body, .. } = Frame::<Response>::decode(frame).ok()?;
-    let vote = if let Response::Vote { vote, granted: true, .. } = body { Some(vote) } else { None };
+pub(crate) fn inspect_response(frame: &[u8]) -> Option<(DurableState, Option<VoteRecord>)> {
+    let ReplicaFrame { promise, body, .. } = ReplicaFrame::<FrameResponse>::decode(frame).ok()?;
+    let vote = if let FrameResponse::Vote { vote, granted: true, .. } = body { Some(vote) } else { None };
     Some((promise, vote))
 }
 
-impl<B: Serialize> Frame<B> {
+impl<B: Serialize> ReplicaFrame<B> {
     pub(super) fn encode(&self) -> Bytes {
         let mut bytes = vec![FRAME_VERSION];
-        bytes.extend_from_slice(&sealed::to_bytes(self));
+        bytes.extend_from_slice(&checksummed::to_bytes(self));
         bytes.into()
     }
 }
 
-impl<B: DeserializeOwned> Frame<B> {
+impl<B: DeserializeOwned> ReplicaFrame<B> {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let Some((&version, body)) = bytes.split_first() else {
-            return Err(SealError::Truncated { bytes: 0 }.into());
+            return Err(ChecksummedError::Truncated { bytes: 0 }.into());
         };
         if version != FRAME_VERSION {
             return Err(FrameError::Version { found: version });
         }
-        Ok(sealed::from_bytes(body)?)
+        Ok(checksummed::from_bytes(body)?)
     }
 }

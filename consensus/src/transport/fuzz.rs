@@ -5,89 +5,91 @@ use bytes::Bytes;
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use super::frame::{AppendAsked, Appended, Frame, Refused, Request, Response, TransferRefused, VoteAsked};
-use super::inline::Inline;
-use super::plausible;
-use super::right::Right;
-use super::server::announced;
-use crate::admission::{Standing, Testimony};
-use crate::chain::{Chain, Position};
-use crate::entry::Entry;
+use super::frame::{
+    AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame, TransferRefused, VoteRequestBody,
+};
+use super::inline::InlineMessage;
+use super::permission::Permission;
+use super::server::decode_snapshot;
+use super::validation;
+use crate::admission::{CertificateReport, CertificateStatus};
+use crate::chain::{EntryHash, Position};
+use crate::checksummed;
+use crate::entry::LogEntry;
 use crate::fuzz::{check_sealed, log, members, state_after, stored_membership};
 use crate::holder::HoldRefusal;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
-use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberOrder, MemberRefusal};
-use crate::program::Program;
+use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberRefusal, MemberRequest};
 use crate::raft::VoteRecord;
-use crate::recovery::{Memory, Promise, Seen, Succession, Successions};
-use crate::relayed::{Receipt, Relayed};
-use crate::rules::{RulesVersion, Supported, UpgradeRefusal};
-use crate::sealed;
+use crate::recovery::{DurableState, MemberBootHistories, MemberBootHistory, RecoveryStatus, RollCallResponse};
+use crate::relayed::{RelayReceipt, RelayedRequest};
+use crate::release_info::ReleaseInfo;
+use crate::rules::{RulesVersion, SupportedRules, UpgradeRefusal};
 use crate::state::drop_in::tests::hold;
 
 const VOTE: VoteRecord = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
 
 fn position() -> Position {
-    Position { term: 3, index: 9, chain: Chain::from_bytes([8; 32]) }
+    Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) }
 }
 
-fn frame<B>(body: B) -> Frame<B> {
-    Frame {
+fn frame<B>(body: B) -> ReplicaFrame<B> {
+    ReplicaFrame {
         cluster: [7; 16],
         from: RaftId::new(1),
         to: RaftId::new(2),
         boot: u64::MAX,
         last: Some(position()),
-        memory: Memory::Doubtful,
+        memory: RecoveryStatus::Doubtful,
         demands: vec![incarnation(1, 11)],
         begun: Slot::new(40),
-        promise: Promise { vote: Some(VOTE), last: Some(position()) },
+        promise: DurableState { vote: Some(VOTE), last: Some(position()) },
         body,
     }
 }
 
 /// Returns a sample request of nearly every kind.
-pub(super) fn requests() -> Vec<Request> {
+pub(super) fn requests() -> Vec<FrameRequest> {
     let log = log();
-    let asked = || VoteAsked { vote: VOTE, last: Some((3, 9)), transfer: true };
-    let add = MemberOrder::Add {
+    let asked = || VoteRequestBody { vote: VOTE, last: Some((3, 9)), transfer: true };
+    let add = MemberRequest::Add {
         replica: ReplicaId::new(4),
         address: "127.0.0.1:4".to_owned(),
         fingerprint: [4; 32],
         kind: MemberKind::Witness,
     };
     vec![
-        Request::Hello,
-        Request::Append(AppendAsked {
+        FrameRequest::Hello,
+        FrameRequest::Append(AppendRequestBody {
             vote: VOTE,
             prev: Some((1, 0)),
-            prev_chain: Some(Chain::from_bytes([2; 32])),
+            prev_chain: Some(EntryHash::from_bytes([2; 32])),
             entries: log[1..].to_vec(),
             commit: Some((1, 3)),
             follows: true,
         }),
-        Request::Vote(asked()),
-        Request::PreVote(asked()),
-        Request::Snapshot { vote: VOTE, state: Bytes::from(state_after(&log).encode()) },
-        Request::TransferLeader { vote: VOTE, to: RaftId::new(3), last: Some((3, 9)) },
-        Request::Yield,
-        Request::Report(Inline::of(&[1, 0, 9]).unwrap()),
-        Request::Ask(Inline::of(&[1, 0, 9]).unwrap()),
-        Request::Found,
-        Request::Enlist { token: EnlistToken::new([5; 16]), rules: Supported::BUILD },
-        Request::Upgrade,
-        Request::Members(add),
-        Request::Members(MemberOrder::Replace { old: ReplicaId::new(1), new: ReplicaId::new(4) }),
-        Request::RollCall,
-        Request::Program(Program::own(Supported::BUILD)),
-        Request::TakePart,
-        Request::Relay(Relayed::Hold(hold(9, 1, "a"))),
-        Request::Draft(Inline::of(&[1, 0, 9]).unwrap()),
+        FrameRequest::Vote(asked()),
+        FrameRequest::PreVote(asked()),
+        FrameRequest::Snapshot { vote: VOTE, state: Bytes::from(state_after(&log).encode()) },
+        FrameRequest::TransferLeader { vote: VOTE, to: RaftId::new(3), last: Some((3, 9)) },
+        FrameRequest::Yield,
+        FrameRequest::Report(InlineMessage::of(&[1, 0, 9]).unwrap()),
+        FrameRequest::Ask(InlineMessage::of(&[1, 0, 9]).unwrap()),
+        FrameRequest::Found,
+        FrameRequest::Enlist { token: EnlistToken::new([5; 16]), rules: SupportedRules::BUILD },
+        FrameRequest::Upgrade,
+        FrameRequest::Members(add),
+        FrameRequest::Members(MemberRequest::Replace { old: ReplicaId::new(1), new: ReplicaId::new(4) }),
+        FrameRequest::RollCall,
+        FrameRequest::Program(ReleaseInfo::own(SupportedRules::BUILD)),
+        FrameRequest::TakePart,
+        FrameRequest::Relay(RelayedRequest::Hold(hold(9, 1, "a"))),
+        FrameRequest::Draft(InlineMessage::of(&[1, 0, 9]).unwrap()),
     ]
 }
 
-fn responses() -> Vec<Response> {
+fn responses() -> Vec<FrameResponse> {
     let changed = MemberChanged {
         replica: ReplicaId::new(4),
         raft_id: RaftId::new(57),
@@ -97,58 +99,58 @@ fn responses() -> Vec<Response> {
         warnings: vec![],
     };
     vec![
-        Response::Hello,
-        Response::Receipt(Receipt { applied: position(), refusal: Some(HoldRefusal::Held) }),
-        Response::Append(Appended::Conflict),
-        Response::Append(Appended::HigherVote(VOTE)),
-        Response::Vote { vote: VOTE, granted: true, last: Some((3, 9)) },
-        Response::Snapshot { vote: VOTE },
-        Response::TransferLeader(Err(TransferRefused::LogNotFlushed { expected: Some((1, 2)), actual: None })),
-        Response::Refused(Refused::Duplicate { raft_id: RaftId::new(1), address: "127.0.0.1:1".to_owned() }),
-        Response::Refused(Refused::Retired { id: RaftId::new(1), index: 5, later: Some(RaftId::new(7)) }),
-        Response::Refused(Refused::Halted { reason: "rolled back".to_owned(), has_id: true }),
-        Response::Refused(Refused::RetiredCluster { by: [9; 16] }),
-        Response::Refused(Refused::NotPermitted { kind: MemberKind::Witness, right: Right::Order }),
-        Response::Report(Inline::of(&[1, 0, 9]).unwrap()),
-        Response::Answer(Inline::of(&[1, 0, 9]).unwrap()),
-        Response::Enlist(Err(EnlistRefusal::NotReserved { id: RaftId::new(9) })),
-        Response::Upgrade(Err(UpgradeRefusal::Unsupported {
+        FrameResponse::Hello,
+        FrameResponse::Receipt(RelayReceipt { applied: position(), refusal: Some(HoldRefusal::Held) }),
+        FrameResponse::Append(Appended::Conflict),
+        FrameResponse::Append(Appended::HigherVote(VOTE)),
+        FrameResponse::Vote { vote: VOTE, granted: true, last: Some((3, 9)) },
+        FrameResponse::Snapshot { vote: VOTE },
+        FrameResponse::TransferLeader(Err(TransferRefused::LogNotFlushed { expected: Some((1, 2)), actual: None })),
+        FrameResponse::Refused(FrameRefusal::Duplicate { raft_id: RaftId::new(1), address: "127.0.0.1:1".to_owned() }),
+        FrameResponse::Refused(FrameRefusal::Retired { id: RaftId::new(1), index: 5, later: Some(RaftId::new(7)) }),
+        FrameResponse::Refused(FrameRefusal::Halted { reason: "rolled back".to_owned(), has_id: true }),
+        FrameResponse::Refused(FrameRefusal::RetiredCluster { by: [9; 16] }),
+        FrameResponse::Refused(FrameRefusal::NotPermitted { kind: MemberKind::Witness, right: Permission::Order }),
+        FrameResponse::Report(InlineMessage::of(&[1, 0, 9]).unwrap()),
+        FrameResponse::Answer(InlineMessage::of(&[1, 0, 9]).unwrap()),
+        FrameResponse::Enlist(Err(EnlistRefusal::NotReserved { id: RaftId::new(9) })),
+        FrameResponse::Upgrade(Err(UpgradeRefusal::Unsupported {
             version: RulesVersion::NEXT,
-            lacking: vec![(ReplicaId::new(2), Supported::RELEASED)],
+            lacking: vec![(ReplicaId::new(2), SupportedRules::RELEASED)],
         })),
-        Response::Members(Ok(changed)),
-        Response::Members(Err(MemberRefusal::Leads { replica: ReplicaId::new(1) })),
-        Response::RollCall(Seen {
+        FrameResponse::Members(Ok(changed)),
+        FrameResponse::Members(Err(MemberRefusal::Leads { replica: ReplicaId::new(1) })),
+        FrameResponse::RollCall(RollCallResponse {
             boot: 5,
-            successions: Successions::from([(RaftId::new(2), Succession::default())]),
-            memory: Memory::Whole,
-            promise: Promise { vote: Some(VOTE), last: Some(position()) },
+            successions: MemberBootHistories::from([(RaftId::new(2), MemberBootHistory::default())]),
+            memory: RecoveryStatus::Whole,
+            promise: DurableState { vote: Some(VOTE), last: Some(position()) },
             heard_of_you: None,
             membership: stored_membership(),
         }),
-        Response::Ready(Inline::of(&[1, 0, 9]).unwrap()),
+        FrameResponse::Ready(InlineMessage::of(&[1, 0, 9]).unwrap()),
     ]
 }
 
 #[test]
 fn requests_that_are_accepted_are_read_as_they_are_written_and_nothing_in_them_panics() {
     Fuzz::new("request").seeds(requests().into_iter().map(|request| frame(request).encode().to_vec())).run(|bytes| {
-        let Ok(frame) = Frame::<Request>::decode(bytes) else { return };
+        let Ok(frame) = ReplicaFrame::<FrameRequest>::decode(bytes) else { return };
         let written = frame.encode();
-        assert_eq!(Frame::<Request>::decode(&written).unwrap().encode(), written);
-        let plausible = plausible::request(&frame).is_ok();
-        if let Request::Append(AppendAsked { vote, prev, entries, .. }) = frame.body {
+        assert_eq!(ReplicaFrame::<FrameRequest>::decode(&written).unwrap().encode(), written);
+        let plausible = validation::request(&frame).is_ok();
+        if let FrameRequest::Append(AppendRequestBody { vote, prev, entries, .. }) = frame.body {
             let _ = vote.into_raft();
             let first = prev.map_or(0, |(_, index)| index.saturating_add(1));
             let follow = (first..).zip(&entries).all(|(index, entry)| entry.index == index && entry.term <= vote.term);
             assert!(!plausible || follow);
             for entry in entries {
-                let chain = entry.chain_after(Chain::default());
+                let chain = entry.chain_after(EntryHash::default());
                 let Ok(raft) = entry.into_raft() else { continue };
-                assert_eq!(Entry::from(&raft).chain_after(Chain::default()), chain);
+                assert_eq!(LogEntry::from(&raft).chain_after(EntryHash::default()), chain);
             }
-        } else if let Request::Snapshot { state, .. } = frame.body {
-            drop(announced(state));
+        } else if let FrameRequest::Snapshot { state, .. } = frame.body {
+            drop(decode_snapshot(state));
         }
     });
 }
@@ -156,14 +158,14 @@ fn requests_that_are_accepted_are_read_as_they_are_written_and_nothing_in_them_p
 #[test]
 fn answers_that_are_accepted_are_read_as_they_are_written() {
     Fuzz::new("response").seeds(responses().into_iter().map(|response| frame(response).encode().to_vec())).run(|bytes| {
-        let Ok(frame) = Frame::<Response>::decode(bytes) else { return };
+        let Ok(frame) = ReplicaFrame::<FrameResponse>::decode(bytes) else { return };
         let written = frame.encode();
-        assert_eq!(Frame::<Response>::decode(&written).unwrap().encode(), written);
-        let _ = plausible::response(&frame);
-        if let Response::Refused(refused) = &frame.body {
+        assert_eq!(ReplicaFrame::<FrameResponse>::decode(&written).unwrap().encode(), written);
+        let _ = validation::response(&frame);
+        if let FrameResponse::Refused(refused) = &frame.body {
             assert!(!refused.to_string().is_empty());
         }
-        if let Response::RollCall(seen) = frame.body {
+        if let FrameResponse::RollCall(seen) = frame.body {
             let _ = seen.membership.into_raft();
         }
     });
@@ -172,12 +174,18 @@ fn answers_that_are_accepted_are_read_as_they_are_written() {
 #[test]
 fn testimonies_that_are_accepted_are_read_as_they_are_written() {
     let standings = [
-        Standing::Stranger,
-        Standing::Member { id: RaftId::new(1), open: true },
-        Standing::Retired { id: RaftId::new(2), index: 9 },
+        CertificateStatus::Stranger,
+        CertificateStatus::Member { id: RaftId::new(1), open: true },
+        CertificateStatus::Retired { id: RaftId::new(2), index: 9 },
     ];
     let seeds = standings.map(|standing| {
-        sealed::to_bytes(&Testimony { cluster: [7; 16], has_log: true, standing, members: members(), set_by: Some((1, 1)) })
+        checksummed::to_bytes(&CertificateReport {
+            cluster: [7; 16],
+            has_log: true,
+            standing,
+            members: members(),
+            set_by: Some((1, 1)),
+        })
     });
-    Fuzz::new("testimony").seeds(seeds).run(check_sealed::<Testimony>);
+    Fuzz::new("testimony").seeds(seeds).run(check_sealed::<CertificateReport>);
 }

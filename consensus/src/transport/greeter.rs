@@ -10,18 +10,18 @@ use futures::future::join_all;
 use ollin_link::Lane;
 use tokio_util::sync::CancellationToken;
 
-use super::client::{CallError, Client};
-use super::frame::Request;
-use super::peers::Shared;
+use super::client::{TransportCallError, TransportClient};
+use super::frame::FrameRequest;
+use super::peers::TransportState;
 use crate::incarnation::RaftId;
 use crate::runtime;
 
-const INTERVAL: Duration = Duration::from_secs(1);
-const WAIT: Duration = Duration::from_millis(500);
+const HELLO_INTERVAL: Duration = Duration::from_secs(1);
+const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Sends `Hello` to all other members at a fixed interval, until `stop` is cancelled or this replica halts. The other replicas
 /// then see a halted replica as silent.
-pub(crate) async fn greet(client: Client, shared: Shared, stop: CancellationToken) {
+pub(crate) async fn greet(client: TransportClient, shared: TransportState, stop: CancellationToken) {
     let own = shared.me.raft_id;
     let mut connected = BTreeSet::new();
     while !shared.halt.is_halted() {
@@ -29,32 +29,32 @@ pub(crate) async fn greet(client: Client, shared: Shared, stop: CancellationToke
         let greeted = others.map(|id| greet_one(&client, &shared, id, connected.contains(&id)));
         connected = join_all(greeted).await.into_iter().flatten().collect();
         if shared.take_stranger() {
-            client.learn_members(WAIT).await;
+            client.learn_members(HELLO_TIMEOUT).await;
         }
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = runtime::sleep(INTERVAL) => {}
+            () = runtime::sleep(HELLO_INTERVAL) => {}
         }
     }
 }
 
 /// Sends `Hello` to one member and returns its id if it responds. The round-trip time is recorded only for an existing
 /// connection, because a handshake takes three round trips.
-async fn greet_one(client: &Client, shared: &Shared, id: RaftId, was_connected: bool) -> Option<RaftId> {
+async fn greet_one(client: &TransportClient, shared: &TransportState, id: RaftId, was_connected: bool) -> Option<RaftId> {
     let hello = |lane| async move {
         let started = runtime::now();
-        client.call(id, lane, Request::Hello, WAIT).await?;
+        client.call(id, lane, FrameRequest::Hello, HELLO_TIMEOUT).await?;
         if was_connected {
             shared.contacts.note_round_trip(id, runtime::elapsed(started));
         }
-        Ok::<_, CallError>(())
+        Ok::<_, TransportCallError>(())
     };
     let (replication, heartbeat) = futures::join!(hello(Lane::Replication), hello(Lane::Heartbeat));
     if let Err(error) = heartbeat.or(replication) {
         // Warn about an invalid response even if the member was not connected before, because that problem will not go away by
         // itself.
-        if was_connected || matches!(error, CallError::Broken { .. }) {
+        if was_connected || matches!(error, TransportCallError::Broken { .. }) {
             tracing::warn!(%error, "a member does not answer a greeting");
         }
         return None;
@@ -62,7 +62,7 @@ async fn greet_one(client: &Client, shared: &Shared, id: RaftId, was_connected: 
     // A broken connection looks the same as an early release that cannot report its version, so query again while the version is
     // unknown.
     if shared.program(id).is_none_or(|program| program.version.is_none()) {
-        client.exchange_programs(shared.process(id)?, shared.program(shared.me.raft_id)?, WAIT).await;
+        client.exchange_programs(shared.process(id)?, shared.program(shared.me.raft_id)?, HELLO_TIMEOUT).await;
     }
     Some(id)
 }

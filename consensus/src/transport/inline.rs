@@ -18,9 +18,9 @@ const VERSION: u8 = 1;
 /// A version 1 service message embedded in a frame. It has neither a version byte nor a length prefix, and extends to the end of
 /// the frame.
 #[derive(Debug)]
-pub(crate) struct Inline(Vec<u8>);
+pub(crate) struct InlineMessage(Vec<u8>);
 
-impl Inline {
+impl InlineMessage {
     /// Strips the version byte from a service message. Returns `None` unless the version is 1.
     pub(super) fn of(message: &[u8]) -> Option<Self> {
         message.strip_prefix(&[VERSION]).map(|body| Self(body.to_vec()))
@@ -31,7 +31,7 @@ impl Inline {
     }
 }
 
-impl Serialize for Inline {
+impl Serialize for InlineMessage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut bytes = serializer.serialize_tuple(self.0.len())?;
         self.0.iter().try_for_each(|byte| bytes.serialize_element(byte))?;
@@ -39,42 +39,43 @@ impl Serialize for Inline {
     }
 }
 
-impl<'de> Deserialize<'de> for Inline {
+impl<'de> Deserialize<'de> for InlineMessage {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(usize::MAX, Rest)
+        deserializer.deserialize_tuple(usize::MAX, RemainingBytesVisitor)
     }
 }
 
-struct Rest;
+struct RemainingBytesVisitor;
 
-impl<'de> Visitor<'de> for Rest {
-    type Value = Inline;
+impl<'de> Visitor<'de> for RemainingBytesVisitor {
+    type Value = InlineMessage;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the rest of a frame")
     }
 
     /// Reads all remaining bytes. Reading a byte fails only at the end of the frame, so an error ends the sequence.
-    fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<Inline, A::Error> {
-        Ok(Inline(std::iter::from_fn(|| bytes.next_element::<u8>().ok().flatten()).collect()))
+    fn visit_seq<A: SeqAccess<'de>>(self, mut bytes: A) -> Result<InlineMessage, A::Error> {
+        Ok(InlineMessage(std::iter::from_fn(|| bytes.next_element::<u8>().ok().flatten()).collect()))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::frame::{Request, Response};
+    use super::super::frame::{FrameRequest, FrameResponse};
     use super::*;
-    use crate::sealed::{from_bytes, to_bytes};
+    use crate::checksummed::{from_bytes, to_bytes};
 
     #[test]
     fn the_first_versions_stand_where_the_first_release_reads_them() {
-        let inline = || Inline::of(&[VERSION, 0, 200]).unwrap();
-        let asked = [Request::Report, Request::Ask, Request::Draft].map(|request| to_bytes(&request(inline())));
+        let inline = || InlineMessage::of(&[VERSION, 0, 200]).unwrap();
+        let asked = [FrameRequest::Report, FrameRequest::Ask, FrameRequest::Draft].map(|request| to_bytes(&request(inline())));
         assert_eq!(asked, [[7, 0, 200], [8, 0, 200], [16, 0, 200]]);
-        let answered = [Response::Report, Response::Answer, Response::Ready].map(|response| to_bytes(&response(inline())));
+        let answered =
+            [FrameResponse::Report, FrameResponse::Answer, FrameResponse::Ready].map(|response| to_bytes(&response(inline())));
         assert_eq!(answered, [[7, 0, 200], [8, 0, 200], [15, 0, 200]]);
-        let Ok(Request::Draft(read)) = from_bytes(&asked[2]) else { panic!("no draft") };
+        let Ok(FrameRequest::Draft(read)) = from_bytes(&asked[2]) else { panic!("no draft") };
         assert_eq!(read.message(), [VERSION, 0, 200][..]);
-        assert!(Inline::of(&[VERSION + 1, 0]).is_none());
+        assert!(InlineMessage::of(&[VERSION + 1, 0]).is_none());
     }
 }

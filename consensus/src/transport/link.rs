@@ -4,24 +4,24 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ollin_link::{Envelope, Lane, MemberKind, Service, WireError};
+use ollin_link::{Lane, MemberKind, Service, ServiceEnvelope, WireError};
 use ollin_protocol::units::ReplicaId;
 
-use super::client::{CallError, Client};
-use super::frame::{Refused, Request, Response};
-use super::inline::{ASKS, DRAFTS, Inline, REPORTS};
-use super::peers::Shared;
+use super::client::{TransportCallError, TransportClient};
+use super::frame::{FrameRefusal, FrameRequest, FrameResponse};
+use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
+use super::peers::TransportState;
 
-/// The time without contact after which a replica is left out of `Link::replicas`, because a request to it would probably time
+/// The time without contact after which a replica is left out of `ServiceLink::replicas`, because a request to it would probably time
 /// out.
-const SILENT: Duration = Duration::from_secs(3);
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A handle with which one service sends requests to the same service on other replicas.
 #[derive(Clone)]
-pub struct Link {
+pub struct ServiceLink {
     pub(crate) service: Service,
-    pub(crate) shared: Shared,
-    pub(crate) client: Client,
+    pub(crate) shared: TransportState,
+    pub(crate) client: TransportClient,
 }
 
 /// An error from sending a service message to another replica.
@@ -42,13 +42,13 @@ pub enum LinkError {
     Unknown { reason: String },
 }
 
-impl Link {
+impl ServiceLink {
     /// Returns the other full members with which this replica has had contact in the last three seconds.
     pub fn replicas(&self) -> Vec<ReplicaId> {
         let others = self.shared.members().into_iter().filter(|(_, member)| member.name != self.shared.me.name);
         others
             .filter(|(id, member)| {
-                member.kind == MemberKind::Full && self.shared.last_heard(*id).is_some_and(|ago| ago <= SILENT)
+                member.kind == MemberKind::Full && self.shared.last_heard(*id).is_some_and(|ago| ago <= CONTACT_TIMEOUT)
             })
             .map(|(_, member)| member.name)
             .collect()
@@ -61,7 +61,7 @@ impl Link {
     pub async fn ask(&self, replica: ReplicaId, message: &[u8], wait: Duration) -> Result<Bytes, LinkError> {
         let Some(request) = self.in_frame(message) else {
             let (cluster, message) = (self.shared.me.cluster, Bytes::copy_from_slice(message));
-            let envelope = Envelope { cluster, service: self.service.number, message };
+            let envelope = ServiceEnvelope { cluster, service: self.service.number, message };
             return Ok(self.client.send_envelope(replica, envelope.encode(), wait).await?);
         };
         let id = self
@@ -69,21 +69,21 @@ impl Link {
             .id(replica)
             .ok_or_else(|| LinkError::Unreachable { reason: "no member has this replica id".to_owned() })?;
         match (self.service.number, self.client.call(id, Lane::Heartbeat, request, wait).await?) {
-            (REPORTS, Response::Report(answer)) | (ASKS, Response::Answer(answer)) | (DRAFTS, Response::Ready(answer)) => {
-                Ok(answer.message())
-            }
+            (REPORTS, FrameResponse::Report(answer))
+            | (ASKS, FrameResponse::Answer(answer))
+            | (DRAFTS, FrameResponse::Ready(answer)) => Ok(answer.message()),
             _ => Err(LinkError::Unknown { reason: "an answer of another kind".to_owned() }),
         }
     }
 
-    fn in_frame(&self, message: &[u8]) -> Option<Request> {
+    fn in_frame(&self, message: &[u8]) -> Option<FrameRequest> {
         let request = match self.service.number {
-            REPORTS => Request::Report,
-            ASKS => Request::Ask,
-            DRAFTS => Request::Draft,
+            REPORTS => FrameRequest::Report,
+            ASKS => FrameRequest::Ask,
+            DRAFTS => FrameRequest::Draft,
             _ => return None,
         };
-        Inline::of(message).map(request)
+        InlineMessage::of(message).map(request)
     }
 }
 
@@ -96,13 +96,17 @@ impl From<WireError> for LinkError {
     }
 }
 
-impl From<CallError> for LinkError {
-    fn from(error: CallError) -> Self {
+impl From<TransportCallError> for LinkError {
+    fn from(error: TransportCallError) -> Self {
         match error {
-            CallError::Refused { refused: Refused::NotServing { .. } | Refused::Halted { .. }, .. } => Self::NotServing,
-            CallError::Refused { refused: Refused::NotPermitted { .. }, .. } => Self::NotPermitted,
-            CallError::Refused { .. } | CallError::Unreachable { .. } => Self::Unreachable { reason: error.to_string() },
-            CallError::Timeout { .. } | CallError::Broken { .. } => Self::Unknown { reason: error.to_string() },
+            TransportCallError::Refused { refused: FrameRefusal::NotServing { .. } | FrameRefusal::Halted { .. }, .. } => {
+                Self::NotServing
+            }
+            TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. } => Self::NotPermitted,
+            TransportCallError::Refused { .. } | TransportCallError::Unreachable { .. } => {
+                Self::Unreachable { reason: error.to_string() }
+            }
+            TransportCallError::Timeout { .. } | TransportCallError::Broken { .. } => Self::Unknown { reason: error.to_string() },
         }
     }
 }

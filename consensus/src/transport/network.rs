@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, Stream, StreamExt};
-use ollin_link::{Lane, way_time};
+use ollin_link::{Lane, transfer_timeout};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -20,109 +20,111 @@ use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::client::{CallError, Client};
-use super::frame::{AppendAsked, Appended, Refused, Request, Response, TransferRefused, VoteAsked};
-use super::peers::Shared;
-use crate::chain::Place;
-use crate::entry::Entry;
+use super::client::{TransportCallError, TransportClient};
+use super::frame::{AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, TransferRefused, VoteRequestBody};
+use super::peers::TransportState;
+use crate::chain::TermIndex;
+use crate::entry::LogEntry;
 use crate::incarnation::RaftId;
 use crate::membership::Member;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 use crate::runtime::{sleep, timeout};
 
 /// The delay before retrying an unreachable replica.
-const BACKOFF: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The timeout for the `Hello` that precedes a snapshot, and also the delay after a failed snapshot transfer.
-const GREETING: Duration = Duration::from_millis(500);
+const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum number of appends in flight to one replica. With only one, a claim would queue behind the commit notification for
 /// the previous claim and take two round trips.
-const APPENDS_UNDER_WAY: usize = 16;
+const MAX_APPENDS_IN_FLIGHT: usize = 16;
 
 /// The longest time that the next append waits for the response to an append with entries. On a fast network, this lets the
 /// entries of many callers be batched into one append.
-const GATHERING: Duration = Duration::from_millis(1);
+const BATCHING_DELAY: Duration = Duration::from_millis(1);
 
 /// The number of unacknowledged entry bytes above which the next append waits for responses, however long they take. Otherwise
 /// every append to a replica catching up over a slow connection would arrive too late.
-const BYTES_UNDER_WAY: usize = 64 << 10;
+const MAX_BYTES_IN_FLIGHT: usize = 64 << 10;
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
-type Answer<T> = Result<T, RPCError<Raft>>;
+type RpcOutcome<T> = Result<T, RPCError<Raft>>;
 /// A stream of responses to pipelined appends.
-type Appending<'s> = BoxStream<'s, Answer<StreamAppendResult<Raft>>>;
+type AppendResponses<'s> = BoxStream<'s, RpcOutcome<StreamAppendResult<Raft>>>;
 
 /// The Raft ids of the replicas whose last response reported that they are halted or have a diverged log.
 type Halted = Arc<Mutex<BTreeSet<RaftId>>>;
 
 /// The factory with which openraft creates a client for each other replica.
-pub(crate) struct Network {
-    client: Client,
-    shared: Shared,
+pub(crate) struct RaftClientFactory {
+    client: TransportClient,
+    shared: TransportState,
     halted: Halted,
 }
 
 /// The openraft client for one other replica on one lane (replication, heartbeats or snapshots).
-pub(crate) struct Peer {
-    client: Client,
-    shared: Shared,
+pub(crate) struct RaftClient {
+    client: TransportClient,
+    shared: TransportState,
     target: RaftId,
     lane: Lane,
     halted: Halted,
 }
 
-impl Network {
-    pub(crate) fn new(client: Client, shared: Shared) -> Self {
+impl RaftClientFactory {
+    pub(crate) fn new(client: TransportClient, shared: TransportState) -> Self {
         Self { client, shared, halted: Halted::default() }
     }
 
-    fn peer(&self, target: RaftId, lane: Lane) -> Peer {
-        Peer { client: self.client.clone(), shared: self.shared.clone(), target, lane, halted: Arc::clone(&self.halted) }
+    fn peer(&self, target: RaftId, lane: Lane) -> RaftClient {
+        RaftClient { client: self.client.clone(), shared: self.shared.clone(), target, lane, halted: Arc::clone(&self.halted) }
     }
 }
 
-impl RaftNetworkFactory<Raft> for Network {
-    type Network = Peer;
+impl RaftNetworkFactory<Raft> for RaftClientFactory {
+    type Network = RaftClient;
 
-    async fn new_client(&mut self, target: RaftId, _node: &Member) -> Peer {
+    async fn new_client(&mut self, target: RaftId, _node: &Member) -> RaftClient {
         self.peer(target, Lane::Replication)
     }
 
-    async fn new_heartbeat_client(&mut self, target: RaftId, _node: &Member) -> Peer {
+    async fn new_heartbeat_client(&mut self, target: RaftId, _node: &Member) -> RaftClient {
         self.peer(target, Lane::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: RaftId, _node: &Member) -> Peer {
+    async fn new_snapshot_client(&mut self, target: RaftId, _node: &Member) -> RaftClient {
         self.peer(target, Lane::Snapshot)
     }
 }
 
-impl Peer {
+impl RaftClient {
     /// Sends a request, but first probes with `Hello` if the target was last seen halted. A replica may stay halted for days, and
     /// should not be sent the same entries or a whole snapshot ten times a second.
-    async fn call(&self, request: Request, action: RPCTypes, wait: Duration) -> Answer<Response> {
+    async fn call(&self, request: FrameRequest, action: RPCTypes, wait: Duration) -> RpcOutcome<FrameResponse> {
         if self.halted.lock().contains(&self.target) {
-            self.send(Request::Hello, action, wait).await?;
+            self.send(FrameRequest::Hello, action, wait).await?;
         }
         self.send(request, action, wait).await
     }
 
-    async fn send(&self, request: Request, action: RPCTypes, wait: Duration) -> Answer<Response> {
+    async fn send(&self, request: FrameRequest, action: RPCTypes, wait: Duration) -> RpcOutcome<FrameResponse> {
         let answer = self.client.call(self.target, self.lane, request, wait).await;
         match &answer {
-            Err(CallError::Refused { refused: Refused::Halted { .. } | Refused::Diverged { .. }, .. }) => {
+            Err(TransportCallError::Refused { refused: FrameRefusal::Halted { .. } | FrameRefusal::Diverged { .. }, .. }) => {
                 self.halted.lock().insert(self.target);
             }
             Ok(_) => drop(self.halted.lock().remove(&self.target)),
             Err(_) => {}
         }
         answer.map_err(|error| match error {
-            CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&error)),
-            CallError::Timeout { .. } => {
+            TransportCallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&error)),
+            TransportCallError::Timeout { .. } => {
                 RPCError::Timeout(Timeout { action, id: self.shared.me.raft_id, target: self.target, timeout: wait })
             }
-            CallError::Broken { .. } | CallError::Refused { .. } => RPCError::Network(NetworkError::new(&error)),
+            TransportCallError::Broken { .. } | TransportCallError::Refused { .. } => {
+                RPCError::Network(NetworkError::new(&error))
+            }
         })
     }
 
@@ -131,21 +133,21 @@ impl Peer {
     /// The target may be down for days, and openraft reads a snapshot for every attempt. If the target does not respond, this
     /// drops the snapshot and keeps probing. It returns an error once the target is back, so that the next attempt sends a fresh
     /// snapshot.
-    async fn send_snapshot(&self, vote: Vote, snapshot: Bytes, wait: Duration) -> Answer<Response> {
-        let greet = || self.send(Request::Hello, RPCTypes::InstallSnapshot, GREETING);
+    async fn send_snapshot(&self, vote: Vote, snapshot: Bytes, wait: Duration) -> RpcOutcome<FrameResponse> {
+        let greet = || self.send(FrameRequest::Hello, RPCTypes::InstallSnapshot, HELLO_TIMEOUT);
         if let Err(error) = greet().await {
             drop(snapshot);
             while greet().await.is_err() {
-                sleep(BACKOFF).await;
+                sleep(RETRY_BACKOFF).await;
             }
             return Err(error);
         }
-        let wait = wait.max(way_time(snapshot.len()));
-        let request = Request::Snapshot { vote: VoteRecord::from(&vote), state: snapshot };
+        let wait = wait.max(transfer_timeout(snapshot.len()));
+        let request = FrameRequest::Snapshot { vote: VoteRecord::from(&vote), state: snapshot };
         let answer = self.send(request, RPCTypes::InstallSnapshot, wait).await;
         if answer.is_err() {
             // Pause before the retry, because the target may be recovering, which can also last for days.
-            sleep(GREETING).await;
+            sleep(HELLO_TIMEOUT).await;
         }
         answer
     }
@@ -153,47 +155,48 @@ impl Peer {
     async fn ask_vote(
         &self,
         asked: VoteRequest<Raft>,
-        request: fn(VoteAsked) -> Request,
+        request: fn(VoteRequestBody) -> FrameRequest,
         option: &RPCOption,
-    ) -> Answer<VoteResponse<Raft>> {
-        let body = VoteAsked {
+    ) -> RpcOutcome<VoteResponse<Raft>> {
+        let body = VoteRequestBody {
             vote: VoteRecord::from(&asked.vote),
             last: place(asked.last_log_id.as_ref()),
             transfer: asked.leadership_transfer,
         };
-        let Response::Vote { vote, granted, last } = self.call(request(body), RPCTypes::Vote, option.soft_ttl()).await? else {
+        let FrameResponse::Vote { vote, granted, last } = self.call(request(body), RPCTypes::Vote, option.soft_ttl()).await?
+        else {
             return Err(unexpected(RPCTypes::Vote));
         };
-        Ok(VoteResponse::new(self.believed(vote)?.into_raft(), last.map(id), granted))
+        Ok(VoteResponse::new(self.validate_vote(vote)?.into_raft(), last.map(id), granted))
     }
 
     /// Sends one append request. `follows` is true if an earlier append has not been answered yet.
-    async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool, option: &RPCOption) -> Answer<Appended> {
+    async fn append(&self, rpc: AppendEntriesRequest<Raft>, follows: bool, option: &RPCOption) -> RpcOutcome<Appended> {
         let prev = place(rpc.prev_log_id.as_ref());
         let prev_chain = prev
             .and_then(|(term, index)| self.shared.chain.read().at(index).filter(|held| held.term == term).map(|held| held.chain));
         let bytes: usize = rpc.entries.iter().map(bytes_of).sum();
-        let entries = rpc.entries.iter().map(Entry::from).collect();
+        let entries = rpc.entries.iter().map(LogEntry::from).collect();
         let vote = VoteRecord::from(&rpc.vote);
         let commit = place(rpc.leader_commit.as_ref());
-        let request = Request::Append(AppendAsked { vote, prev, prev_chain, entries, commit, follows });
+        let request = FrameRequest::Append(AppendRequestBody { vote, prev, prev_chain, entries, commit, follows });
         let wait = match self.lane {
-            Lane::Replication => option.soft_ttl().max(way_time(bytes)),
+            Lane::Replication => option.soft_ttl().max(transfer_timeout(bytes)),
             Lane::Heartbeat | Lane::Snapshot | Lane::Link | Lane::Relay => option.soft_ttl(),
         };
-        let Response::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
+        let FrameResponse::Append(appended) = self.call(request, RPCTypes::AppendEntries, wait).await? else {
             return Err(unexpected(RPCTypes::AppendEntries));
         };
         if let Appended::HigherVote(vote) = appended {
-            self.believed(vote)?;
+            self.validate_vote(vote)?;
         }
         Ok(appended)
     }
 
     /// Validates a vote from a response. Rejects a vote that shows this replica as the elected leader of a term in which it never
     /// campaigned, because openraft would then make it lead.
-    fn believed(&self, vote: VoteRecord) -> Answer<VoteRecord> {
-        let (own, stood_until) = (self.shared.me.raft_id, self.shared.recovery.promise().term());
+    fn validate_vote(&self, vote: VoteRecord) -> RpcOutcome<VoteRecord> {
+        let (own, stood_until) = (self.shared.me.raft_id, self.shared.recovery.durable_state().term());
         if vote.committed && vote.voted_for == own && vote.term > stood_until {
             let reason = format!(
                 "{} reports this replica as the leader of term {}, in which it never campaigned",
@@ -206,14 +209,14 @@ impl Peer {
     }
 }
 
-impl RaftNetworkV2<Raft> for Peer {
+impl RaftNetworkV2<Raft> for RaftClient {
     type SnapshotData = Bytes;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Raft>,
         option: RPCOption,
-    ) -> Answer<AppendEntriesResponse<Raft>> {
+    ) -> RpcOutcome<AppendEntriesResponse<Raft>> {
         Ok(match self.append(rpc, false, &option).await? {
             Appended::Success => AppendEntriesResponse::Success,
             Appended::Conflict => AppendEntriesResponse::Conflict,
@@ -223,7 +226,7 @@ impl RaftNetworkV2<Raft> for Peer {
 
     /// Pipelines appends and yields their responses in order. The stream ends at the first failed append, because the appends
     /// after it would fail too.
-    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> BoxFuture<'s, Answer<Appending<'s>>>
+    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> BoxFuture<'s, RpcOutcome<AppendResponses<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
@@ -231,8 +234,8 @@ impl RaftNetworkV2<Raft> for Peer {
         // This counts the bytes of entries that have been sent but not yet answered.
         let ahead = Arc::new(watch::Sender::new(0_usize));
         let spaced = stream::unfold((requests, ahead.subscribe()), |(mut requests, mut ahead)| async {
-            drop(timeout(GATHERING, ahead.wait_for(|ahead| *ahead == 0)).await);
-            drop(ahead.wait_for(|ahead| *ahead <= BYTES_UNDER_WAY).await);
+            drop(timeout(BATCHING_DELAY, ahead.wait_for(|ahead| *ahead == 0)).await);
+            drop(ahead.wait_for(|ahead| *ahead <= MAX_BYTES_IN_FLIGHT).await);
             Some((requests.next().await?, (requests, ahead)))
         });
         let answers = spaced.map(move |rpc| {
@@ -260,8 +263,8 @@ impl RaftNetworkV2<Raft> for Peer {
                 })
             }
         });
-        let answers = Some(answers.buffered(APPENDS_UNDER_WAY).boxed());
-        let until_refused = stream::unfold(answers, |answers: Option<Appending<'s>>| async {
+        let answers = Some(answers.buffered(MAX_APPENDS_IN_FLIGHT).boxed());
+        let until_refused = stream::unfold(answers, |answers: Option<AppendResponses<'s>>| async {
             let mut answers = answers?;
             let answer = answers.next().await?;
             let goes_on = matches!(answer, Ok(Ok(_)));
@@ -270,13 +273,13 @@ impl RaftNetworkV2<Raft> for Peer {
         Box::pin(async { Ok(until_refused.boxed()) })
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> Answer<VoteResponse<Raft>> {
-        self.ask_vote(rpc, Request::Vote, &option).await
+    async fn vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
+        self.ask_vote(rpc, FrameRequest::Vote, &option).await
     }
 
     /// Sends a pre-vote request. This must be overridden, because the trait's default implementation grants every pre-vote.
-    async fn pre_vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> Answer<VoteResponse<Raft>> {
-        self.ask_vote(rpc, Request::PreVote, &option).await
+    async fn pre_vote(&mut self, rpc: VoteRequest<Raft>, option: RPCOption) -> RpcOutcome<VoteResponse<Raft>> {
+        self.ask_vote(rpc, FrameRequest::PreVote, &option).await
     }
 
     async fn full_snapshot(
@@ -291,20 +294,20 @@ impl RaftNetworkV2<Raft> for Peer {
             answer = self.send_snapshot(vote, snapshot.snapshot, option.soft_ttl()) => answer?,
             closed = cancel => return Err(closed.into()),
         };
-        let Response::Snapshot { vote } = answer else {
+        let FrameResponse::Snapshot { vote } = answer else {
             return Err(unexpected(RPCTypes::InstallSnapshot).into());
         };
-        Ok(SnapshotResponse::new(self.believed(vote)?.into_raft()))
+        Ok(SnapshotResponse::new(self.validate_vote(vote)?.into_raft()))
     }
 
     async fn transfer_leader(
         &mut self,
         asked: TransferLeaderRequest<Raft>,
         option: RPCOption,
-    ) -> Answer<TransferLeaderResponse<Raft>> {
+    ) -> RpcOutcome<TransferLeaderResponse<Raft>> {
         let vote = VoteRecord::from(asked.from_leader());
-        let request = Request::TransferLeader { vote, to: *asked.to_node_id(), last: place(asked.last_log_id()) };
-        let Response::TransferLeader(answer) = self.call(request, RPCTypes::TransferLeader, option.soft_ttl()).await? else {
+        let request = FrameRequest::TransferLeader { vote, to: *asked.to_node_id(), last: place(asked.last_log_id()) };
+        let FrameResponse::TransferLeader(answer) = self.call(request, RPCTypes::TransferLeader, option.soft_ttl()).await? else {
             return Err(unexpected(RPCTypes::TransferLeader));
         };
         Ok(answer.map_err(|refused| match refused {
@@ -318,15 +321,15 @@ impl RaftNetworkV2<Raft> for Peer {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(iter::repeat(BACKOFF)))
+        Some(Backoff::new(iter::repeat(RETRY_BACKOFF)))
     }
 }
 
-pub(super) fn place(id: Option<&LogId>) -> Option<Place> {
+pub(super) fn place(id: Option<&LogId>) -> Option<TermIndex> {
     id.map(from_log_id)
 }
 
-pub(super) fn id((term, index): Place) -> LogId {
+pub(super) fn id((term, index): TermIndex) -> LogId {
     log_id(term, index)
 }
 

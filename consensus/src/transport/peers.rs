@@ -11,22 +11,22 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 
-use super::book::{Book, SetBy};
 use super::contact::Contacts;
-use super::dissent::Dissent;
-use super::frame::{Frame, Refused};
-use crate::chain::{Chain, ChainIndex, Place, Position};
-use crate::halt::Halt;
-use crate::incarnation::{Incarnation, Label, RaftId};
+use super::divergence::Divergence;
+use super::frame::{FrameRefusal, ReplicaFrame};
+use super::known_members::{KnownMembers, SetBy};
+use crate::chain::{ChainIndex, EntryHash, Position, TermIndex};
+use crate::halt::HaltSwitch;
+use crate::incarnation::{Incarnation, MemberLabel, RaftId};
 use crate::membership::{Member, MembershipRecord};
-use crate::program::Program;
-use crate::recovery::{Noted, Recovery, Said};
-use crate::rules::upgrade::FRESH_MS;
+use crate::recovery::{Recovery, SenderCheck, SenderReport};
+use crate::release_info::ReleaseInfo;
+use crate::rules::upgrade::MAX_REPORT_AGE_MS;
 use crate::runtime;
 
 /// The time after its last frame for which a process is assumed to be alive. Within this time, another process under the same
 /// Raft id is accepted only after a check that the first is gone.
-const ALIVE: Duration = Duration::from_secs(5);
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity of this process, made up of its cluster, replica number, Raft id and boot nonce.
 #[derive(Clone, Copy, Debug)]
@@ -41,28 +41,28 @@ pub(crate) struct LocalProcess {
 /// The transport state shared by the client, the server and status reporting. Each lock is held for one lookup or update, never
 /// across an await.
 #[derive(Clone)]
-pub(crate) struct Shared {
+pub(crate) struct TransportState {
     pub(crate) me: LocalProcess,
-    book: Arc<RwLock<Book>>,
-    dissent: Arc<Mutex<Dissent>>,
-    heard: Arc<Mutex<BTreeMap<RaftId, Heard>>>,
+    book: Arc<RwLock<KnownMembers>>,
+    dissent: Arc<Mutex<Divergence>>,
+    heard: Arc<Mutex<BTreeMap<RaftId, LastContact>>>,
     confirmed: Arc<Mutex<BTreeMap<RaftId, u64>>>,
     pub(crate) chain: Arc<RwLock<ChainIndex>>,
     pub(crate) recovery: Recovery,
-    pub(crate) halt: Halt,
+    pub(crate) halt: HaltSwitch,
     pub(crate) contacts: Contacts,
     pub(crate) services: Services,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct LastContact {
     boot: u64,
     at: Instant,
 }
 
 /// The result of comparing a frame's sender with the process last seen under the same Raft id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Process {
+pub(super) enum SenderProcess {
     /// The sender is accepted. It is the process last seen, or the first seen, or its predecessor has been silent for long
     /// enough.
     Known,
@@ -76,15 +76,15 @@ impl LocalProcess {
     }
 }
 
-impl Shared {
+impl TransportState {
     pub(crate) fn new(
         me: LocalProcess,
         members: BTreeMap<RaftId, Member>,
         chain: Arc<RwLock<ChainIndex>>,
         recovery: Recovery,
-        halt: Halt,
+        halt: HaltSwitch,
     ) -> Self {
-        let book = Arc::new(RwLock::new(Book::new(members)));
+        let book = Arc::new(RwLock::new(KnownMembers::new(members)));
         let (contacts, services) = (Contacts::default(), Services::default());
         let (dissent, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
         Self { me, book, dissent, heard, confirmed, chain, recovery, halt, contacts, services }
@@ -103,8 +103,8 @@ impl Shared {
         self.book.read().members().get(&id).map(|member| member.name)
     }
 
-    pub(crate) fn label(&self, id: RaftId) -> Label {
-        self.name(id).map_or(Label::Unlisted(id), Label::Member)
+    pub(crate) fn label(&self, id: RaftId) -> MemberLabel {
+        self.name(id).map_or(MemberLabel::Unlisted(id), MemberLabel::Member)
     }
 
     /// Returns a replica's current Raft id. If the membership lists two ids for it, returns the newer id.
@@ -129,24 +129,24 @@ impl Shared {
 
     /// Sets the members and voters from the log's membership, which replaces the list in `cluster.json`.
     pub(crate) fn set_members(&self, set_by: SetBy, membership: MembershipRecord) {
-        self.count_by(membership.configurations);
-        self.book.write().write(set_by, membership.members);
+        self.set_voters(membership.configurations);
+        self.book.write().set_from_log(set_by, membership.members);
     }
 
     /// Sets the voter configurations used to decide whether a quorum still shares this replica's history after logs diverge.
-    pub(crate) fn count_by(&self, configurations: Vec<BTreeSet<RaftId>>) {
-        self.dissent.lock().count_by(configurations);
+    pub(crate) fn set_voters(&self, configurations: Vec<BTreeSet<RaftId>>) {
+        self.dissent.lock().set_voters(configurations);
     }
 
     /// Returns the replicas whose logs have diverged from this replica's log.
-    pub(crate) fn dissenters(&self) -> Vec<ReplicaId> {
+    pub(crate) fn diverged_replicas(&self) -> Vec<ReplicaId> {
         let dissenters = self.dissent.lock().replicas();
         dissenters.into_iter().filter_map(|id| self.name(id)).collect()
     }
 
     /// Records a membership that another member reports as applied.
-    pub(crate) fn hear_members(&self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
-        self.book.write().hear(set_by, members);
+    pub(crate) fn record_reported_members(&self, set_by: SetBy, members: BTreeMap<RaftId, Member>) {
+        self.book.write().set_from_report(set_by, members);
     }
 
     /// Records that an unknown certificate was refused. It may belong to a member that joined after the latest membership that
@@ -177,33 +177,36 @@ impl Shared {
         if raft_id == self.me.raft_id {
             return Some(self.me.incarnation());
         }
-        let heard = self.heard.lock().get(&raft_id).copied().filter(|heard| runtime::elapsed_ms(heard.at) <= FRESH_MS)?;
+        let heard =
+            self.heard.lock().get(&raft_id).copied().filter(|heard| runtime::elapsed_ms(heard.at) <= MAX_REPORT_AGE_MS)?;
         Some(Incarnation { raft_id, boot: heard.boot })
     }
 
     /// Returns the binary version of the process under `raft_id`, if it has reported it.
-    pub(crate) fn program(&self, raft_id: RaftId) -> Option<Program> {
+    pub(crate) fn program(&self, raft_id: RaftId) -> Option<ReleaseInfo> {
         self.contacts.program(self.process(raft_id)?)
     }
 
     /// Records a frame's sender as the current process of its Raft id, unless a different process was seen under that id
     /// recently.
-    pub(super) fn hear(&self, Incarnation { raft_id, boot }: Incarnation) -> Process {
+    pub(super) fn record_contact(&self, Incarnation { raft_id, boot }: Incarnation) -> SenderProcess {
         let mut heard = self.heard.lock();
         match heard.get(&raft_id) {
-            Some(last) if last.boot != boot && runtime::elapsed(last.at) < ALIVE && !planted(Fault::SecondProcessServed) => {
-                Process::Other { boot: last.boot }
+            Some(last)
+                if last.boot != boot && runtime::elapsed(last.at) < LIVENESS_TIMEOUT && !planted(Fault::SecondProcessServed) =>
+            {
+                SenderProcess::Other { boot: last.boot }
             }
             Some(_) | None => {
-                heard.insert(raft_id, Heard { boot, at: runtime::now() });
-                Process::Known
+                heard.insert(raft_id, LastContact { boot, at: runtime::now() });
+                SenderProcess::Known
             }
         }
     }
 
     /// Records the process that responded at a member's address. It becomes the confirmed process for that Raft id, replacing any
     /// other.
-    pub(crate) fn hear_at_address(&self, Incarnation { raft_id, boot }: Incarnation) {
+    pub(crate) fn confirm_process(&self, Incarnation { raft_id, boot }: Incarnation) {
         self.contacts.note_answer(raft_id);
         self.confirmed.lock().insert(raft_id, boot);
         self.replace(Incarnation { raft_id, boot });
@@ -216,34 +219,34 @@ impl Shared {
 
     /// Records the given process as current for its Raft id, replacing a process that no longer responds.
     pub(super) fn replace(&self, Incarnation { raft_id, boot }: Incarnation) {
-        self.heard.lock().insert(raft_id, Heard { boot, at: runtime::now() });
+        self.heard.lock().insert(raft_id, LastContact { boot, at: runtime::now() });
     }
 
-    pub(super) fn frame<B: Serialize>(&self, to: RaftId, body: B) -> Frame<B> {
+    pub(super) fn frame<B: Serialize>(&self, to: RaftId, body: B) -> ReplicaFrame<B> {
         let LocalProcess { cluster, raft_id, boot, .. } = self.me;
-        let (memory, promise) = (self.recovery.memory(), self.recovery.promise());
+        let (memory, promise) = (self.recovery.status(), self.recovery.durable_state());
         let (demands, last) = (self.recovery.demands().all(), self.chain.read().last_position());
         let demands = if planted(Fault::DoubtNotSent) { Vec::new() } else { demands };
         let begun = if demands.is_empty() { Slot::default() } else { self.recovery.demands().begun() };
-        Frame { cluster, from: raft_id, to, boot, last, memory, demands, begun, promise, body }
+        ReplicaFrame { cluster, from: raft_id, to, boot, last, memory, demands, begun, promise, body }
     }
 
     /// Passes the sender's recovery information to `Recovery`. Must be called before anything else processes the frame.
     ///
     /// # Errors
-    /// [`Refused::Superseded`] if another process has replaced the sender. All frames from a replaced process are refused.
-    pub(super) fn note(&self, said: &Said<'_>) -> Result<(), Refused> {
-        match self.recovery.note(said) {
-            Ok(Noted::Heard) => {}
-            Ok(Noted::Superseded) => return Err(Refused::Superseded { id: said.raft_id, boot: said.boot }),
-            Err(error) => self.halt.over_anchor(&error),
+    /// [`FrameRefusal::Superseded`] if another process has replaced the sender. All frames from a replaced process are refused.
+    pub(super) fn record_sender(&self, said: &SenderReport<'_>) -> Result<(), FrameRefusal> {
+        match self.recovery.record_sender(said) {
+            Ok(SenderCheck::Accepted) => {}
+            Ok(SenderCheck::Superseded) => return Err(FrameRefusal::Superseded { id: said.raft_id, boot: said.boot }),
+            Err(error) => self.halt.halt_on_anchor_error(&error),
         }
         Ok(())
     }
 
     /// Halts this process because the replica `by` reports that it was replaced. Another process used its Raft id while it was
     /// suspended, so this store lacks what that process voted for or acknowledged.
-    pub(super) fn supersede(&self, by: Label) {
+    pub(super) fn halt_as_superseded(&self, by: MemberLabel) {
         let LocalProcess { name, raft_id, .. } = self.me;
         if let Err(error) = self.recovery.distrust() {
             return self.halt.halt(format!(
@@ -260,38 +263,38 @@ impl Shared {
 
     /// Compares a peer's log position with the local log. Refuses the peer if it holds a different entry at the same term and
     /// index, and keeps refusing it until the logs agree at that index.
-    pub(super) fn compare(&self, peer: Incarnation, position: &Position) -> Result<(), Refused> {
+    pub(super) fn compare(&self, peer: Incarnation, position: &Position) -> Result<(), FrameRefusal> {
         let Position { term, index, .. } = *position;
         let (is_common, contradicts) = {
             let chain = self.chain.read();
             (chain.at(index).is_some_and(|own| own.term == term), chain.contradicts(position))
         };
         if contradicts {
-            self.contradicted(peer, (term, index));
-            return Err(Refused::Diverged { term, index });
+            self.on_divergence(peer, (term, index));
+            return Err(FrameRefusal::Diverged { term, index });
         }
         let mut dissent = self.dissent.lock();
         if is_common {
             dissent.agrees(peer.raft_id, index);
         }
         // The local log may have no entry to compare at the peer's position, so also check for a divergence found earlier.
-        dissent.of(peer).map_or(Ok(()), |(term, index)| Err(Refused::Diverged { term, index }))
+        dissent.disputed_entry(peer).map_or(Ok(()), |(term, index)| Err(FrameRefusal::Diverged { term, index }))
     }
 
     /// Handles a peer that holds a different entry at the same term and index.
     ///
     /// This replica halts if no quorum can share its history. Otherwise it ignores the peer from now on, and demands that the
     /// slots that have begun be closed, because duties in the peer's log may have been signed.
-    pub(super) fn contradicted(&self, peer: Incarnation, (term, index): Place) {
+    pub(super) fn on_divergence(&self, peer: Incarnation, (term, index): TermIndex) {
         let (is_new, prevails) = {
             let mut dissent = self.dissent.lock();
-            (dissent.note(peer, (term, index)), dissent.prevails())
+            (dissent.note(peer, (term, index)), dissent.leaves_no_quorum())
         };
         let own = self.chain.read().at(index).map(|own| own.chain);
         let here = own.map_or_else(|| "unknown".to_owned(), |chain| chain.to_string());
         let other = self.label(peer.raft_id);
         if prevails {
-            let dissenters: Vec<u64> = self.dissenters().into_iter().map(ReplicaId::get).collect();
+            let dissenters: Vec<u64> = self.diverged_replicas().into_iter().map(ReplicaId::get).collect();
             let name = self.me.name;
             return self.halt.halt(format!(
                 "the logs diverge: entry {index} of term {term} has chain {here} here and another one at {other}, and no quorum can \
@@ -306,9 +309,9 @@ impl Shared {
         tracing::error!(%other, term, index, chain = here, "the logs diverge: frames from that replica are now refused");
         // Identify the demand by the disputed entry and not by the process, so that finding the same divergence again, even after
         // a restart, gives the same demand.
-        let mark = own.map_or(index, Chain::mark);
+        let mark = own.map_or(index, EntryHash::prefix_u64);
         if let Err(error) = self.recovery.demand(Incarnation { boot: mark, ..peer }) {
-            self.halt.over_anchor(&error);
+            self.halt.halt_on_anchor_error(&error);
         }
     }
 }
@@ -318,45 +321,46 @@ mod tests {
     use super::*;
     use crate::incarnation::tests::incarnation;
     use crate::raft::VoteRecord;
-    use crate::recovery::Promise;
+    use crate::recovery::DurableState;
 
-    fn shared() -> Shared {
+    fn shared() -> TransportState {
         let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(1), raft_id: RaftId::new(1), boot: 1 };
-        let recovery = Recovery::whole(crate::recovery::Promise::default());
-        Shared::new(me, BTreeMap::new(), Arc::default(), recovery, Halt::new())
+        let recovery = Recovery::whole(crate::recovery::DurableState::default());
+        TransportState::new(me, BTreeMap::new(), Arc::default(), recovery, HaltSwitch::new())
     }
 
     #[test]
     fn a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address() {
         let shared = shared();
-        assert_eq!(shared.hear(incarnation(2, 10)), Process::Known);
-        assert_eq!(shared.hear(incarnation(2, 11)), Process::Other { boot: 10 });
-        assert_eq!(shared.hear(incarnation(2, 10)), Process::Known);
+        assert_eq!(shared.record_contact(incarnation(2, 10)), SenderProcess::Known);
+        assert_eq!(shared.record_contact(incarnation(2, 11)), SenderProcess::Other { boot: 10 });
+        assert_eq!(shared.record_contact(incarnation(2, 10)), SenderProcess::Known);
         assert!(!shared.is_confirmed(incarnation(2, 11)));
-        shared.hear_at_address(incarnation(2, 11));
+        shared.confirm_process(incarnation(2, 11));
         assert!(shared.is_confirmed(incarnation(2, 11)) && !shared.is_confirmed(incarnation(2, 10)));
-        assert_eq!(shared.hear(incarnation(2, 11)), Process::Known);
+        assert_eq!(shared.record_contact(incarnation(2, 11)), SenderProcess::Known);
     }
 
     #[test]
     fn a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll() {
         let here = shared();
-        let at = |boot, promise| Shared {
+        let at = |boot, promise| TransportState {
             me: LocalProcess { boot, raft_id: RaftId::new(2), ..here.me },
             recovery: Recovery::whole(promise),
             ..shared()
         };
-        let hears = |from: &Shared| here.note(&from.frame(RaftId::new(1), ()).said());
+        let hears = |from: &TransportState| here.record_sender(&from.frame(RaftId::new(1), ()).sender_report());
         let (empty, more) = (
-            Promise::default(),
-            Promise { vote: Some(VoteRecord { term: 3, voted_for: RaftId::new(1), committed: false }), last: None },
+            DurableState::default(),
+            DurableState { vote: Some(VoteRecord { term: 3, voted_for: RaftId::new(1), committed: false }), last: None },
         );
         let (paused, copy) = (at(10, empty), at(11, empty));
-        let is_refused = |heard: Result<(), Refused>| matches!(heard, Err(Refused::Superseded { id, .. }) if id.get() == 2);
+        let is_refused =
+            |heard: Result<(), FrameRefusal>| matches!(heard, Err(FrameRefusal::Superseded { id, .. }) if id.get() == 2);
         assert!(hears(&paused).is_ok() && hears(&copy).is_ok() && hears(&copy).is_ok());
         assert!(is_refused(hears(&paused)), "although both have promised the same");
         assert!(hears(&copy).is_ok());
-        let calls_the_roll = Shared { recovery: Recovery::new(empty), ..paused };
+        let calls_the_roll = TransportState { recovery: Recovery::new(empty), ..paused };
         assert!(hears(&calls_the_roll).is_ok(), "it is told then what it lacks");
         // A process never seen before is refused if it lacks durable state that the current process has reported.
         assert!(hears(&at(12, more)).is_ok());
@@ -368,10 +372,10 @@ mod tests {
     fn a_doubt_that_was_heard_goes_on_with_every_frame() {
         let (first, second) = (shared(), shared());
         first.recovery.demands().adopt(&[incarnation(3, 30)]);
-        first.recovery.demands().saw(Slot::new(110));
+        first.recovery.demands().record_begun_slot(Slot::new(110));
         let frame = first.frame(RaftId::new(2), ());
         assert_eq!(frame.demands, [incarnation(3, 30)], "with votes, entries and answers alike");
-        second.note(&frame.said()).unwrap();
+        second.record_sender(&frame.sender_report()).unwrap();
         assert_eq!(
             (second.recovery.demands().all(), second.recovery.demands().begun()),
             (vec![incarnation(3, 30)], Slot::new(110))

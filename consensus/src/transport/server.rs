@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::poll;
 use ollin_guard::CommandRejection;
-use ollin_link::{Envelope, Fingerprint, Handler};
+use ollin_link::{Fingerprint, Handler, ServiceEnvelope};
 use ollin_planted::{Fault, planted};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{
@@ -19,84 +19,85 @@ use openraft::raft::{
 use openraft::storage::Snapshot;
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
-use super::client::Client;
+use super::append_order::AppendOrder;
+use super::client::TransportClient;
 use super::frame::{
-    AppendAsked, Appended, FRAME_VERSION, Frame, FrameError, Refused, Request, Response, TransferRefused, VoteAsked,
+    AppendRequestBody, Appended, FRAME_VERSION, FrameError, FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame,
+    TransferRefused, VoteRequestBody,
 };
-use super::inline::{ASKS, DRAFTS, Inline, REPORTS};
+use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::network::{id, place};
-use super::peers::Shared;
-use super::plausible;
-use super::turns::Turns;
-use crate::admission::{Enlistment, Testimony};
-use crate::chain::{Place, Position};
-use crate::entry::{Entry, StoredMembership};
+use super::peers::TransportState;
+use super::validation;
+use crate::admission::{CertificateReport, Enlistment};
+use crate::chain::{Position, TermIndex};
+use crate::checksummed;
+use crate::entry::{LogEntry, StoredMembership};
 use crate::incarnation::{Incarnation, RaftId};
-use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberOrder, MemberRefusal};
-use crate::outcome::LogError;
-use crate::program::Program;
+use crate::log_error::LogError;
+use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberRefusal, MemberRequest};
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
-use crate::relayed::Errand;
-use crate::rules::{Supported, UpgradeRefusal, Upgraded};
-use crate::sealed;
+use crate::relayed::PendingRelay;
+use crate::release_info::ReleaseInfo;
+use crate::rules::{SupportedRules, UpgradeRefusal, Upgraded};
 use crate::seen_signature::SeenSignature;
-use crate::state::{State, StateBytesError};
+use crate::state::{ReplicatedState, StateBytesError};
 use crate::store::{SharedState, StateMachine};
 
 type RaftHandle = openraft::Raft<Raft, StateMachine>;
 
 /// The handler for requests from other replicas. Clones share the same state.
 #[derive(Clone)]
-pub(crate) struct Server {
+pub(crate) struct FrameServer {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    shared: Shared,
-    client: Client,
+    shared: TransportState,
+    client: TransportClient,
     state: SharedState,
     /// The latest membership that the store held when the process started.
     stored: StoredMembership,
     enlistment: Enlistment,
     /// The queue to the task that proposes other replicas' requests to the log.
-    orders: mpsc::Sender<Order>,
-    errands: mpsc::Sender<Errand>,
+    orders: mpsc::Sender<ForwardedRequest>,
+    errands: mpsc::Sender<PendingRelay>,
     /// The versions of the rules that this program supports.
-    rules: Supported,
+    rules: SupportedRules,
     /// The queue that reports broken connections to the task that checks whether the leader has exited.
     broken: mpsc::Sender<RaftId>,
-    turns: Turns,
+    turns: AppendOrder,
     /// The Raft handle, set once Raft runs. Until then, only hellos, identity checks and roll calls are answered.
     raft: OnceCell<RaftHandle>,
 }
 
 /// A request that another replica has forwarded for the log, with a channel for its one response.
-pub(crate) enum Order {
-    Enlist { id: RaftId, token: EnlistToken, rules: Supported, answer: OrderAnswer<(), EnlistRefusal> },
-    Members { order: MemberOrder, answer: OrderAnswer<MemberChanged, MemberRefusal> },
-    Evidence { seen: SeenSignature, answer: OrderAnswer<(), CommandRejection> },
-    Upgrade { answer: OrderAnswer<Upgraded, UpgradeRefusal> },
+pub(crate) enum ForwardedRequest {
+    Enlist { id: RaftId, token: EnlistToken, rules: SupportedRules, answer: ForwardedResponder<(), EnlistRefusal> },
+    Members { order: MemberRequest, answer: ForwardedResponder<MemberChanged, MemberRefusal> },
+    Evidence { seen: SeenSignature, answer: ForwardedResponder<(), CommandRejection> },
+    Upgrade { answer: ForwardedResponder<Upgraded, UpgradeRefusal> },
 }
 
-pub(crate) type OrderAnswer<T, R> = oneshot::Sender<Result<T, LogError<R>>>;
+pub(crate) type ForwardedResponder<T, R> = oneshot::Sender<Result<T, LogError<R>>>;
 
-/// The state and channels from which a `Server` is built.
-pub(crate) struct Sources {
-    pub(crate) shared: Shared,
-    pub(crate) client: Client,
+/// The state and channels from which a `FrameServer` is built.
+pub(crate) struct FrameServerParts {
+    pub(crate) shared: TransportState,
+    pub(crate) client: TransportClient,
     pub(crate) state: SharedState,
     /// The latest membership in the store.
     pub(crate) stored: StoredMembership,
     pub(crate) enlistment: Enlistment,
-    pub(crate) orders: mpsc::Sender<Order>,
-    pub(crate) errands: mpsc::Sender<Errand>,
-    pub(crate) rules: Supported,
+    pub(crate) orders: mpsc::Sender<ForwardedRequest>,
+    pub(crate) errands: mpsc::Sender<PendingRelay>,
+    pub(crate) rules: SupportedRules,
     pub(crate) broken: mpsc::Sender<RaftId>,
 }
 
-impl Server {
-    pub(crate) fn new(sources: Sources) -> Self {
-        let Sources { shared, client, state, stored, enlistment, orders, errands, rules, broken } = sources;
+impl FrameServer {
+    pub(crate) fn new(sources: FrameServerParts) -> Self {
+        let FrameServerParts { shared, client, state, stored, enlistment, orders, errands, rules, broken } = sources;
         Self {
             inner: Arc::new(Inner {
                 shared,
@@ -108,7 +109,7 @@ impl Server {
                 errands,
                 rules,
                 broken,
-                turns: Turns::new(),
+                turns: AppendOrder::new(),
                 raft: OnceCell::new(),
             }),
         }
@@ -128,52 +129,52 @@ impl Server {
         if in_log.set_by > applied.set_by && !planted(Fault::AppliedMembershipTold) { in_log } else { applied }
     }
 
-    fn halted(&self, reason: String) -> Refused {
-        Refused::Halted { reason, has_id: self.inner.enlistment.is_done() }
+    fn halted(&self, reason: String) -> FrameRefusal {
+        FrameRefusal::Halted { reason, has_id: self.inner.enlistment.is_done() }
     }
 
-    fn retired_cluster(&self) -> Refused {
-        Refused::RetiredCluster { by: self.inner.shared.me.cluster }
+    fn retired_cluster(&self) -> FrameRefusal {
+        FrameRefusal::RetiredCluster { by: self.inner.shared.me.cluster }
     }
 
     /// Halts this replica and refuses the snapshot `state` if this program does not support its rules version (safety rule R13).
-    fn require_rules(&self, state: &[u8]) -> Result<(), Refused> {
-        let version = State::rules_of(state).map_err(|error| Refused::Request { reason: error.to_string() })?;
+    fn require_rules(&self, state: &[u8]) -> Result<(), FrameRefusal> {
+        let version = ReplicatedState::rules_of(state).map_err(|error| FrameRefusal::Request { reason: error.to_string() })?;
         let supported = self.inner.rules;
         if supported.includes(version) {
             return Ok(());
         }
         let reason = StateBytesError::Rules { version, supported }.to_string();
         self.inner.shared.halt.halt(reason.clone());
-        Err(Refused::NotServing { reason })
+        Err(FrameRefusal::NotServing { reason })
     }
 
-    async fn serve(&self, from: RaftId, service: u8, inline: &Inline) -> Result<Inline, Refused> {
-        let member = self.inner.shared.member(from).ok_or(Refused::Sender)?;
+    async fn serve(&self, from: RaftId, service: u8, inline: &InlineMessage) -> Result<InlineMessage, FrameRefusal> {
+        let member = self.inner.shared.member(from).ok_or(FrameRefusal::Sender)?;
         let answer = self.inner.shared.services.deliver(&member, service, inline.message()).await;
         answer
-            .and_then(|answer| Inline::of(&answer))
-            .ok_or_else(|| Refused::NotServing { reason: "nobody takes that now".to_owned() })
+            .and_then(|answer| InlineMessage::of(&answer))
+            .ok_or_else(|| FrameRefusal::NotServing { reason: "nobody takes that now".to_owned() })
     }
 
     /// Queues a forwarded request for the log, and waits for the response. `busy` is the refusal to return if the queue is full.
-    async fn order<T, R: std::error::Error + 'static>(
+    async fn forward_to_log<T, R: std::error::Error + 'static>(
         &self,
-        order: impl FnOnce(OrderAnswer<T, R>) -> Order,
-        respond: fn(Result<T, R>) -> Response,
+        order: impl FnOnce(ForwardedResponder<T, R>) -> ForwardedRequest,
+        respond: fn(Result<T, R>) -> FrameResponse,
         busy: Option<R>,
-    ) -> Result<Response, Refused> {
+    ) -> Result<FrameResponse, FrameRefusal> {
         let (send, answer) = oneshot::channel();
         if self.inner.orders.try_send(order(send)).is_err() {
             return busy
                 .map(|busy| respond(Err(busy)))
-                .ok_or_else(|| Refused::NotServing { reason: "too many orders wait".to_owned() });
+                .ok_or_else(|| FrameRefusal::NotServing { reason: "too many orders wait".to_owned() });
         }
         match answer.await {
             Ok(Ok(done)) => Ok(respond(Ok(done))),
             Ok(Err(LogError::Refused(refusal))) => Ok(respond(Err(refusal))),
             Ok(Err(error @ (LogError::NotLeader { .. } | LogError::Halted { .. }))) => Err(request_refused(&error)),
-            Ok(Err(LogError::Unknown { .. })) | Err(_) => Ok(Response::Unknown),
+            Ok(Err(LogError::Unknown { .. })) | Err(_) => Ok(FrameResponse::Unknown),
         }
     }
 
@@ -181,16 +182,21 @@ impl Server {
     ///
     /// An applied entry is committed, so every later leader has it unless enough other replicas have lost it. This replica cannot
     /// follow such a leader, because openraft would end the process after every restart.
-    fn keep_applied(&self, vote: &VoteRecord, prev: Option<Place>, entries: &[Entry]) -> Result<(), Refused> {
+    fn check_applied_entries_kept(
+        &self,
+        vote: &VoteRecord,
+        prev: Option<TermIndex>,
+        entries: &[LogEntry],
+    ) -> Result<(), FrameRefusal> {
         let Some(applied) = self.inner.state.read().applied() else { return Ok(()) };
         // // Skip a leader whose term is below this replica's stored vote, because Raft rejects it anyway. No applied entry has a
         // term above that vote.
-        if vote.term < self.inner.shared.recovery.promise().term() || planted(Fault::AppliedEntryTaken) {
+        if vote.term < self.inner.shared.recovery.durable_state().term() || planted(Fault::AppliedEntryTaken) {
             return Ok(());
         }
         // // Terms never decrease along a log. A matching log therefore has the applied entry's term at the applied index, and no
         // higher term before it.
-        let differs = |(term, index): &Place| {
+        let differs = |(term, index): &TermIndex| {
             *index < applied.index && *term > applied.term || *index == applied.index && *term != applied.term
         };
         let Some((_, index)) = prev.into_iter().chain(entries.iter().map(|entry| (entry.term, entry.index))).find(differs) else {
@@ -207,13 +213,18 @@ impl Server {
     }
 
     /// Passes an append request to Raft, in the order in which the leader sent its requests, and returns Raft's response.
-    async fn append(&self, raft: &RaftHandle, from: Incarnation, asked: AppendAsked) -> Result<Response, Refused> {
-        let AppendAsked { vote, prev, prev_chain, entries, commit, follows } = asked;
+    async fn append(
+        &self,
+        raft: &RaftHandle,
+        from: Incarnation,
+        asked: AppendRequestBody,
+    ) -> Result<FrameResponse, FrameRefusal> {
+        let AppendRequestBody { vote, prev, prev_chain, entries, commit, follows } = asked;
         if let (Some((term, index)), Some(chain)) = (prev, prev_chain) {
             self.inner.shared.compare(from, &Position { term, index, chain })?;
         }
-        self.keep_applied(&vote, prev, &entries)?;
-        let entries: Result<Vec<RaftEntryOf>, _> = entries.into_iter().map(Entry::into_raft).collect();
+        self.check_applied_entries_kept(&vote, prev, &entries)?;
+        let entries: Result<Vec<RaftEntryOf>, _> = entries.into_iter().map(LogEntry::into_raft).collect();
         let entries = entries.map_err(|error| request_refused(&error))?;
         let last = entries.last().map(|entry| from_log_id(&entry.log_id)).or(prev);
         let (vote, prev_log_id, leader_commit) = (vote.into_raft(), prev.map(id), commit.map(id));
@@ -224,7 +235,7 @@ impl Server {
         // // The first poll puts the request into Raft's queue. Only after that may the next append proceed.
         let mut answer = pin!(raft.append_entries(request));
         let at_once = poll!(answer.as_mut());
-        self.inner.turns.give(last);
+        self.inner.turns.advance(last);
         let answer = match at_once {
             Poll::Ready(answer) => answer,
             Poll::Pending => answer.await,
@@ -233,43 +244,53 @@ impl Server {
         match answer {
             AppendEntriesResponse::Success => {
                 self.inner.shared.contacts.note_append(from.raft_id);
-                Ok(Response::Append(Appended::Success))
+                Ok(FrameResponse::Append(Appended::Success))
             }
             AppendEntriesResponse::Conflict => {
                 let last = self.inner.shared.chain.read().last_position();
-                self.inner.turns.refuse(last.map(|last| (last.term, last.index)));
-                Ok(Response::Append(Appended::Conflict))
+                self.inner.turns.reset(last.map(|last| (last.term, last.index)));
+                Ok(FrameResponse::Append(Appended::Conflict))
             }
-            AppendEntriesResponse::HigherVote(vote) => Ok(Response::Append(Appended::HigherVote((&vote).into()))),
+            AppendEntriesResponse::HigherVote(vote) => Ok(FrameResponse::Append(Appended::HigherVote((&vote).into()))),
             // // This is not expected, because openraft accepts either all entries of a request or none.
             AppendEntriesResponse::PartialSuccess(_) => {
-                Err(Refused::Request { reason: "the entries were taken in part".to_owned() })
+                Err(FrameRefusal::Request { reason: "the entries were taken in part".to_owned() })
             }
         }
     }
 
-    async fn dispatch(&self, raft: &RaftHandle, sender: Incarnation, request: Request) -> Result<Response, Refused> {
+    async fn dispatch(
+        &self,
+        raft: &RaftHandle,
+        sender: Incarnation,
+        request: FrameRequest,
+    ) -> Result<FrameResponse, FrameRefusal> {
         let from = sender.raft_id;
         match request {
             // // `receive` has already answered these requests, so they never get here.
-            Request::Hello | Request::RollCall | Request::TakePart | Request::Identify => Ok(Response::Hello),
-            Request::Append(asked) => self.append(raft, sender, asked).await,
-            Request::Vote(asked) => Ok(voted(&raft.vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?)),
-            Request::PreVote(asked) => {
-                Ok(voted(&raft.pre_vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?))
+            FrameRequest::Hello | FrameRequest::RollCall | FrameRequest::TakePart | FrameRequest::Identify => {
+                Ok(FrameResponse::Hello)
             }
-            Request::Snapshot { vote, state } => {
+            FrameRequest::Append(asked) => self.append(raft, sender, asked).await,
+            FrameRequest::Vote(asked) => {
+                Ok(vote_response(&raft.vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?))
+            }
+            FrameRequest::PreVote(asked) => {
+                Ok(vote_response(&raft.pre_vote(vote_request(asked)).await.map_err(|error| request_refused(&error))?))
+            }
+            FrameRequest::Snapshot { vote, state } => {
                 self.require_rules(&state)?;
-                let snapshot = announced(state)?;
-                plausible::snapshot(&vote, place(snapshot.meta.last_log_id.as_ref())).map_err(|error| request_refused(&error))?;
+                let snapshot = decode_snapshot(state)?;
+                validation::snapshot(&vote, place(snapshot.meta.last_log_id.as_ref()))
+                    .map_err(|error| request_refused(&error))?;
                 let answer =
                     raft.install_full_snapshot(vote.into_raft(), snapshot).await.map_err(|error| request_refused(&error))?;
-                Ok(Response::Snapshot { vote: (&answer.vote).into() })
+                Ok(FrameResponse::Snapshot { vote: (&answer.vote).into() })
             }
-            Request::TransferLeader { vote, to, last } => {
+            FrameRequest::TransferLeader { vote, to, last } => {
                 let request = TransferLeaderRequest::new(vote.into_raft(), to, last.map(id));
                 let answer = raft.handle_transfer_leader(request).await.map_err(|error| request_refused(&error))?;
-                Ok(Response::TransferLeader(answer.map_err(|error| match error {
+                Ok(FrameResponse::TransferLeader(answer.map_err(|error| match error {
                     TransferLeaderError::VoteChanged { expected, actual } => {
                         TransferRefused::VoteChanged { expected: (&expected).into(), actual: (&actual).into() }
                     }
@@ -278,47 +299,64 @@ impl Server {
                     }
                 })))
             }
-            Request::Yield => {
-                if self.inner.state.read().guard().phase() == ollin_guard::Phase::Open {
-                    return Err(Refused::Request { reason: "the cluster exists already".to_owned() });
+            FrameRequest::Yield => {
+                if self.inner.state.read().guard().phase() == ollin_guard::SetupPhase::Open {
+                    return Err(FrameRefusal::Request { reason: "the cluster exists already".to_owned() });
                 }
                 raft.trigger().transfer_leader(from).await.map_err(|error| request_refused(&error))?;
-                Ok(Response::Yield)
+                Ok(FrameResponse::Yield)
             }
-            Request::Report(message) => self.serve(from, REPORTS, &message).await.map(Response::Report),
-            Request::Ask(message) => self.serve(from, ASKS, &message).await.map(Response::Answer),
-            Request::Draft(message) => self.serve(from, DRAFTS, &message).await.map(Response::Ready),
-            Request::Program(program) => {
+            FrameRequest::Report(message) => self.serve(from, REPORTS, &message).await.map(FrameResponse::Report),
+            FrameRequest::Ask(message) => self.serve(from, ASKS, &message).await.map(FrameResponse::Answer),
+            FrameRequest::Draft(message) => self.serve(from, DRAFTS, &message).await.map(FrameResponse::Ready),
+            FrameRequest::Program(program) => {
                 self.inner.shared.contacts.note_program(sender, program);
-                Ok(Response::Program(Program::own(self.inner.rules)))
+                Ok(FrameResponse::Program(ReleaseInfo::own(self.inner.rules)))
             }
-            Request::Found => {
+            FrameRequest::Found => {
                 if self.inner.shared.chain.read().last_position().is_some() {
-                    return Err(Refused::Request { reason: "the cluster exists already".to_owned() });
+                    return Err(FrameRefusal::Request { reason: "the cluster exists already".to_owned() });
                 }
-                self.inner.enlistment.found().map_err(|error| request_refused(&error))?;
-                Ok(Response::Found)
+                self.inner.enlistment.adopt_founder_id().map_err(|error| request_refused(&error))?;
+                Ok(FrameResponse::Found)
             }
-            Request::Enlist { token, rules } => {
-                self.order(|answer| Order::Enlist { id: from, token, rules, answer }, Response::Enlist, None).await
+            FrameRequest::Enlist { token, rules } => {
+                self.forward_to_log(
+                    |answer| ForwardedRequest::Enlist { id: from, token, rules, answer },
+                    FrameResponse::Enlist,
+                    None,
+                )
+                .await
             }
-            Request::Evidence(seen) if !seen.is_verified() => Err(other_signer()),
-            Request::Relay(relayed) if !relayed.is_verified() => Err(other_signer()),
-            Request::Relay(relayed) => {
-                Ok(relayed.hand_to(&self.inner.errands).await.map_or(Response::Unknown, Response::Receipt))
+            FrameRequest::Evidence(seen) if !seen.is_verified() => Err(other_signer()),
+            FrameRequest::Relay(relayed) if !relayed.is_verified() => Err(other_signer()),
+            FrameRequest::Relay(relayed) => {
+                Ok(relayed.submit_locally(&self.inner.errands).await.map_or(FrameResponse::Unknown, FrameResponse::Receipt))
             }
-            Request::Evidence(seen) => self.order(|answer| Order::Evidence { seen, answer }, Response::Evidence, None).await,
-            Request::Upgrade => {
-                self.order(|answer| Order::Upgrade { answer }, Response::Upgrade, Some(UpgradeRefusal::UnderWay)).await
+            FrameRequest::Evidence(seen) => {
+                self.forward_to_log(|answer| ForwardedRequest::Evidence { seen, answer }, FrameResponse::Evidence, None).await
             }
-            Request::Members(order) => {
-                self.order(|answer| Order::Members { order, answer }, Response::Members, Some(MemberRefusal::UnderWay)).await
+            FrameRequest::Upgrade => {
+                self.forward_to_log(
+                    |answer| ForwardedRequest::Upgrade { answer },
+                    FrameResponse::Upgrade,
+                    Some(UpgradeRefusal::UnderWay),
+                )
+                .await
+            }
+            FrameRequest::Members(order) => {
+                self.forward_to_log(
+                    |answer| ForwardedRequest::Members { order, answer },
+                    FrameResponse::Members,
+                    Some(MemberRefusal::UnderWay),
+                )
+                .await
             }
         }
     }
 }
 
-impl Handler for Server {
+impl Handler for FrameServer {
     fn is_member(&self, sender: &Fingerprint) -> bool {
         self.inner.shared.is_member_certificate(sender)
     }
@@ -341,28 +379,28 @@ impl Handler for Server {
     fn turn_away(&self, sender: &Fingerprint) -> Option<Bytes> {
         let retired = self.inner.state.read().roster().retired_certificate(sender).map(|(id, retired)| (id, retired.index));
         let (id, index) = retired?;
-        let of_earlier_cluster = self.inner.state.read().lineage().ended_by(index);
-        let refused = if of_earlier_cluster { self.retired_cluster() } else { Refused::Retired { id, index, later: None } };
-        Some(self.inner.shared.frame(id, Response::Refused(refused)).encode())
+        let of_earlier_cluster = self.inner.state.read().lineage().is_from_retired_cluster(index);
+        let refused = if of_earlier_cluster { self.retired_cluster() } else { FrameRefusal::Retired { id, index, later: None } };
+        Some(self.inner.shared.frame(id, FrameResponse::Refused(refused)).encode())
     }
 
     fn testify(&self, sender: &Fingerprint) -> Bytes {
         let has_log = self.inner.shared.chain.read().last_position().is_some();
-        let testimony = Testimony::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
-        sealed::seal(&testimony).into()
+        let testimony = CertificateReport::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
+        checksummed::encode(&testimony).into()
     }
 
     fn answer<'a>(&'a self, sender: Fingerprint, frame: &'a [u8]) -> BoxFuture<'a, Option<Bytes>> {
         Box::pin(async move {
-            let frame = match Frame::<Request>::decode(frame) {
+            let frame = match ReplicaFrame::<FrameRequest>::decode(frame) {
                 Ok(frame) => frame,
                 // // Reply with this replica's frame version, so that the sender can name it in its error message.
                 Err(FrameError::Version { .. }) => return Some(Bytes::from_static(&[FRAME_VERSION])),
                 Err(FrameError::Body(_)) => return None,
             };
             let from = frame.from;
-            let response = self.receive(sender, frame).await.unwrap_or_else(Response::Refused);
-            if let Response::Refused(refused) = &response {
+            let response = self.receive(sender, frame).await.unwrap_or_else(FrameResponse::Refused);
+            if let FrameResponse::Refused(refused) = &response {
                 tracing::debug!(%from, %refused, "frame refused");
             }
             Some(self.inner.shared.frame(from, response).encode())
@@ -373,7 +411,7 @@ impl Handler for Server {
         Box::pin(async move {
             let shared = &self.inner.shared;
             let member = shared.member(shared.member_with(sender)?)?;
-            let envelope = Envelope::decode(&envelope).filter(|envelope| envelope.cluster == shared.me.cluster)?;
+            let envelope = ServiceEnvelope::decode(&envelope).filter(|envelope| envelope.cluster == shared.me.cluster)?;
             shared.services.deliver(&member, envelope.service, envelope.message).await
         })
     }
@@ -387,32 +425,32 @@ fn membership_in_force(raft: &RaftHandle) -> Option<StoredMembership> {
     Some(StoredMembership { set_by: Some(set_by), membership: known.membership().into() })
 }
 
-fn other_signer() -> Refused {
-    Refused::Request { reason: "the signature is not the attester's".to_owned() }
+fn other_signer() -> FrameRefusal {
+    FrameRefusal::Request { reason: "the signature is not the attester's".to_owned() }
 }
 
-fn request_refused(error: &dyn std::error::Error) -> Refused {
-    Refused::Request { reason: error.to_string() }
+fn request_refused(error: &dyn std::error::Error) -> FrameRefusal {
+    FrameRefusal::Request { reason: error.to_string() }
 }
 
-fn vote_request(asked: VoteAsked) -> VoteRequest<Raft> {
+fn vote_request(asked: VoteRequestBody) -> VoteRequest<Raft> {
     let mut request = VoteRequest::new(asked.vote.into_raft(), asked.last.map(id));
     request.leadership_transfer = asked.transfer;
     request
 }
 
-fn voted(answer: &VoteResponse<Raft>) -> Response {
+fn vote_response(answer: &VoteResponse<Raft>) -> FrameResponse {
     let vote = VoteRecord::from(&answer.vote);
-    Response::Vote { vote, granted: answer.vote_granted, last: place(answer.last_log_id.as_ref()) }
+    FrameResponse::Vote { vote, granted: answer.vote_granted, last: place(answer.last_log_id.as_ref()) }
 }
 
 /// Decodes a received snapshot. Its log position and membership are read from the snapshot's own bytes, so no separate metadata
 /// from the sender has to be trusted.
-pub(super) fn announced(bytes: Bytes) -> Result<openraft::type_config::alias::SnapshotOf<Raft, Bytes>, Refused> {
-    let state = State::decode(&bytes).map_err(|error| request_refused(&error))?;
+pub(super) fn decode_snapshot(bytes: Bytes) -> Result<openraft::type_config::alias::SnapshotOf<Raft, Bytes>, FrameRefusal> {
+    let state = ReplicatedState::decode(&bytes).map_err(|error| request_refused(&error))?;
     let last_log_id = state.applied().map(|applied| log_id(applied.term, applied.index));
     if last_log_id.is_none() {
-        return Err(Refused::Request { reason: "an empty snapshot".to_owned() });
+        return Err(FrameRefusal::Request { reason: "an empty snapshot".to_owned() });
     }
     let last_membership = state.membership().clone().into_raft().map_err(|error| request_refused(&error))?;
     let meta = crate::raft::SnapshotMeta { last_log_id, last_membership };

@@ -4,21 +4,21 @@ use std::time::{Duration, Instant};
 
 use ollin_link::Lane;
 
-use super::Writer;
+use super::CommandWriter;
 use crate::chain::Position;
 use crate::holder::HoldRefusal;
-use crate::outcome::LogError;
-use crate::relayed::{Receipt, Relayed};
+use crate::log_error::LogError;
+use crate::relayed::{RelayReceipt, RelayedRequest};
 use crate::runtime;
-use crate::transport::{Request, Response};
+use crate::transport::{FrameRequest, FrameResponse};
 
 /// The pause before a relayed request is sent again, to the same leader or its successor.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 
-impl Writer {
+impl CommandWriter {
     /// Sends a request to the leader, and retries across changes of leader until `deadline`. Returns once this process has
     /// applied the entry that the leader had applied when it responded.
-    pub(crate) async fn relay<R>(&self, relayed: &Relayed, deadline: Instant) -> Result<Option<HoldRefusal>, LogError<R>> {
+    pub(crate) async fn relay<R>(&self, relayed: &RelayedRequest, deadline: Instant) -> Result<Option<HoldRefusal>, LogError<R>> {
         let started = runtime::now();
         let tries = async {
             loop {
@@ -26,28 +26,32 @@ impl Writer {
                     return Err(LogError::Halted { reason });
                 }
                 if let Some(receipt) = self.ask_leader(relayed.clone(), deadline).await
-                    && self.reaches(receipt.applied).await
+                    && self.wait_for_position(receipt.applied).await
                 {
                     return Ok(receipt.refusal);
                 }
-                runtime::sleep(PAUSE).await;
+                runtime::sleep(RETRY_BACKOFF).await;
             }
         };
         runtime::timeout_at(deadline, tries).await.unwrap_or_else(|_| Err(LogError::unknown(started)))
     }
 
-    pub(crate) async fn ask_leader(&self, relayed: Relayed, deadline: Instant) -> Option<Receipt> {
+    pub(crate) async fn ask_leader(&self, relayed: RelayedRequest, deadline: Instant) -> Option<RelayReceipt> {
         let mut term = self.term.clone();
         term.mark_unchanged();
         let leader = self.leader()?;
         if leader == self.shared.me.raft_id {
-            return relayed.hand_to(&self.errands).await;
+            return relayed.submit_locally(&self.relay_queue).await;
         }
-        let asked =
-            self.client.call(leader, Lane::Relay, Request::Relay(relayed), deadline.saturating_duration_since(runtime::now()));
+        let asked = self.client.call(
+            leader,
+            Lane::Relay,
+            FrameRequest::Relay(relayed),
+            deadline.saturating_duration_since(runtime::now()),
+        );
         tokio::select! {
             biased;
-            answer = asked => if let Ok(Response::Receipt(receipt)) = answer { Some(receipt) } else { None },
+            answer = asked => if let Ok(FrameResponse::Receipt(receipt)) = answer { Some(receipt) } else { None },
             // Stop waiting when the term changes. If the leader's host has disappeared, the connection may never report an error.
             _ = term.changed() => None,
         }
@@ -55,7 +59,7 @@ impl Writer {
 
     /// Waits until this process has applied the index of `position`, and checks that its entry there has the same term and chain
     /// hash. The index alone could match in a diverged log (R2).
-    async fn reaches(&self, position: Position) -> bool {
+    async fn wait_for_position(&self, position: Position) -> bool {
         let mut applied = self.progress.applied.subscribe();
         let has_come = applied.wait_for(|index| *index >= position.index).await.is_ok();
         let is_last = self.state.read().applied() == Some(position);

@@ -11,14 +11,14 @@ const MNEMONIC: &str = "test test test test test test test test test test test j
 
 /// An L1 account whose key is public knowledge, funded with 10,000 ETH by anvil.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Account {
+pub struct DevAccount {
     /// The account's L1 address.
     pub address: Address,
     /// The account's secp256k1 private key.
     pub private_key: B256,
 }
 
-impl Account {
+impl DevAccount {
     /// The index of the account that deploys the contracts, mints tokens and sends this crate's own transactions.
     pub(crate) const DEPLOYER: u32 = 0;
 
@@ -43,9 +43,9 @@ mod tests {
 
     #[test]
     fn the_mnemonic_gives_the_accounts_that_anvil_prints() {
-        let deployer = Account::at(Account::DEPLOYER).unwrap();
+        let deployer = DevAccount::at(DevAccount::DEPLOYER).unwrap();
         assert_eq!(deployer.address, address!("f39Fd6e51aad88F6F4ce6aB8827279cffFb92266"));
         assert_eq!(deployer.private_key, b256!("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"));
-        assert_eq!(Account::at(1).unwrap().address, address!("70997970C51812dc3A010C7d01b50e0d17dc79C8"));
+        assert_eq!(DevAccount::at(1).unwrap().address, address!("70997970C51812dc3A010C7d01b50e0d17dc79C8"));
     }
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 use url::Url;
 
-use crate::clock::until;
+use crate::clock::poll_until;
 use crate::error::{DevL1Error, tail};
 use crate::rpc::AnvilRpc;
 
@@ -20,8 +20,8 @@ pub(crate) const CHAIN_ID: u64 = 31337;
 /// The arguments with which the official test helper starts anvil (npm @aztec/ethereum 4.1.2, `src/test/start_anvil.ts`).
 const OFFICIAL_ARGUMENTS: [&str; 8] =
     ["--accounts", "20", "--gas-limit", "45000000", "--chain-id", "31337", "--slots-in-an-epoch", "1"];
-const KEEPER_POLL: Duration = Duration::from_millis(50);
-const STARTUP_LIMIT: Duration = Duration::from_secs(20);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running anvil process. It is killed when this value is dropped, or when the parent process exits for any reason.
 #[derive(Debug)]
@@ -29,13 +29,13 @@ pub(crate) struct Anvil {
     rpc: AnvilRpc,
     url: Url,
     pid: u32,
-    keeper: Keeper,
+    parent_thread: ParentThread,
     directory: TempDir,
 }
 
 /// The timestamp of a new anvil's genesis block.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Genesis {
+pub(crate) enum AnvilStartTime {
     /// The chain starts at the current time.
     Now,
     /// The chain starts at the given Unix time, in seconds.
@@ -45,20 +45,20 @@ pub(crate) enum Genesis {
 impl Anvil {
     /// Starts an anvil that listens on `address` and mines one block per transaction, and waits until it responds. Port 0 selects
     /// any free port.
-    pub(crate) async fn start(program: &Path, address: SocketAddr, genesis: Genesis) -> Result<Self, DevL1Error> {
+    pub(crate) async fn start(program: &Path, address: SocketAddr, genesis: AnvilStartTime) -> Result<Self, DevL1Error> {
         let address = SocketAddr::new(address.ip(), free_port(address)?);
         let directory = TempDir::with_prefix("ollin-anvil-").map_err(|source| DevL1Error::File {
             action: "create a directory in",
             path: std::env::temp_dir(),
             source,
         })?;
-        let (keeper, pid) = Keeper::spawn(program, address, genesis, &directory).await?;
+        let (keeper, pid) = ParentThread::spawn(program, address, genesis, &directory).await?;
         // Parsing cannot fail, because only the port number varies.
         let url = Url::parse(&format!("http://127.0.0.1:{}", address.port()))
             .map_err(|_| DevL1Error::Constant { what: "L1 address" })?;
-        let anvil = Self { rpc: AnvilRpc::new(url.clone()), url, pid, keeper, directory };
-        until(STARTUP_LIMIT, "anvil to answer", || async {
-            match anvil.end() {
+        let anvil = Self { rpc: AnvilRpc::new(url.clone()), url, pid, parent_thread: keeper, directory };
+        poll_until(STARTUP_TIMEOUT, "anvil to answer", || async {
+            match anvil.exit_error() {
                 Some(end) => Err(end),
                 None => Ok(anvil.rpc.request::<_, String>("eth_chainId", ()).await.ok()),
             }
@@ -80,24 +80,24 @@ impl Anvil {
     }
 
     /// Returns an error with anvil's exit status and last log lines, or `None` if anvil is still running.
-    fn end(&self) -> Option<DevL1Error> {
-        let status = self.keeper.exited.borrow().clone()?;
+    fn exit_error(&self) -> Option<DevL1Error> {
+        let status = self.parent_thread.exited.borrow().clone()?;
         let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
         Some(DevL1Error::AnvilDied { status, detail: tail(&log, 5) })
     }
 
     /// Waits until anvil exits unexpectedly, and returns an error that describes the exit.
-    pub(crate) async fn died(&self) -> DevL1Error {
-        let mut exited = self.keeper.exited.clone();
+    pub(crate) async fn wait_for_exit(&self) -> DevL1Error {
+        let mut exited = self.parent_thread.exited.clone();
         let gone = exited.wait_for(Option::is_some).await.is_err();
         let unknown = || DevL1Error::AnvilDied { status: "unknown".to_owned(), detail: String::new() };
-        if gone { unknown() } else { self.end().unwrap_or_else(unknown) }
+        if gone { unknown() } else { self.exit_error().unwrap_or_else(unknown) }
     }
 
     /// Kills anvil and waits until it has exited.
     pub(crate) async fn stop(self) {
-        let mut exited = self.keeper.exited.clone();
-        drop(self.keeper.stop);
+        let mut exited = self.parent_thread.exited.clone();
+        drop(self.parent_thread.stop);
         // An error means that the parent thread has ended, so anvil has already exited.
         let _ = exited.wait_for(Option::is_some).await;
     }
@@ -108,17 +108,17 @@ impl Anvil {
 /// The kernel sends the parent-death signal to a child when the *thread* that spawned the child exits. A thread of the async
 /// runtime may exit at any time, which would kill anvil.
 #[derive(Debug)]
-struct Keeper {
+struct ParentThread {
     /// The sender that is dropped to make the thread kill anvil.
     stop: SyncSender<()>,
     exited: watch::Receiver<Option<String>>,
 }
 
-impl Keeper {
+impl ParentThread {
     async fn spawn(
         program: &Path,
         address: SocketAddr,
-        genesis: Genesis,
+        genesis: AnvilStartTime,
         directory: &TempDir,
     ) -> Result<(Self, u32), DevL1Error> {
         let spawn_error = |source| DevL1Error::Spawn { program: program.display().to_string(), source };
@@ -134,7 +134,7 @@ impl Keeper {
             "--no-request-size-limit",
         ]);
         command.args(OFFICIAL_ARGUMENTS).arg("--cache-path").arg(directory.path());
-        if let Genesis::At(timestamp) = genesis {
+        if let AnvilStartTime::At(timestamp) = genesis {
             command.args(["--timestamp", &timestamp.to_string()]);
         }
         // anvil gets its own process group, so that Ctrl-C reaches only this process, which then stops anvil.
@@ -151,7 +151,7 @@ impl Keeper {
                     // Sending fails if the caller was dropped. In that case `stopped` is disconnected too, and the child is
                     // killed at once.
                     let _ = started_sender.send(Ok(child.id()));
-                    keep(child, &stopped, &exited_sender);
+                    supervise(child, &stopped, &exited_sender);
                 }
                 Err(error) => drop(started_sender.send(Err(error))),
             })
@@ -165,9 +165,9 @@ impl Keeper {
 }
 
 /// Waits until the child exits, or kills it when `stopped` fires or disconnects. Publishes the exit status on `exited`.
-fn keep(mut child: Child, stopped: &Receiver<()>, exited: &watch::Sender<Option<String>>) {
+fn supervise(mut child: Child, stopped: &Receiver<()>, exited: &watch::Sender<Option<String>>) {
     let status = loop {
-        match stopped.recv_timeout(KEEPER_POLL) {
+        match stopped.recv_timeout(EXIT_POLL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => match child.try_wait() {
                 Ok(None) => {}
                 Ok(Some(status)) => break status.to_string(),

@@ -31,10 +31,10 @@ const KZG_PRECOMPUTE: u64 = 0;
 
 /// The maximum number of blob files in the cache. Caching pays off because every node requests each file, and official nodes
 /// request it twice.
-const KEPT_FILES: usize = 128;
+const MAX_CACHED_FILES: usize = 128;
 
 /// A cache of the latest blob files by versioned hash, newest first. The lock is held for a single lookup or update.
-type Files = Arc<Mutex<VecDeque<(B256, Vec<u8>)>>>;
+type BlobFileCache = Arc<Mutex<VecDeque<(B256, Vec<u8>)>>>;
 
 /// The HTTP blob server, with its port bound but not yet serving.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl BlobServer {
 
     /// Serves blobs until the task is aborted. Returns only if the server fails.
     pub(crate) async fn serve(self, rpc: AnvilRpc) -> DevL1Error {
-        let router = Router::new().route("/{*path}", get(answer)).with_state((rpc, Files::default()));
+        let router = Router::new().route("/{*path}", get(handle_request)).with_state((rpc, BlobFileCache::default()));
         let ended = axum::serve(self.listener, router).await;
         let source = ended.err().unwrap_or_else(|| std::io::Error::other("it ended"));
         DevL1Error::Spawn { program: "the blob server".to_owned(), source }
@@ -75,12 +75,12 @@ pub(crate) async fn warm_up() -> Result<(), DevL1Error> {
 
 /// The resource that a request path refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+enum BlobResource {
     Healthcheck,
     Blob(B256),
 }
 
-impl Wanted {
+impl BlobResource {
     fn parse(path: &str) -> Option<Self> {
         let mut parts = path.trim_matches('/').rsplit('/');
         let file = parts.next()?;
@@ -95,10 +95,10 @@ impl Wanted {
     }
 }
 
-async fn answer(State((rpc, files)): State<(AnvilRpc, Files)>, Path(path): Path<String>) -> Response {
-    let hash = match Wanted::parse(&path) {
-        Some(Wanted::Healthcheck) => return "ok".into_response(),
-        Some(Wanted::Blob(hash)) => hash,
+async fn handle_request(State((rpc, files)): State<(AnvilRpc, BlobFileCache)>, Path(path): Path<String>) -> Response {
+    let hash = match BlobResource::parse(&path) {
+        Some(BlobResource::Healthcheck) => return "ok".into_response(),
+        Some(BlobResource::Blob(hash)) => hash,
         None => return StatusCode::NOT_FOUND.into_response(),
     };
     if let Some((_, content)) = files.lock().await.iter().find(|(known, _)| *known == hash) {
@@ -114,12 +114,12 @@ async fn answer(State((rpc, files)): State<(AnvilRpc, Files)>, Path(path): Path<
     }
 }
 
-async fn file_response(files: &Files, hash: B256, blob: Bytes) -> Response {
+async fn file_response(files: &BlobFileCache, hash: B256, blob: Bytes) -> Response {
     // Computing the commitment takes tens of milliseconds, so it runs on a blocking thread.
     match tokio::task::spawn_blocking(move || file_content(&blob)).await {
         Ok(Some(content)) => {
             let mut files = files.lock().await;
-            files.truncate(KEPT_FILES - 1);
+            files.truncate(MAX_CACHED_FILES - 1);
             files.push_front((hash, content.clone()));
             content.into_response()
         }
@@ -151,13 +151,13 @@ mod tests {
     fn only_paths_of_the_official_layout_are_served() {
         let hash = b256!("010657f37554c781402a22917dee2f75def7ab966d7b770905398eba3c444014");
         let blob = format!("aztec-31337-1-0xab/blobs/{hash}.data");
-        assert_eq!(Wanted::parse(&blob), Some(Wanted::Blob(hash)));
-        assert_eq!(Wanted::parse(&format!("blobs/{hash}.data")), Some(Wanted::Blob(hash)));
-        assert_eq!(Wanted::parse("aztec-31337-1-0xab/.healthcheck"), Some(Wanted::Healthcheck));
+        assert_eq!(BlobResource::parse(&blob), Some(BlobResource::Blob(hash)));
+        assert_eq!(BlobResource::parse(&format!("blobs/{hash}.data")), Some(BlobResource::Blob(hash)));
+        assert_eq!(BlobResource::parse("aztec-31337-1-0xab/.healthcheck"), Some(BlobResource::Healthcheck));
         for wrong in ["", "/", "blobs/0x01.data", "x/0x/blobs", &format!("{hash}.data"), &format!("blobs/{hash}")] {
-            assert_eq!(Wanted::parse(wrong), None, "{wrong}");
+            assert_eq!(BlobResource::parse(wrong), None, "{wrong}");
         }
-        assert_eq!(Wanted::parse(&format!("blobs/0x0x{}.data", &hash.to_string()[4..])), None);
+        assert_eq!(BlobResource::parse(&format!("blobs/0x0x{}.data", &hash.to_string()[4..])), None);
     }
 
     #[test]

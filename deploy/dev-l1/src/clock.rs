@@ -9,11 +9,11 @@ use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
 /// The interval at which `until` checks its condition.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum delay between the start of a wall-clock second and the mining of that second's block.
-const PHASE: Duration = Duration::from_millis(200);
+const MAX_MINING_DELAY: Duration = Duration::from_millis(200);
 /// The longest wait for the wall clock to catch up with a cached state. The state can be ahead if the system clock was set back.
-const AHEAD_AT_MOST: Duration = Duration::from_secs(60);
+const CLOCK_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum difference, in seconds, between the L1 head's timestamp and the wall clock while mining runs.
 pub(crate) const TOLERANCE_S: u64 = 2;
 
@@ -28,7 +28,7 @@ fn since_1970() -> Duration {
 }
 
 /// Polls `look` until it returns a value or an error, or until `limit` has elapsed.
-pub(crate) async fn until<T, F, C>(limit: Duration, condition: &str, mut look: F) -> Result<T, DevL1Error>
+pub(crate) async fn poll_until<T, F, C>(limit: Duration, condition: &str, mut look: F) -> Result<T, DevL1Error>
 where
     F: FnMut() -> C,
     C: Future<Output = Result<Option<T>, DevL1Error>>,
@@ -41,7 +41,7 @@ where
         if Instant::now() >= deadline {
             return Err(DevL1Error::Timeout { waited_s: limit.as_secs(), condition: condition.to_owned() });
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -53,28 +53,28 @@ where
 pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Error> {
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let head = rpc.head().await?;
-    until(AHEAD_AT_MOST, "the wall clock to pass the time of the loaded L1 state", || async {
+    poll_until(CLOCK_SYNC_TIMEOUT, "the wall clock to pass the time of the loaded L1 state", || async {
         Ok((unix_now_s() > head.timestamp).then_some(()))
     })
     .await?;
     // The clock is set early in a second, because anvil counts whole seconds. If a second ended during the request, anvil would
     // lag by that second permanently. Every block is also mined as late in its second as the first block. Either delay makes
     // replicas miss slots that last only a few seconds.
-    until(AHEAD_AT_MOST, "the L1 clock to be set within a moment", || async {
+    poll_until(CLOCK_SYNC_TIMEOUT, "the L1 clock to be set within a moment", || async {
         let now = since_1970();
-        if now.subsec_nanos() >= PHASE.subsec_nanos() {
+        if now.subsec_nanos() >= MAX_MINING_DELAY.subsec_nanos() {
             return Ok(None);
         }
         rpc.request::<_, u64>("evm_setTime", (now.as_secs(),)).await?;
         rpc.request::<_, ()>("evm_setIntervalMining", (interval_s,)).await?;
-        Ok((since_1970() < Duration::from_secs(now.as_secs()) + 2 * PHASE).then_some(()))
+        Ok((since_1970() < Duration::from_secs(now.as_secs()) + 2 * MAX_MINING_DELAY).then_some(()))
     })
     .await
 }
 
 /// Waits until the L1 head's timestamp is within `TOLERANCE_S` of the wall clock.
 pub(crate) async fn wait_until_aligned(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
-    until(Duration::from_secs(10), "the L1 head to agree with the wall clock", || async {
+    poll_until(Duration::from_secs(10), "the L1 head to agree with the wall clock", || async {
         let head = rpc.head().await?;
         Ok((head.timestamp.abs_diff(unix_now_s()) <= TOLERANCE_S).then_some(()))
     })

@@ -39,7 +39,7 @@ sol! {
 
 /// An L1-to-L2 message that the inbox contract accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InboxMessage {
+pub struct SentInboxMessage {
     /// The number of the checkpoint that must consume the message.
     pub checkpoint: u64,
     /// The message's index among all leaves of the L1-to-L2 message tree.

@@ -10,16 +10,16 @@ use alloy::rpc::types::{TransactionReceipt, TransactionRequest};
 use alloy::sol_types::SolCall;
 use serde::Deserialize;
 
-use crate::account::Account;
-use crate::clock::{self, until};
-use crate::contracts::{IInbox, InboxMessage};
+use crate::account::DevAccount;
+use crate::clock::{self, poll_until};
+use crate::contracts::{IInbox, SentInboxMessage};
 use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 
 /// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
 /// paused.
-const RECEIPT_LIMIT: Duration = Duration::from_secs(20);
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of automatic block production.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) enum Mining {
 
 /// The choice between keeping and discarding pooled transactions when an empty block is mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Pool {
+enum PooledTransactions {
     Kept,
     Forgotten,
 }
@@ -98,7 +98,7 @@ impl DevL1 {
     /// # Errors
     /// [`DevL1Error::Rpc`].
     pub async fn withhold_inclusion(&self, blocks: u64) -> Result<(), DevL1Error> {
-        self.mine_empty(blocks, Pool::Kept).await
+        self.mine_empty(blocks, PooledTransactions::Kept).await
     }
 
     /// Mines `blocks` empty blocks, one per second, and discards every transaction that is in the pool or arrives meanwhile.
@@ -108,10 +108,10 @@ impl DevL1 {
     /// # Errors
     /// [`DevL1Error::Rpc`].
     pub async fn forget_transactions(&self, blocks: u64) -> Result<(), DevL1Error> {
-        self.mine_empty(blocks, Pool::Forgotten).await
+        self.mine_empty(blocks, PooledTransactions::Forgotten).await
     }
 
-    async fn mine_empty(&self, blocks: u64, pool: Pool) -> Result<(), DevL1Error> {
+    async fn mine_empty(&self, blocks: u64, pool: PooledTransactions) -> Result<(), DevL1Error> {
         let _mining = self.mining().lock().await;
         self.rpc().request::<_, ()>("evm_setIntervalMining", (0,)).await?;
         let mut ticks = tokio::time::interval(Duration::from_secs(ETHEREUM_SLOT_DURATION_S));
@@ -129,7 +129,7 @@ impl DevL1 {
 
     /// Mines one empty block by removing all transactions from the pool first. Resubmits them afterwards if they are to be kept.
     /// The official tests do the same (npm @aztec/ethereum 4.1.2, `src/test/eth_cheat_codes.ts`, `mineEmptyBlock`).
-    async fn mine_without_transactions(&self, what_is_in_it: Pool) -> Result<(), DevL1Error> {
+    async fn mine_without_transactions(&self, what_is_in_it: PooledTransactions) -> Result<(), DevL1Error> {
         let pool: PoolContent = self.rpc().request("txpool_content", ()).await?;
         let mut kept: Vec<Bytes> = Vec::new();
         for PoolEntry { hash } in pool.pending.into_values().chain(pool.queued.into_values()).flat_map(BTreeMap::into_values) {
@@ -137,7 +137,7 @@ impl DevL1 {
             self.rpc().request::<_, Option<B256>>("anvil_dropTransaction", (hash,)).await?;
         }
         self.rpc().request::<_, serde_json::Value>("evm_mine", ()).await?;
-        if what_is_in_it == Pool::Forgotten {
+        if what_is_in_it == PooledTransactions::Forgotten {
             return Ok(());
         }
         for transaction in kept {
@@ -192,11 +192,11 @@ impl DevL1 {
         recipient: B256,
         content: B256,
         secret_hash: B256,
-    ) -> Result<InboxMessage, DevL1Error> {
+    ) -> Result<SentInboxMessage, DevL1Error> {
         let call = "sendL2Message";
         let recipient = IInbox::L2Actor { actor: recipient, version: U256::from(self.info().rollup_version) };
         let input = IInbox::sendL2MessageCall { recipient, content, secretHash: secret_hash }.abi_encode();
-        let from = Account::at(Account::DEPLOYER)?.address;
+        let from = DevAccount::at(DevAccount::DEPLOYER)?.address;
         let request = TransactionRequest::default().with_from(from).with_to(self.info().inbox).with_input(input);
         // anvil signs the transaction itself, because the sender is one of its built-in accounts.
         let hash: B256 = self.rpc().request("eth_sendTransaction", (request,)).await?;
@@ -206,7 +206,7 @@ impl DevL1 {
             return Err(failed("was reverted"));
         }
         let sent = receipt.decoded_log::<IInbox::MessageSent>().ok_or_else(|| failed("left no MessageSent log"))?;
-        Ok(InboxMessage {
+        Ok(SentInboxMessage {
             checkpoint: sent.checkpointNumber.try_into().map_err(|_| failed("names no checkpoint number"))?,
             index: sent.index,
             leaf: sent.hash,
@@ -228,6 +228,7 @@ impl DevL1 {
     }
 
     pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {
-        until(RECEIPT_LIMIT, "a transaction to be mined", || self.rpc().request("eth_getTransactionReceipt", (hash,))).await
+        poll_until(RECEIPT_TIMEOUT, "a transaction to be mined", || self.rpc().request("eth_getTransactionReceipt", (hash,)))
+            .await
     }
 }

@@ -10,22 +10,22 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::account::Account;
-use crate::anvil::{Anvil, Genesis};
-use crate::clock::{unix_now_s, until};
+use crate::account::DevAccount;
+use crate::anvil::{Anvil, AnvilStartTime};
+use crate::clock::{poll_until, unix_now_s};
 use crate::error::{DevL1Error, tail};
 use crate::packages::Packages;
-use crate::parameters::Parameters;
+use crate::parameters::DeployParameters;
 use crate::rpc::AnvilRpc;
 
 /// The number of seconds by which a deployment is backdated. This ensures that the first two epochs, which have no committee, are
 /// long over.
-const AGE_S: u64 = 3600;
+const BACKDATE_S: u64 = 3600;
 /// The maximum number of deployment attempts. anvil sometimes leaves one transaction of a batch unmined, so that forge waits
 /// forever. Retrying on a fresh anvil fixes that.
-const TRIES: u32 = 3;
-const FORGE_LIMIT: Duration = Duration::from_secs(120);
-const MULTICALL_LIMIT: Duration = Duration::from_secs(20);
+const MAX_DEPLOY_ATTEMPTS: u32 = 3;
+const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
+const MULTICALL_TIMEOUT: Duration = Duration::from_secs(20);
 const RESULT_PREFIX: &str = "JSON DEPLOY RESULT:";
 
 /// The sender of the pre-signed transaction that creates Multicall3. It must be funded first to pay for the gas.
@@ -61,14 +61,21 @@ pub(crate) struct DeployedState {
 
 /// Deploys the contracts, which takes about ten seconds. The `scratch` directory must be on a file system that allows executing
 /// files.
-pub(crate) async fn deploy(packages: &Packages, parameters: &Parameters, scratch: &Path) -> Result<DeployedState, DevL1Error> {
+pub(crate) async fn deploy(
+    packages: &Packages,
+    parameters: &DeployParameters,
+    scratch: &Path,
+) -> Result<DeployedState, DevL1Error> {
     let project = Project::copy(packages, scratch).await?;
     let mut detail = String::new();
-    for number in 1..=TRIES {
-        tracing::info!("deploying the L1 contracts (try {number} of {TRIES}, about 10 s)");
-        let anvil =
-            Anvil::start(&packages.anvil(), (Ipv4Addr::LOCALHOST, 0).into(), Genesis::At(unix_now_s().saturating_sub(AGE_S)))
-                .await?;
+    for number in 1..=MAX_DEPLOY_ATTEMPTS {
+        tracing::info!("deploying the L1 contracts (try {number} of {MAX_DEPLOY_ATTEMPTS}, about 10 s)");
+        let anvil = Anvil::start(
+            &packages.anvil(),
+            (Ipv4Addr::LOCALHOST, 0).into(),
+            AnvilStartTime::At(unix_now_s().saturating_sub(BACKDATE_S)),
+        )
+        .await?;
         create_multicall(anvil.rpc()).await?;
         match project.run_script(packages, parameters, &anvil).await? {
             Ok(deployment) => {
@@ -80,7 +87,7 @@ pub(crate) async fn deploy(packages: &Packages, parameters: &Parameters, scratch
         }
         anvil.stop().await;
     }
-    Err(DevL1Error::Forge { tries: TRIES, detail })
+    Err(DevL1Error::Forge { tries: MAX_DEPLOY_ATTEMPTS, detail })
 }
 
 /// Deploys Multicall3, through which publishers send their transactions.
@@ -90,7 +97,7 @@ async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
     let transaction: Bytes = MULTICALL_TRANSACTION.trim().parse().map_err(|_| DevL1Error::Constant { what: "Multicall3" })?;
     rpc.request::<_, B256>("eth_sendRawTransaction", (transaction,)).await?;
     // anvil mines a transaction on arrival, but only shortly after it has responded.
-    until(MULTICALL_LIMIT, "the creation of Multicall3", || async {
+    poll_until(MULTICALL_TIMEOUT, "the creation of Multicall3", || async {
         let code: Bytes = rpc.request("eth_getCode", (MULTICALL, "latest")).await?;
         Ok((!code.is_empty()).then_some(()))
     })
@@ -136,7 +143,7 @@ impl Project {
     async fn run_script(
         &self,
         packages: &Packages,
-        parameters: &Parameters,
+        parameters: &DeployParameters,
         anvil: &Anvil,
     ) -> Result<Result<Deployment, String>, DevL1Error> {
         let project = self.directory.path().join("l1-contracts");
@@ -144,7 +151,7 @@ impl Project {
         let _ = std::fs::remove_dir_all(project.join("broadcast"));
         let run = Command::new(packages.forge())
             .args(["script", "script/deploy/DeployAztecL1Contracts.s.sol", "--sig", "run()", "--broadcast"])
-            .args(["--private-key", &Account::at(Account::DEPLOYER)?.private_key.to_string()])
+            .args(["--private-key", &DevAccount::at(DevAccount::DEPLOYER)?.private_key.to_string()])
             .args(["--rpc-url", anvil.url().as_str()])
             .current_dir(&project)
             .envs(&parameters.variables)
@@ -154,8 +161,8 @@ impl Project {
             .stderr(Stdio::piped())
             .kill_on_drop(true)
             .output();
-        match tokio::time::timeout(FORGE_LIMIT, run).await {
-            Err(_) => Ok(Err(format!("no result within {} s", FORGE_LIMIT.as_secs()))),
+        match tokio::time::timeout(FORGE_TIMEOUT, run).await {
+            Err(_) => Ok(Err(format!("no result within {} s", FORGE_TIMEOUT.as_secs()))),
             Ok(Err(source)) => Err(DevL1Error::Spawn { program: packages.forge().display().to_string(), source }),
             Ok(Ok(output)) => Ok(read_result(&output)),
         }

@@ -11,17 +11,17 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use url::Url;
 
-use crate::account::Account;
-use crate::anvil::{Anvil, CHAIN_ID, Genesis};
+use crate::account::DevAccount;
+use crate::anvil::{Anvil, AnvilStartTime, CHAIN_ID};
 use crate::blob_server::{self, BlobServer};
-use crate::clock::{self, until};
+use crate::clock::{self, poll_until};
 use crate::contracts::IRollup;
 use crate::control::Mining;
 use crate::deployment::Deployment;
 use crate::error::DevL1Error;
 use crate::packages::Packages;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
-use crate::profile::{Funded, Profile};
+use crate::profile::{FundedAccounts, RollupProfile};
 use crate::prover::ProvingTask;
 use crate::rpc::AnvilRpc;
 use crate::state_cache;
@@ -31,10 +31,10 @@ use crate::warm_up;
 const PUBLISHERS: std::ops::Range<u32> = 10..14;
 /// The longest wait for the current epoch to have a committee. Deployments are backdated, so only a broken deployment reaches
 /// this timeout.
-const COMMITTEE_LIMIT: Duration = Duration::from_secs(30);
+const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time to wait for anvil's exit status after a background task fails. If anvil died, the task may fail just before the exit
 /// is detected.
-const DEATH_NOTICE: Duration = Duration::from_secs(1);
+const EXIT_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The switch for the simulated prover, which advances the rollup's proven tip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,9 +49,9 @@ pub enum Prover {
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The rollup configuration to deploy.
-    pub profile: Profile,
+    pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
-    pub funded: Funded,
+    pub funded: FundedAccounts,
     /// The address on which the L1 RPC and the blob server listen. It is either loopback or the wildcard address.
     pub listen: IpAddr,
     /// The port of the L1 RPC. 0 selects any free port.
@@ -66,10 +66,10 @@ pub struct Options {
 
 impl Options {
     /// Returns options that use free loopback ports, no prover and the default cache directory.
-    pub fn new(profile: Profile) -> Self {
+    pub fn new(profile: RollupProfile) -> Self {
         Self {
             profile,
-            funded: Funded::Nobody,
+            funded: FundedAccounts::Nobody,
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
             blob_port: 0,
@@ -81,11 +81,11 @@ impl Options {
 
 /// The URLs, contract addresses, timing and keys that a replica, peer or test needs to use a running development L1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Description {
+pub struct DevL1Info {
     /// The rollup configuration that was deployed.
-    pub profile: Profile,
+    pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
-    pub funded: Funded,
+    pub funded: FundedAccounts,
     /// The URL of the L1 RPC, for the `ETHEREUM_HOSTS` setting.
     #[serde(serialize_with = "without_final_slash")]
     pub rpc_url: Url,
@@ -113,9 +113,9 @@ pub struct Description {
     /// The number of members in each committee.
     pub committee_size: u32,
     /// The registered validators. Each has ETH and can act as its own publisher.
-    pub validators: Vec<Account>,
+    pub validators: Vec<DevAccount>,
     /// Funded accounts that are not validators, for use as publishers.
-    pub publisher_keys: Vec<Account>,
+    pub publisher_keys: Vec<DevAccount>,
     /// The process id of anvil.
     pub pid_anvil: u32,
 }
@@ -129,7 +129,7 @@ fn without_final_slash<S: Serializer>(url: &Url, serializer: S) -> Result<S::Ok,
 #[derive(Debug)]
 pub struct DevL1 {
     anvil: Anvil,
-    description: Description,
+    description: DevL1Info,
     /// The mining state. It is shared with the simulated prover, which must not resume mining while a test has paused it.
     mining: Arc<Mutex<Mining>>,
     /// The background tasks: the blob server and, if enabled, the simulated prover. A task returns only if it fails.
@@ -141,10 +141,10 @@ pub struct DevL1 {
 ///
 /// # Errors
 /// A [`DevL1Error`] if the installation or the deployment fails.
-pub async fn prepare(profile: Profile) -> Result<(), DevL1Error> {
+pub async fn prepare(profile: RollupProfile) -> Result<(), DevL1Error> {
     let cache = state_cache::directory(None)?;
     let packages = Packages::install(&cache).await?;
-    state_cache::load_or_deploy(&packages, profile, Funded::Nobody, &cache).await.map(|_| ())
+    state_cache::load_or_deploy(&packages, profile, FundedAccounts::Nobody, &cache).await.map(|_| ())
 }
 
 /// Starts a development L1, deploying the contracts first if no cached deployment matches. Returns once a block is mined every
@@ -158,7 +158,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let packages = Packages::install(&cache).await?;
     let deployed = state_cache::load_or_deploy(&packages, options.profile, options.funded, &cache).await?;
 
-    let anvil = Anvil::start(&packages.anvil(), SocketAddr::new(options.listen, options.port), Genesis::Now).await?;
+    let anvil = Anvil::start(&packages.anvil(), SocketAddr::new(options.listen, options.port), AnvilStartTime::Now).await?;
     let rpc = anvil.rpc().clone();
     rpc.request::<_, bool>("anvil_loadState", (deployed.state,)).await?;
     clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
@@ -179,15 +179,15 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
 
 impl DevL1 {
     /// Returns the URLs, contract addresses, timing and keys of this L1.
-    pub fn info(&self) -> &Description {
+    pub fn info(&self) -> &DevL1Info {
         &self.description
     }
 
     /// Waits until anvil, the blob server or the simulated prover stops unexpectedly, and returns the cause.
-    pub async fn ended(&mut self) -> DevL1Error {
+    pub async fn wait_for_failure(&mut self) -> DevL1Error {
         tokio::select! {
-            error = self.anvil.died() => error,
-            Some(ended) = self.tasks.join_next() => match tokio::time::timeout(DEATH_NOTICE, self.anvil.died()).await {
+            error = self.anvil.wait_for_exit() => error,
+            Some(ended) = self.tasks.join_next() => match tokio::time::timeout(EXIT_STATUS_TIMEOUT, self.anvil.wait_for_exit()).await {
                 Ok(died) => died,
                 Err(_) => ended.unwrap_or_else(|panic| DevL1Error::Spawn { program: "a task".to_owned(), source: panic.into() }),
             },
@@ -214,12 +214,12 @@ async fn describe(
     anvil: &Anvil,
     blobs: &BlobServer,
     deployment: &Deployment,
-) -> Result<Description, DevL1Error> {
+) -> Result<DevL1Info, DevL1Error> {
     let rollup = IRollup::new(deployment.rollup_address, anvil.rpc().provider());
     let genesis = rollup.getGenesisTime().call().await;
     let slot = rollup.getSlotDuration().call().await;
     let epoch = rollup.getEpochDuration().call().await;
-    Ok(Description {
+    Ok(DevL1Info {
         profile,
         funded,
         rpc_url: anvil.url().clone(),
@@ -229,26 +229,26 @@ async fn describe(
         rollup: deployment.rollup_address,
         inbox: deployment.inbox_address,
         rollup_version: deployment.rollup_version,
-        genesis_time: small("getGenesisTime", genesis)?,
-        slot_duration: small("getSlotDuration", slot)?,
-        epoch_duration: small("getEpochDuration", epoch)?,
+        genesis_time: saturate_to_u64("getGenesisTime", genesis)?,
+        slot_duration: saturate_to_u64("getSlotDuration", slot)?,
+        epoch_duration: saturate_to_u64("getEpochDuration", epoch)?,
         ethereum_slot_duration: ETHEREUM_SLOT_DURATION_S,
         committee_size: profile.committee_size(),
         validators: profile.validators()?,
-        publisher_keys: Account::range(PUBLISHERS)?,
+        publisher_keys: DevAccount::range(PUBLISHERS)?,
         pid_anvil: anvil.pid(),
     })
 }
 
 /// Converts the result of a contract call to `u64`, saturating on overflow. The seconds and slot counts of a correct deployment
 /// always fit.
-fn small(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
+fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
 
-async fn wait_for_committee(rpc: &AnvilRpc, description: &Description) -> Result<(), DevL1Error> {
+async fn wait_for_committee(rpc: &AnvilRpc, description: &DevL1Info) -> Result<(), DevL1Error> {
     let rollup = IRollup::new(description.rollup, rpc.provider());
-    until(COMMITTEE_LIMIT, "a committee of the current epoch", || async {
+    poll_until(COMMITTEE_TIMEOUT, "a committee of the current epoch", || async {
         let head = rpc.head().await?;
         // The call reverts while there is no committee yet, so an error counts as an empty committee.
         let committee = rollup.getCommitteeAt(U256::from(head.timestamp)).call().await.unwrap_or_default();

@@ -5,7 +5,7 @@
 //!
 //! 1. `Packages` runs the `l1-packages` setup script, which installs anvil, forge and the contracts. The contracts are not in
 //!    this repository.
-//! 2. `state_cache` loads the deployed state of the chosen [`Profile`]. If none is cached, `deployment` creates it with the
+//! 2. `state_cache` loads the deployed state of the chosen [`RollupProfile`]. If none is cached, `deployment` creates it with the
 //!    official deploy script.
 //! 3. `Anvil` starts an anvil child process, and the state is loaded into that process.
 //! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock.
@@ -40,9 +40,9 @@ mod transaction;
 mod validator_key;
 mod warm_up;
 
-pub use account::Account;
-pub use contracts::InboxMessage;
-pub use dev_l1::{Description, DevL1, Options, Prover, prepare, start};
+pub use account::DevAccount;
+pub use contracts::SentInboxMessage;
+pub use dev_l1::{DevL1, DevL1Info, Options, Prover, prepare, start};
 pub use error::DevL1Error;
-pub use profile::{Funded, Profile};
+pub use profile::{FundedAccounts, RollupProfile};
 pub use transaction::test_transaction;

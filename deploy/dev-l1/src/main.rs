@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
-use ollin_dev_l1::{DevL1, Funded, Options, Profile, Prover, start, test_transaction};
+use ollin_dev_l1::{DevL1, FundedAccounts, Options, Prover, RollupProfile, start, test_transaction};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Runs a local Ethereum with the real Aztec 4.1.2 contracts until SIGINT or SIGTERM, and prints one JSON object when it is ready.
@@ -19,13 +19,13 @@ use tokio::signal::unix::{SignalKind, signal};
 /// For tests and demonstrations: all keys are public.
 #[derive(Debug, Parser)]
 #[command(name = "ollin-dev-l1", version)]
-struct Arguments {
+struct DevL1Args {
     /// The rollup configuration to deploy
     #[arg(long, value_enum, default_value = "demo")]
-    profile: Profile,
+    profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis
     #[arg(long, value_enum, default_value = "nobody")]
-    funded: Funded,
+    funded: FundedAccounts,
     /// The address on which both ports listen. Use a non-loopback address only in containers, because anyone who can reach it
     /// controls the chain
     #[arg(long, default_value = "127.0.0.1", value_name = "IP")]
@@ -46,11 +46,11 @@ struct Arguments {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(subcommand)]
-    instead: Option<Instead>,
+    instead: Option<DevL1Command>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Instead {
+enum DevL1Command {
     /// Print a test transaction for node_sendTx instead of starting the L1. It is private-only, has no proof, and is paid by a
     /// test account
     Transaction {
@@ -65,7 +65,7 @@ enum Instead {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match run(Arguments::parse()).await {
+    match run(DevL1Args::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -74,8 +74,8 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    if let Some(Instead::Transaction { rollup_version, seed }) = arguments.instead {
+async fn run(arguments: DevL1Args) -> anyhow::Result<()> {
+    if let Some(DevL1Command::Transaction { rollup_version, seed }) = arguments.instead {
         return Ok(serde_json::to_writer(std::io::stdout().lock(), &test_transaction(rollup_version, seed))?);
     }
     let ansi = std::io::stderr().is_terminal();
@@ -96,14 +96,14 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     announce(&l1, arguments.out.as_deref())?;
     let error = tokio::select! {
-        error = l1.ended() => Some(error),
+        error = l1.wait_for_failure() => Some(error),
         () = asked_to_end() => None,
     };
     l1.stop().await;
     error.map_or(Ok(()), |error| Err(error.into()))
 }
 
-fn options(arguments: &Arguments) -> Options {
+fn options(arguments: &DevL1Args) -> Options {
     Options {
         profile: arguments.profile,
         funded: arguments.funded,

@@ -6,9 +6,9 @@ use alloy::primitives::{hex, keccak256};
 use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 use serde_json::{Value, json};
 
-use crate::account::Account;
+use crate::account::DevAccount;
 use crate::error::DevL1Error;
-use crate::profile::{Funded, Profile};
+use crate::profile::{FundedAccounts, RollupProfile};
 use crate::validator_key::ValidatorKey;
 
 /// The time between L1 blocks, in seconds.
@@ -17,12 +17,12 @@ pub(crate) const ETHEREUM_SLOT_DURATION_S: u64 = 1;
 pub(crate) const EPOCH_DURATION_SLOTS: u64 = 4;
 /// The version of the deployment procedure, which is part of the cache key. Increase it when the procedure changes but the
 /// variables do not.
-const SCHEME: u32 = 1;
+const DEPLOY_PROCEDURE_VERSION: u32 = 1;
 
 /// Variables that are the same in all profiles: the official defaults of a local network.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/generated/l1-contracts-defaults.ts`, `src/config.ts`.
-const FIXED: [(&str, &str); 28] = [
+const FIXED_VARIABLES: [(&str, &str); 28] = [
     ("NETWORK", "local"),
     ("REAL_VERIFIER", "false"),
     ("FEE_JUICE_PORTAL_INITIAL_BALANCE", "0"),
@@ -55,14 +55,14 @@ const FIXED: [(&str, &str); 28] = [
 
 /// The environment of the deploy script.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Parameters {
+pub(crate) struct DeployParameters {
     pub(crate) variables: BTreeMap<&'static str, String>,
 }
 
-impl Parameters {
-    pub(crate) fn of(profile: Profile, funded: Funded) -> Result<Self, DevL1Error> {
+impl DeployParameters {
+    pub(crate) fn of(profile: RollupProfile, funded: FundedAccounts) -> Result<Self, DevL1Error> {
         let validators: Vec<Value> = profile.validators()?.iter().map(registration).collect();
-        let mut variables: BTreeMap<_, _> = FIXED.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+        let mut variables: BTreeMap<_, _> = FIXED_VARIABLES.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
         variables.insert("VK_TREE_ROOT", VK_TREE_ROOT.to_string());
         variables.insert("PROTOCOL_CONTRACTS_HASH", PROTOCOL_CONTRACTS_HASH.to_string());
         variables.insert("GENESIS_ARCHIVE_ROOT", funded.genesis().archive().root.to_string());
@@ -76,13 +76,13 @@ impl Parameters {
 
     /// Returns the cache key of a deployment: 16 hex digits of a hash over these parameters and the package `versions`.
     pub(crate) fn fingerprint(&self, versions: &str) -> String {
-        let text = format!("{SCHEME}\n{versions}\n{:?}", self.variables);
+        let text = format!("{DEPLOY_PROCEDURE_VERSION}\n{versions}\n{:?}", self.variables);
         hex::encode(&keccak256(text)[..8])
     }
 }
 
 /// Builds a validator's entry in `INITIAL_VALIDATORS`. Numbers are written as decimal strings.
-fn registration(validator: &Account) -> Value {
+fn registration(validator: &DevAccount) -> Value {
     let key = ValidatorKey::of(&validator.private_key);
     json!({
         "attester": validator.address,
@@ -100,14 +100,16 @@ mod tests {
 
     use super::*;
 
-    const PROFILES: [Profile; 4] = [Profile::Demo, Profile::Failover, Profile::Committee, Profile::Prune];
+    const PROFILES: [RollupProfile; 4] =
+        [RollupProfile::Demo, RollupProfile::Failover, RollupProfile::Committee, RollupProfile::Prune];
 
     #[test]
     fn every_profile_and_every_version_has_its_own_fingerprint() {
         let names: BTreeSet<_> = PROFILES
             .iter()
             .flat_map(|profile| {
-                ["l1-a", "l1-b"].map(|versions| Parameters::of(*profile, Funded::Nobody).unwrap().fingerprint(versions))
+                ["l1-a", "l1-b"]
+                    .map(|versions| DeployParameters::of(*profile, FundedAccounts::Nobody).unwrap().fingerprint(versions))
             })
             .collect();
         assert_eq!(names.len(), 8);
@@ -115,7 +117,7 @@ mod tests {
 
     #[test]
     fn the_committee_profile_registers_four_validators_with_decimal_keys() {
-        let parameters = Parameters::of(Profile::Committee, Funded::Nobody).unwrap();
+        let parameters = DeployParameters::of(RollupProfile::Committee, FundedAccounts::Nobody).unwrap();
         let validators: Value = serde_json::from_str(&parameters.variables["INITIAL_VALIDATORS"]).unwrap();
         let validators = validators.as_array().unwrap();
         assert_eq!(validators.len(), 4);
@@ -126,8 +128,9 @@ mod tests {
     #[test]
     fn only_the_prune_profile_prunes() {
         for profile in PROFILES {
-            let epochs = Parameters::of(profile, Funded::Nobody).unwrap().variables["AZTEC_PROOF_SUBMISSION_EPOCHS"].clone();
-            assert_eq!(epochs == "1", profile == Profile::Prune, "{profile:?}");
+            let epochs =
+                DeployParameters::of(profile, FundedAccounts::Nobody).unwrap().variables["AZTEC_PROOF_SUBMISSION_EPOCHS"].clone();
+            assert_eq!(epochs == "1", profile == RollupProfile::Prune, "{profile:?}");
         }
     }
 }

@@ -3,13 +3,13 @@
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use serde::{Deserialize, Serialize};
 
-use crate::account::Account;
+use crate::account::DevAccount;
 use crate::error::DevL1Error;
 
 /// The rollup configuration to deploy. Every profile mines one L1 block per second and has four slots per epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub enum Profile {
+pub enum RollupProfile {
     /// The rollup has one validator and 6 s slots.
     Demo,
     /// The rollup has one validator and 12 s slots.
@@ -25,7 +25,7 @@ pub enum Profile {
 /// for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub enum Funded {
+pub enum FundedAccounts {
     /// No account is funded, as on public networks.
     #[default]
     Nobody,
@@ -33,7 +33,7 @@ pub enum Funded {
     TestAccounts,
 }
 
-impl Funded {
+impl FundedAccounts {
     /// Returns the L2 genesis state in which these accounts are funded.
     pub fn genesis(self) -> Genesis {
         let settings = GenesisSettings { test_accounts: self == Self::TestAccounts, ..GenesisSettings::default() };
@@ -41,7 +41,7 @@ impl Funded {
     }
 }
 
-impl Profile {
+impl RollupProfile {
     /// Returns the profile's name as used on the command line and in file names.
     pub fn name(self) -> &'static str {
         match self {
@@ -78,7 +78,7 @@ impl Profile {
     }
 
     /// Returns the registered validators, which are accounts 1, 2, ... of the test mnemonic.
-    pub(crate) fn validators(self) -> Result<Vec<Account>, DevL1Error> {
-        Account::range(1..1 + self.committee_size())
+    pub(crate) fn validators(self) -> Result<Vec<DevAccount>, DevL1Error> {
+        DevAccount::range(1..1 + self.committee_size())
     }
 }

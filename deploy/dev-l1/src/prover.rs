@@ -17,7 +17,7 @@ use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::rpc::AnvilRpc;
 
 /// The interval at which the L1 head is polled. It is a fifth of the L1 block time.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The task that marks the checkpoints of finished epochs as proven, shortly after each new L1 block.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct ProvingTask {
 impl ProvingTask {
     /// Polls for new L1 blocks and advances the proven tip until the task is aborted. Returns only on an error.
     pub(crate) async fn run(self) -> DevL1Error {
-        let mut looks = tokio::time::interval(LOOK);
+        let mut looks = tokio::time::interval(POLL_INTERVAL);
         let mut seen = None;
         loop {
             looks.tick().await;

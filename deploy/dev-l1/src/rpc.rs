@@ -19,7 +19,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The fields of an L1 block that this crate uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct L1Block {
+pub(crate) struct AnvilBlock {
     pub(crate) number: u64,
     pub(crate) timestamp: u64,
     pub(crate) base_fee_wei: u128,
@@ -49,19 +49,19 @@ impl AnvilRpc {
         P: Serialize + Clone + Debug + Send + Sync + Unpin,
         R: DeserializeOwned + Debug + Send + Sync + Unpin + 'static,
     {
-        within_time(method, self.provider.raw_request(method.into(), params)).await
+        with_timeout(method, self.provider.raw_request(method.into(), params)).await
     }
 
     /// Fetches the latest block.
-    pub(crate) async fn head(&self) -> Result<L1Block, DevL1Error> {
+    pub(crate) async fn head(&self) -> Result<AnvilBlock, DevL1Error> {
         self.block(BlockNumberOrTag::Latest).await
     }
 
     /// Fetches a block. A missing block is an error.
-    pub(crate) async fn block(&self, wanted: BlockNumberOrTag) -> Result<L1Block, DevL1Error> {
+    pub(crate) async fn block(&self, wanted: BlockNumberOrTag) -> Result<AnvilBlock, DevL1Error> {
         let method = "eth_getBlockByNumber";
-        match within_time(method, self.provider.get_block_by_number(wanted)).await? {
-            Some(block) => Ok(L1Block {
+        match with_timeout(method, self.provider.get_block_by_number(wanted)).await? {
+            Some(block) => Ok(AnvilBlock {
                 number: block.header.number,
                 timestamp: block.header.timestamp,
                 base_fee_wei: block.header.base_fee_per_gas.unwrap_or_default().into(),
@@ -72,7 +72,7 @@ impl AnvilRpc {
 }
 
 /// Awaits a request, and fails if it takes longer than `REQUEST_TIMEOUT`.
-async fn within_time<T>(
+async fn with_timeout<T>(
     method: &'static str,
     request: impl IntoFuture<Output = Result<T, TransportError>>,
 ) -> Result<T, DevL1Error> {

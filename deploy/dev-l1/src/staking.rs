@@ -6,7 +6,7 @@ use alloy::primitives::{Address, U256};
 use alloy::rpc::types::TransactionRequest;
 use alloy::sol_types::SolCall;
 
-use crate::account::Account;
+use crate::account::DevAccount;
 use crate::contracts::{IRollup, ITestToken};
 use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
@@ -25,8 +25,12 @@ impl DevL1 {
     /// # Errors
     /// [`DevL1Error::Transaction`], [`DevL1Error::Rpc`].
     pub async fn mint_stake(&self, to: Address, amount: U256) -> Result<(), DevL1Error> {
-        self.send_as(Account::at(Account::DEPLOYER)?.address, self.staking_asset().await?, ITestToken::mintCall { to, amount })
-            .await
+        self.send_as(
+            DevAccount::at(DevAccount::DEPLOYER)?.address,
+            self.staking_asset().await?,
+            ITestToken::mintCall { to, amount },
+        )
+        .await
     }
 
     /// Returns an account's balance of the staking token.

@@ -7,8 +7,8 @@ use tempfile::TempDir;
 use crate::deployment::{DeployedState, Deployment, deploy};
 use crate::error::DevL1Error;
 use crate::packages::Packages;
-use crate::parameters::Parameters;
-use crate::profile::{Funded, Profile};
+use crate::parameters::DeployParameters;
+use crate::profile::{FundedAccounts, RollupProfile};
 
 const DEPLOYMENT_FILE: &str = "deployment.json";
 const STATE_FILE: &str = "state.hex";
@@ -24,11 +24,11 @@ pub(crate) fn directory(chosen: Option<&Path>) -> Result<PathBuf, DevL1Error> {
 /// Loads a profile's deployed state from the cache. On a cache miss, deploys the contracts and caches the result.
 pub(crate) async fn load_or_deploy(
     packages: &Packages,
-    profile: Profile,
-    funded: Funded,
+    profile: RollupProfile,
+    funded: FundedAccounts,
     cache: &Path,
 ) -> Result<DeployedState, DevL1Error> {
-    let parameters = Parameters::of(profile, funded)?;
+    let parameters = DeployParameters::of(profile, funded)?;
     let states = cache.join("dev-l1");
     let entry = states.join(format!("{}-{}", profile.name(), parameters.fingerprint(&packages.versions())));
     if entry.is_dir() {

@@ -13,7 +13,7 @@ use ollin_protocol::tx::{
 };
 
 use crate::anvil::CHAIN_ID;
-use crate::profile::Funded;
+use crate::profile::FundedAccounts;
 
 /// The gas that the private kernel circuits charge for two notes, three nullifiers and two logs.
 const GAS: Gas = Gas { da_gas: 96 + 32 * (2 + 3 + 2 * 17), l2_gas: 440_000 + 2 * 9_200 + 3 * 16_000 + 2 * 2_500 };
@@ -23,7 +23,7 @@ const MAX_FEES: GasFees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: 10_000_00
 
 /// The genesis block header, which test transactions use as their anchor block. It is the only block that every chain with funded
 /// test accounts shares.
-static ANCHOR: LazyLock<BlockHeader> = LazyLock::new(|| Funded::TestAccounts.genesis().header());
+static ANCHOR: LazyLock<BlockHeader> = LazyLock::new(|| FundedAccounts::TestAccounts.genesis().header());
 
 /// Builds a transaction shaped like a private transfer and paid by the first test account. Its notes, nullifiers and logs are
 /// meaningless values derived from `seed`. Official nodes on the `local` network accept it too.

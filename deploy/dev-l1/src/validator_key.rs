@@ -40,7 +40,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::account::Account;
+    use crate::account::DevAccount;
 
     #[test]
     fn keys_equal_those_that_the_official_helper_registers() {
@@ -48,7 +48,7 @@ mod tests {
         let registrations = fixture["registrations"].as_array().unwrap();
         assert_eq!(registrations.len(), 4);
         for (registration, index) in registrations.iter().zip(1..) {
-            let account = Account::at(index).unwrap();
+            let account = DevAccount::at(index).unwrap();
             assert_eq!(registration["attester"], account.address.to_string());
 
             let key = ValidatorKey::of(&account.private_key);

@@ -10,7 +10,7 @@ use alloy::eips::BlockNumberOrTag;
 use alloy::primitives::{Address, B256, U256, address};
 use alloy::providers::{Provider, RootProvider};
 use alloy::sol;
-use ollin_dev_l1::{Description, DevL1Error, Options, Profile, Prover, start};
+use ollin_dev_l1::{DevL1Error, DevL1Info, Options, Prover, RollupProfile, start};
 
 sol! {
     #[sol(rpc)]
@@ -52,7 +52,7 @@ fn process_exists(pid: u32) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_demo_profile_is_ready_to_take_a_checkpoint_and_leaves_nothing_behind() {
-    let l1 = start(Options { prover: Prover::On, ..Options::new(Profile::Demo) }).await.unwrap();
+    let l1 = start(Options { prover: Prover::On, ..Options::new(RollupProfile::Demo) }).await.unwrap();
     let info = l1.info();
     assert_eq!((info.chain_id, info.slot_duration, info.epoch_duration, info.ethereum_slot_duration), (31337, 6, 4, 1));
     assert_eq!(info.validators.iter().map(|validator| validator.address).collect::<Vec<_>>(), [ATTESTER]);
@@ -131,9 +131,9 @@ async fn fee_after(provider: &RootProvider, number: u64) -> u64 {
 
 #[tokio::test]
 async fn the_end_of_anvil_is_reported() {
-    let mut l1 = start(Options::new(Profile::Demo)).await.unwrap();
+    let mut l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
     kill("-KILL", l1.info().pid_anvil);
-    let error = tokio::time::timeout(LIMIT, l1.ended()).await.unwrap();
+    let error = tokio::time::timeout(LIMIT, l1.wait_for_failure()).await.unwrap();
     assert!(matches!(error, DevL1Error::AnvilDied { .. }), "{error}");
     l1.stop().await;
 }
@@ -150,7 +150,7 @@ async fn the_program_announces_itself_and_anvil_does_not_outlive_it() {
             .spawn()
             .unwrap();
         wait_for("the announcement", || out.exists()).await;
-        let info: Description = serde_json::from_slice(&std::fs::read(&out).unwrap()).unwrap();
+        let info: DevL1Info = serde_json::from_slice(&std::fs::read(&out).unwrap()).unwrap();
         assert!(process_exists(info.pid_anvil));
 
         kill(signal, program.id());
@@ -178,8 +178,8 @@ async fn a_port_in_use_is_named() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
 
-    let rpc = start(Options { port, ..Options::new(Profile::Demo) }).await.unwrap_err();
+    let rpc = start(Options { port, ..Options::new(RollupProfile::Demo) }).await.unwrap_err();
     assert!(matches!(&rpc, DevL1Error::PortInUse { port: named, .. } if *named == port), "{rpc}");
-    let blobs = start(Options { blob_port: port, ..Options::new(Profile::Demo) }).await.unwrap_err();
+    let blobs = start(Options { blob_port: port, ..Options::new(RollupProfile::Demo) }).await.unwrap_err();
     assert!(blobs.to_string().contains(&format!("port {port} for the blob server")), "{blobs}");
 }

@@ -12,25 +12,25 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::{ArchiverError, SyncError};
 use crate::record::StoreBinding;
-use crate::store::{DEFAULT_CACHE_BYTES, Store, move_aside};
+use crate::store::{ArchiverStore, DEFAULT_CACHE_BYTES, move_aside};
 use crate::sync::Synchronizer;
 use crate::view::{ArchiverHandle, ArchiverView};
 
 /// The default interval between polls of L1. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_POLLING_INTERVAL_MS`.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The poll interval for an L1 that makes a block every second or two. There, the default of 500 ms could be half a block time.
-const POLL_FAST: Duration = Duration::from_millis(200);
-/// The longest L1 slot duration, in seconds, for which L1 counts as fast and is polled at `POLL_FAST`.
-const FAST_L1_SLOT: u64 = 2;
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The longest L1 slot duration, in seconds, for which L1 counts as fast and is polled at `FAST_POLL_INTERVAL`.
+const FAST_L1_SLOT_MAX_SECONDS: u64 = 2;
 /// The longest pause in polling while no L1 block is due, or while blobs are unavailable. Pausing saves requests, which providers
 /// bill. The pause is capped because clocks differ and a reorg can happen at any time.
-const REST: Duration = Duration::from_secs(2);
+const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
 /// The number of L1 slots to wait before accepting an L1 head that is lower than the head already synced. An endpoint that lags
 /// behind looks like a reorg at first.
-const LOWER_HEAD_L1_SLOTS: u64 = 2;
+const LOWER_HEAD_DELAY_L1_SLOTS: u64 = 2;
 
-fn begin(l1: &L1, store: Store) -> Result<(Arc<Store>, Synchronizer), ArchiverError> {
+fn start_synchronizer(l1: &L1, store: ArchiverStore) -> Result<(Arc<ArchiverStore>, Synchronizer), ArchiverError> {
     let store = Arc::new(store);
     let synchronizer = Synchronizer::new(l1.clone(), Arc::clone(&store))?;
     Ok((store, synchronizer))
@@ -41,15 +41,15 @@ fn begin(l1: &L1, store: Store) -> Result<(Arc<Store>, Synchronizer), ArchiverEr
 pub struct Archiver {
     synchronizer: Synchronizer,
     l1: L1,
-    store: Arc<Store>,
+    store: Arc<ArchiverStore>,
     view: watch::Sender<Arc<ArchiverView>>,
-    poll: Duration,
+    poll_interval: Duration,
     /// A signal from an `ArchiverHandle` to poll L1 at once instead of waiting for the next interval.
-    wanted: Arc<Notify>,
+    poll_requested: Arc<Notify>,
     /// The time since which the reported L1 head has been lower than the head already synced.
-    lower_since: Option<Instant>,
+    lower_head_since: Option<Instant>,
     /// The time until which periodic polls are skipped, because they would most likely find nothing new.
-    rests_until: Instant,
+    paused_until: Instant,
 }
 
 impl Archiver {
@@ -74,7 +74,8 @@ impl Archiver {
             rollup_version: constants.rollup_version,
             genesis_archive_root: constants.genesis_archive_root,
         };
-        let open = || Store::open(directory, &binding, genesis, cache_bytes).and_then(|store| begin(&l1, store));
+        let open =
+            || ArchiverStore::open(directory, &binding, genesis, cache_bytes).and_then(|store| start_synchronizer(&l1, store));
         let (store, synchronizer) = match open() {
             Err(error) if error.is_unreadable() => {
                 let aside = move_aside(directory)?;
@@ -84,14 +85,24 @@ impl Archiver {
             opened => opened?,
         };
         let view = watch::Sender::new(Arc::new(ArchiverView::new(synchronizer.tip().clone())));
-        let poll = if l1.schedule().ethereum_slot_duration <= FAST_L1_SLOT { POLL_FAST } else { POLL };
-        Ok(Self { synchronizer, l1, store, view, poll, wanted: Arc::default(), lower_since: None, rests_until: Instant::now() })
+        let poll =
+            if l1.schedule().ethereum_slot_duration <= FAST_L1_SLOT_MAX_SECONDS { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+        Ok(Self {
+            synchronizer,
+            l1,
+            store,
+            view,
+            poll_interval: poll,
+            poll_requested: Arc::default(),
+            lower_head_since: None,
+            paused_until: Instant::now(),
+        })
     }
 
     /// Sets the interval between polls of L1. The default is 500 ms, or 200 ms if L1 makes a block every one or two seconds.
     #[must_use]
     pub fn with_poll_interval(mut self, interval: Duration) -> Self {
-        self.poll = interval;
+        self.poll_interval = interval;
         self
     }
 
@@ -101,30 +112,30 @@ impl Archiver {
             store: self.store.clone(),
             view: self.view.clone(),
             schedule: self.l1.schedule(),
-            wanted: self.wanted.clone(),
+            poll_requested: self.poll_requested.clone(),
         }
     }
 
     /// Follows L1 until `shutdown` is cancelled. A sync pass in progress is dropped at its next await point. This is safe because
     /// each checkpoint is written atomically.
     pub async fn run(mut self, shutdown: CancellationToken) {
-        let mut tick = tokio::time::interval(self.poll);
+        let mut tick = tokio::time::interval(self.poll_interval);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = shutdown.cancelled() => return,
-                _ = tick.tick() => if Instant::now() < self.rests_until { continue },
-                () = self.wanted.notified() => {}
+                _ = tick.tick() => if Instant::now() < self.paused_until { continue },
+                () = self.poll_requested.notified() => {}
             }
             tokio::select! {
                 () = shutdown.cancelled() => return,
-                () = self.look() => {}
+                () = self.poll_l1() => {}
             }
         }
     }
 
     /// Fetches the L1 head, and runs a sync pass unless that head has already been synced without error.
-    async fn look(&mut self) {
+    async fn poll_l1(&mut self) {
         let seen = self.view.borrow().clone();
         let head = match self.l1.head().await {
             Ok(head) => head,
@@ -133,7 +144,8 @@ impl Archiver {
         let is_done = seen.synced_at.is_some_and(|synced| synced.hash == head.hash) && seen.last_error.is_none();
         if is_done {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            self.rests_until = Instant::now() + rest(head.timestamp, self.l1.schedule().ethereum_slot_duration, now);
+            self.paused_until =
+                Instant::now() + delay_until_next_block(head.timestamp, self.l1.schedule().ethereum_slot_duration, now);
             return;
         }
         if let Some(read) = seen.synced_at.filter(|read| read.number > head.number)
@@ -143,8 +155,8 @@ impl Archiver {
                 format!("L1 endpoint is behind: its head is {}, but block {} was already synced", head.number, read.number);
             return self.publish_error(&seen, seen.l1_head, error);
         }
-        self.lower_since = None;
-        match self.synchronizer.pass(&head).await {
+        self.lower_head_since = None;
+        match self.synchronizer.run_pass(&head).await {
             Ok(passed) => {
                 let synced_at = if passed.fault.is_none() { Some(head) } else { seen.synced_at };
                 report_fault(&seen, passed.fault.as_deref());
@@ -164,8 +176,8 @@ impl Archiver {
             }
             Err(error) => {
                 if matches!(error, SyncError::Blobs(_)) {
-                    self.rests_until =
-                        Instant::now() + REST.min(Duration::from_secs(self.l1.schedule().ethereum_slot_duration) / 2);
+                    self.paused_until =
+                        Instant::now() + MAX_POLL_DELAY.min(Duration::from_secs(self.l1.schedule().ethereum_slot_duration) / 2);
                 }
                 self.publish_error(&seen, Some(head), error.to_string());
             }
@@ -173,13 +185,13 @@ impl Archiver {
     }
 
     /// Checks whether an L1 head that is lower than the synced head should still be ignored, because it may come from a lagging
-    /// endpoint. A lower head is accepted as a reorg once it has lasted for `LOWER_HEAD_L1_SLOTS`.
+    /// endpoint. A lower head is accepted as a reorg once it has lasted for `LOWER_HEAD_DELAY_L1_SLOTS`.
     ///
     /// The caller always ignores a lower head whose timestamp is older too, because the blocks of a real reorg have current
     /// timestamps.
     fn is_too_early_for_lower_head(&mut self) -> bool {
-        let since = *self.lower_since.get_or_insert_with(Instant::now);
-        let patience = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_L1_SLOTS).max(2);
+        let since = *self.lower_head_since.get_or_insert_with(Instant::now);
+        let patience = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_DELAY_L1_SLOTS).max(2);
         since.elapsed() < Duration::from_secs(patience)
     }
 
@@ -203,13 +215,13 @@ impl Archiver {
     }
 }
 
-/// Returns how long polling can pause until the next L1 block is due, at most `REST`. `head` is the timestamp of the synced L1
+/// Returns how long polling can pause until the next L1 block is due, at most `MAX_POLL_DELAY`. `head` is the timestamp of the synced L1
 /// block and `l1_slot` is the L1 slot duration, both in seconds.
-fn rest(head: u64, l1_slot: u64, now: Duration) -> Duration {
-    if l1_slot <= FAST_L1_SLOT {
+fn delay_until_next_block(head: u64, l1_slot: u64, now: Duration) -> Duration {
+    if l1_slot <= FAST_L1_SLOT_MAX_SECONDS {
         return Duration::ZERO;
     }
-    Duration::from_secs(head.saturating_add(l1_slot)).saturating_sub(now).min(REST)
+    Duration::from_secs(head.saturating_add(l1_slot)).saturating_sub(now).min(MAX_POLL_DELAY)
 }
 
 fn report_fault(seen: &ArchiverView, fault: Option<&str>) {
@@ -231,8 +243,8 @@ mod tests {
 
     #[test]
     fn a_slow_l1_is_left_alone_until_its_next_block_is_due() {
-        let at = |second| rest(100, 12, Duration::from_secs(second)).as_secs();
+        let at = |second| delay_until_next_block(100, 12, Duration::from_secs(second)).as_secs();
         assert_eq!([0, 103, 111, 112, 200].map(at), [2, 2, 1, 0, 0]);
-        assert_eq!(rest(100, 1, Duration::from_secs(100)), Duration::ZERO);
+        assert_eq!(delay_until_next_block(100, 1, Duration::from_secs(100)), Duration::ZERO);
     }
 }

@@ -7,7 +7,7 @@ use ollin_protocol::propose::{PROPOSE_SELECTOR, RawProposeCall};
 use tokio::task::spawn_blocking;
 
 /// The maximum number of offsets in one transaction's calldata at which a `propose` call is tried.
-const PLACES: usize = 1024;
+const MAX_SELECTOR_OFFSETS: usize = 1024;
 
 /// An error for a `propose` call that was found neither in its transaction's calldata nor in any available trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,9 +47,9 @@ pub async fn fetch_propose(l1: &L1, event: &CheckpointProposed) -> Result<Result
 /// `propose` selector too.
 pub fn recover_propose(transaction: &L1Transaction, rollup: Address, event: &CheckpointProposed) -> Option<RawProposeCall> {
     let input = &transaction.input;
-    let in_bundle = if transaction.to == Some(MULTICALL3) { bundled(input, rollup) } else { Vec::new() };
+    let in_bundle = if transaction.to == Some(MULTICALL3) { bundled_proposals(input, rollup) } else { Vec::new() };
     let selectors = input.windows(PROPOSE_SELECTOR.len()).enumerate().filter(|(_, bytes)| *bytes == PROPOSE_SELECTOR);
-    let anywhere = selectors.take(PLACES).filter_map(|(place, _)| input.get(place..));
+    let anywhere = selectors.take(MAX_SELECTOR_OFFSETS).filter_map(|(place, _)| input.get(place..));
     in_bundle.iter().map(Vec::as_slice).chain(anywhere).find_map(|calldata| decode_logged(calldata, event))
 }
 
@@ -65,7 +65,7 @@ fn list(failures: &[SourceFailure]) -> String {
     failures.iter().map(|SourceFailure { source, reason }| format!("{source}, {reason}")).collect::<Vec<_>>().join("; ")
 }
 
-fn bundled(calldata: &[u8], rollup: Address) -> Vec<Vec<u8>> {
+fn bundled_proposals(calldata: &[u8], rollup: Address) -> Vec<Vec<u8>> {
     let calls = decode_aggregate3(calldata).unwrap_or_default().into_iter();
     let proposals = calls.filter(|call| call.target == rollup && call.calldata.starts_with(&PROPOSE_SELECTOR));
     proposals.map(|call| call.calldata).collect()

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use ollin_l1::{BlobError, L1Error};
+use ollin_l1::{BlobFetchError, L1Error};
 use ollin_protocol::units::CheckpointNumber;
-use ollin_world_state::ReadError;
+use ollin_world_state::StateReadError;
 
 use crate::inbox::InboxFault;
 
@@ -64,7 +64,7 @@ pub enum ArchiverError {
     NotMoved { path: PathBuf, source: std::io::Error },
     /// The requested world state does not exist yet, or is no longer kept.
     #[error(transparent)]
-    State(ReadError),
+    State(StateReadError),
 }
 
 impl ArchiverError {
@@ -86,7 +86,7 @@ pub(crate) enum SyncError {
     #[error(transparent)]
     Store(#[from] ArchiverError),
     #[error(transparent)]
-    Blobs(#[from] BlobError),
+    Blobs(#[from] BlobFetchError),
     #[error(transparent)]
     Inbox(#[from] InboxFault),
     /// The inbox contract counts more messages than were found in its logs.

@@ -1,7 +1,7 @@
 //! The faults in a checkpoint that make the archiver stop before it.
 
-use ollin_protocol::blob::BlobError as DecodingError;
-use ollin_protocol::chain::ChainError;
+use ollin_protocol::blob::BlobCodecError as DecodingError;
+use ollin_protocol::chain::CheckpointBuildError;
 use ollin_protocol::propose::ProposeError;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
 
@@ -11,7 +11,7 @@ use crate::calldata::CalldataError;
 /// advance until L1 drops it.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum Fault {
+pub enum CheckpointFault {
     /// A block's effects cannot be applied to the state trees.
     #[error("block {block} of checkpoint {checkpoint} does not follow from the state before it: {reason}")]
     Effects { checkpoint: CheckpointNumber, block: BlockNumber, reason: String },
@@ -32,7 +32,7 @@ pub enum Fault {
     Calldata { checkpoint: CheckpointNumber, source: CalldataError },
     /// The checkpoint holds values that no node can parse. Nobody can invalidate it, because its attestations are valid or not needed.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be read, and cannot be invalidated either: {source}")]
-    Words {
+    Unparsable {
         checkpoint: CheckpointNumber,
         slot: Slot,
         /// The error for the 32-byte word that is out of range.
@@ -43,7 +43,7 @@ pub enum Fault {
     Blobs { checkpoint: CheckpointNumber, slot: Slot, source: DecodingError },
     /// The checkpoint cannot be built on top of this replica's state.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be executed: {source}")]
-    Execution { checkpoint: CheckpointNumber, slot: Slot, source: Box<ChainError> },
+    Execution { checkpoint: CheckpointNumber, slot: Slot, source: Box<CheckpointBuildError> },
     /// A value that L1 holds for the checkpoint differs from the value computed from the checkpoint's inputs.
     #[error("checkpoint {checkpoint} (slot {slot}) is wrong: {what} is {found}, its inputs give {expected}")]
     Mismatch {

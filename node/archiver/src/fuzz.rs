@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::calldata::recover_propose;
-use crate::inbox::follow;
+use crate::inbox::validate_next_message;
 use crate::record::{InvalidCheckpoint, StoreBinding, StoredBlock, StoredCheckpoint, StoredMessage, SyncPoint};
 
 fn fixture() -> Value {
@@ -46,7 +46,7 @@ fn calldata_is_taken_only_for_the_call_that_was_logged() {
         l1_block_hash: B256::ZERO,
         transaction: of(&proposal["transaction"]),
     };
-    Fuzz::new("calldata").seeds(seeds).free_bytes(64 << 10).run(|bytes| {
+    Fuzz::new("calldata").seeds(seeds).base_memory_bytes(64 << 10).run(|bytes| {
         for proposal in proposals {
             let event = event(proposal);
             for to in [rollup, MULTICALL3] {
@@ -116,7 +116,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
         postcard::to_stdvec(&SyncPoint { block: L1BlockNumber::new(1), hash: B256::ZERO }).unwrap(),
         postcard::to_stdvec(&binding).unwrap(),
     ];
-    Fuzz::new("record").seeds(seeds).longest(8192).run(|bytes| {
+    Fuzz::new("record").seeds(seeds).max_input_bytes(8192).run(|bytes| {
         if let Some(checkpoint) = check::<StoredCheckpoint>(bytes) {
             let _ = (checkpoint.block(), checkpoint.slot(), checkpoint.state.archive(), checkpoint.state.messages());
         }
@@ -129,7 +129,7 @@ fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_r
                 l1_block: message.l1_block,
                 l1_block_hash: message.l1_block_hash,
             };
-            let _ = follow(Some(&message), &next);
+            let _ = validate_next_message(Some(&message), &next);
         }
         check::<InvalidCheckpoint>(bytes);
         check::<StoredBlock>(bytes);

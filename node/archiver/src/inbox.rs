@@ -50,7 +50,7 @@ pub(crate) fn tree_start(checkpoint: CheckpointNumber) -> Option<u64> {
 /// Validates that the message `sent` follows `previous`, and returns the record to store for it.
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/store/message_store.ts`.
-pub(crate) fn follow(previous: Option<&StoredMessage>, sent: &MessageSent) -> Result<StoredMessage, InboxFault> {
+pub(crate) fn validate_next_message(previous: Option<&StoredMessage>, sent: &MessageSent) -> Result<StoredMessage, InboxFault> {
     let index = sent.index;
     let other_tree = InboxFault::OtherTree { index, checkpoint: sent.checkpoint };
     let start = tree_start(sent.checkpoint).ok_or(other_tree)?;
@@ -115,7 +115,7 @@ mod tests {
     }
 
     fn all(events: &[MessageSent]) -> Result<Option<StoredMessage>, InboxFault> {
-        events.iter().try_fold(None, |previous, sent| follow(previous.as_ref(), sent).map(Some))
+        events.iter().try_fold(None, |previous, sent| validate_next_message(previous.as_ref(), sent).map(Some))
     }
 
     #[test]
@@ -145,7 +145,7 @@ mod tests {
         for (checkpoint, index) in [(0, 0), (1, 1024), (3, 1024), (2, 2048), (u64::MAX, 5)] {
             let mut sent = events().remove(0);
             (sent.checkpoint, sent.index) = (CheckpointNumber::new(checkpoint), index);
-            assert!(matches!(follow(None, &sent), Err(InboxFault::OtherTree { .. })), "{checkpoint} {index}");
+            assert!(matches!(validate_next_message(None, &sent), Err(InboxFault::OtherTree { .. })), "{checkpoint} {index}");
         }
     }
 
@@ -155,8 +155,8 @@ mod tests {
         let mut sent = events().remove(0);
         sent.rolling_hash = rolling_hash(last.rolling_hash, sent.leaf);
         (sent.checkpoint, sent.index) = (CheckpointNumber::new(5), 4 * 1024);
-        assert_eq!(follow(Some(&last), &sent).map(|message| message.count), Ok(4));
+        assert_eq!(validate_next_message(Some(&last), &sent).map(|message| message.count), Ok(4));
         (sent.checkpoint, sent.index) = (CheckpointNumber::new(5), 4 * 1024 + 1);
-        assert!(matches!(follow(Some(&last), &sent), Err(InboxFault::Order { .. })));
+        assert!(matches!(validate_next_message(Some(&last), &sent), Err(InboxFault::Order { .. })));
     }
 }

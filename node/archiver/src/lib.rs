@@ -10,45 +10,45 @@
 //! 4. The blobs are decoded into blocks, and the blocks' effects are applied to this replica's world state. Transactions are not
 //!    executed again, because the committee attested to their effects.
 //! 5. Every root in the header must equal the root computed here. Otherwise the archiver stops before the checkpoint and reports
-//!    a [`Fault`].
+//!    a [`CheckpointFault`].
 //! 6. The checkpoint, its blocks and the world state after them are written in one atomic batch. The world state shares the
 //!    archiver's database.
-//! 7. The rest of the replica reads the result through an [`ArchiverHandle`]. The handle also serves the [`Proposed`] blocks,
+//! 7. The rest of the replica reads the result through an [`ArchiverHandle`]. The handle also serves the [`ProposedBlocks`] blocks,
 //!    which are not on L1 yet, until their slot ends.
 //!
 //! The store can be rebuilt from L1 only while some source still has the blobs. It is therefore migrated or moved aside, and
 //! never deleted.
 
 mod archiver;
-mod at_work;
 mod calldata;
+mod checkpoint_fetch;
 mod error;
 mod fault;
 #[cfg(test)]
 mod fuzz;
 mod inbox;
-mod kept;
-mod place;
 mod proposed;
-mod published;
+mod recent_attestations;
 mod record;
+mod retention;
 mod store;
 mod sync;
 mod tip;
 mod topic;
+mod tx_position;
 mod verification;
 mod view;
 
 pub use archiver::Archiver;
-pub use at_work::{AtWork, keys_at_work};
 pub use calldata::{CalldataError, fetch_propose, recover_propose};
 pub use error::ArchiverError;
-pub use fault::Fault;
+pub use fault::CheckpointFault;
 pub use inbox::InboxFault;
-pub use place::Place;
-pub use proposed::{Latest, Proposed, ProposedBlock};
-pub use record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint, StoredMessage};
+pub use proposed::{LatestState, ProposedBlock, ProposedBlocks};
+pub use recent_attestations::{ObservedAttestation, find_recent_attestations};
+pub use record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint, StoredMessage};
 pub use store::{DEFAULT_CACHE_BYTES, Durability};
-pub use tip::{Tip, TipState, Tips};
-pub use topic::{Log, Topic};
+pub use tip::{ArchiverTips, Tip, TipState};
+pub use topic::{LogTopic, TxLog};
+pub use tx_position::TxPosition;
 pub use view::{ArchiverHandle, ArchiverView, MessageTree};

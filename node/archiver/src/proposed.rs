@@ -6,11 +6,11 @@ use std::sync::Arc;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
-use ollin_world_state::{Closed, Published, View};
+use ollin_world_state::{ClosedBlock, PublishedContracts, StateView};
 
-use crate::place::Place;
 use crate::record::{MinedTx, StoredBlock};
-use crate::topic::Topic;
+use crate::topic::LogTopic;
+use crate::tx_position::TxPosition;
 
 /// A block that this replica has executed and that is not on L1 yet.
 #[derive(Debug)]
@@ -20,29 +20,29 @@ pub struct ProposedBlock {
     /// The effects of the block's transactions.
     pub effects: Vec<TxEffect>,
     /// The state trees after the block.
-    pub state: Arc<Closed>,
+    pub state: Arc<ClosedBlock>,
 }
 
 /// The blocks proposed so far for one checkpoint that is not on L1 yet, in order. It is cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Proposed {
+pub struct ProposedBlocks {
     blocks: Vec<Arc<ProposedBlock>>,
-    published: Arc<Published>,
+    published: Arc<PublishedContracts>,
 }
 
 /// The state on which the next block is built.
 #[derive(Clone, Debug)]
-pub struct Latest {
+pub struct LatestState {
     /// The state trees after the newest block, whether that block is only proposed or already on L1.
-    pub state: View,
+    pub state: StateView,
     /// The blocks that are included in `state` but are not on L1 yet.
-    pub proposed: Proposed,
+    pub proposed: ProposedBlocks,
 }
 
-impl Proposed {
+impl ProposedBlocks {
     /// Appends the next block.
     pub fn push(&mut self, block: ProposedBlock) {
-        let published = Published::of(&block.effects);
+        let published = PublishedContracts::of(&block.effects);
         if !published.is_empty() {
             Arc::make_mut(&mut self.published).extend(published);
         }
@@ -60,7 +60,7 @@ impl Proposed {
     }
 
     /// Returns the contracts that these blocks publish.
-    pub const fn published(&self) -> &Arc<Published> {
+    pub const fn published(&self) -> &Arc<PublishedContracts> {
         &self.published
     }
 
@@ -81,22 +81,22 @@ impl Proposed {
     }
 
     /// Returns the position of a transaction, if one of these blocks contains it.
-    pub fn place_of(&self, hash: TxHash) -> Option<Place> {
+    pub fn position_of(&self, hash: TxHash) -> Option<TxPosition> {
         self.effects().find(|(_, effect)| effect.tx_hash == hash.get()).map(|(place, _)| place)
     }
 
-    pub(crate) fn transaction_at(&self, place: Place) -> Option<MinedTx> {
+    pub(crate) fn transaction_at(&self, place: TxPosition) -> Option<MinedTx> {
         let block = self.block(place.block)?;
         let effect = block.effects.get(usize::from(place.index))?.clone();
         Some(MinedTx { block: block.record.clone(), index: place.index, effect })
     }
 
-    pub(crate) fn places_of(&self, topic: Topic, from: Place) -> Vec<(Place, usize)> {
+    pub(crate) fn positions_of(&self, topic: LogTopic, from: TxPosition) -> Vec<(TxPosition, usize)> {
         let counted = self.effects().map(|(place, effect)| (place, topic.logs_in(effect).count()));
         counted.filter(|(place, count)| *place >= from && *count > 0).collect()
     }
 
-    fn effects(&self) -> impl Iterator<Item = (Place, &TxEffect)> {
-        self.blocks.iter().flat_map(|block| Place::all_in(block.record.number()).zip(&block.effects))
+    fn effects(&self) -> impl Iterator<Item = (TxPosition, &TxEffect)> {
+        self.blocks.iter().flat_map(|block| TxPosition::all_in(block.record.number()).zip(&block.effects))
     }
 }

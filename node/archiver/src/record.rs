@@ -6,7 +6,7 @@ use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::ChainState;
 use ollin_protocol::field::Fr;
-use ollin_protocol::header::{BlockHeader, CheckpointHeader, Snapshot};
+use ollin_protocol::header::{BlockHeader, CheckpointHeader, TreeSnapshot};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::tx::TxHash;
@@ -21,7 +21,7 @@ pub struct StoredCheckpoint {
     /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// The root and size of the archive tree after the checkpoint.
-    pub archive: Snapshot,
+    pub archive: TreeSnapshot,
     /// The number of the checkpoint's first block.
     pub first_block: BlockNumber,
     /// The header of the checkpoint's last block.
@@ -84,7 +84,7 @@ pub struct StoredBlock {
     /// The hash of the header.
     pub hash: Fr,
     /// The root and size of the archive tree after the block.
-    pub archive: Snapshot,
+    pub archive: TreeSnapshot,
     /// The checkpoint that contains the block.
     pub checkpoint: CheckpointNumber,
     /// The block's position in its checkpoint.
@@ -113,7 +113,7 @@ pub struct MinedTx {
 
 /// The result of looking up a slot's checkpoint in the pending chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum InSlot {
+pub enum SlotLookup {
     /// The slot has this checkpoint.
     Checkpoint(Box<StoredCheckpoint>),
     /// The slot has no checkpoint.

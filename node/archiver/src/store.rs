@@ -16,7 +16,7 @@ use std::sync::Arc;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::{CommitError, ReadError, Tree, WorldState};
+use ollin_world_state::{CommitError, StateReadError, Tree, WorldState};
 use parking_lot::RwLock;
 use rocksdb::{DB, IteratorMode, ReadOptions, WriteBatch};
 use serde::Serialize;
@@ -27,27 +27,27 @@ pub use self::open::DEFAULT_CACHE_BYTES;
 pub(crate) use self::open::move_aside;
 use crate::error::ArchiverError;
 use crate::inbox::{MESSAGES_PER_TREE, tree_start};
-use crate::place::Place;
-use crate::proposed::Proposed;
-use crate::record::{InSlot, InvalidCheckpoint, StoredCheckpoint, StoredMessage, SyncPoint};
+use crate::proposed::ProposedBlocks;
+use crate::record::{InvalidCheckpoint, SlotLookup, StoredCheckpoint, StoredMessage, SyncPoint};
+use crate::tx_position::TxPosition;
 use crate::verification::VerifiedBlock;
 
 /// The maximum number of checkpoints pruned in one call. After a long downtime, later sync passes prune the rest.
-const PRUNED_AT_ONCE: u64 = 256;
+const MAX_PRUNED_CHECKPOINTS: u64 = 256;
 
 /// The number of deleted rows after which pruning of old world states pauses until the next sync pass. A block of 100 transfers
 /// has about 2,000 rows.
-const PRUNED_ROWS_AT_ONCE: usize = 50_000;
+const MAX_PRUNED_ROWS: usize = 50_000;
 
 /// The maximum number of messages scanned when searching for a message that no checkpoint has included yet. It equals the
 /// messages of 16 full checkpoints.
-const WAITING_MESSAGES: usize = 16 << 10;
+const MAX_SCANNED_MESSAGES: usize = 16 << 10;
 
 /// A logical table in the database, identified by the first byte of its keys.
 #[derive(Clone, Copy, Debug)]
-struct Table(u8);
+struct ArchiverTable(u8);
 
-impl Table {
+impl ArchiverTable {
     const META: Self = Self(b'0');
     const CHECKPOINT: Self = Self(b'c');
     const INVALID: Self = Self(b'i');
@@ -65,8 +65,8 @@ impl Table {
 
     /// Returns the key of an item that the transaction at `place` added. `name` identifies the item, and is a transaction hash, a
     /// class id or an address.
-    fn row(self, name: Fr, place: Place) -> Vec<u8> {
-        place.behind(key(self, &name.to_be_bytes()))
+    fn row(self, name: Fr, place: TxPosition) -> Vec<u8> {
+        place.append_to(key(self, &name.to_be_bytes()))
     }
 
     /// Returns the first key after this table, for use as an exclusive upper bound.
@@ -80,23 +80,23 @@ const BINDING_KEY: &[u8] = b"binding";
 const SYNC_POINT_KEY: &[u8] = b"checkpoints";
 const KEPT_FROM_KEY: &[u8] = b"kept from";
 
-fn key(table: Table, rest: &[u8]) -> Vec<u8> {
+fn key(table: ArchiverTable, rest: &[u8]) -> Vec<u8> {
     [&[table.0], rest].concat()
 }
 
 /// The database of checkpoints, blocks, world state and inbox messages. It also records how far L1 has been read.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct ArchiverStore {
     db: Arc<DB>,
     state: WorldState,
     genesis: Genesis,
     path: PathBuf,
     /// The blocks that are not on L1 yet. Both the archiver and the tasks that execute proposed blocks change them. The lock is
     /// held only for a clone, or while the stored tip changes.
-    proposed: RwLock<Proposed>,
+    proposed: RwLock<ProposedBlocks>,
 }
 
-impl Store {
+impl ArchiverStore {
     pub(crate) const fn state(&self) -> &WorldState {
         &self.state
     }
@@ -106,34 +106,34 @@ impl Store {
     }
 
     fn height(&self) -> Result<BlockNumber, ArchiverError> {
-        Ok(self.state.tip().map_err(|error| self.unread(error))?.block())
+        Ok(self.state.tip().map_err(|error| self.state_error(error))?.block())
     }
 
     pub(crate) fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, ArchiverError> {
-        self.get(&key(Table::CHECKPOINT, &number.get().to_be_bytes()), "checkpoint")
+        self.get(&key(ArchiverTable::CHECKPOINT, &number.get().to_be_bytes()), "checkpoint")
     }
 
     pub(crate) fn last_checkpoint(&self) -> Result<Option<StoredCheckpoint>, ArchiverError> {
-        self.last(Table::CHECKPOINT)
+        self.last(ArchiverTable::CHECKPOINT)
     }
 
     /// Finds the checkpoint of a slot by binary search, which works because slots increase with checkpoint numbers.
-    pub(crate) fn checkpoint_in(&self, slot: Slot) -> Result<InSlot, ArchiverError> {
-        let Some(last) = self.last_checkpoint()? else { return Ok(InSlot::Nothing) };
+    pub(crate) fn checkpoint_in(&self, slot: Slot) -> Result<SlotLookup, ArchiverError> {
+        let Some(last) = self.last_checkpoint()? else { return Ok(SlotLookup::Nothing) };
         let first = self.kept_from()?;
         let (mut low, mut high) = (first.get(), last.number.get().saturating_add(1));
         while low < high {
             let middle = low.midpoint(high);
             // A missing checkpoint has been unwound since the search began.
-            let Some(checkpoint) = self.checkpoint(CheckpointNumber::new(middle))? else { return Ok(InSlot::Nothing) };
+            let Some(checkpoint) = self.checkpoint(CheckpointNumber::new(middle))? else { return Ok(SlotLookup::Nothing) };
             match checkpoint.slot().cmp(&slot) {
                 Ordering::Less => low = middle.saturating_add(1),
-                Ordering::Equal => return Ok(InSlot::Checkpoint(Box::new(checkpoint))),
+                Ordering::Equal => return Ok(SlotLookup::Checkpoint(Box::new(checkpoint))),
                 Ordering::Greater => high = middle,
             }
         }
         let is_before_all = low == first.get() && first > CheckpointNumber::new(1);
-        Ok(if is_before_all { InSlot::Pruned } else { InSlot::Nothing })
+        Ok(if is_before_all { SlotLookup::Pruned } else { SlotLookup::Nothing })
     }
 
     /// Writes a checkpoint, its blocks and the world state after them in one atomic batch.
@@ -141,13 +141,13 @@ impl Store {
         let mut batch = WriteBatch::default();
         let states: Vec<_> = blocks.iter().map(|block| Arc::clone(&block.state)).collect();
         self.state.commit(&states, &mut batch).map_err(|error| match error {
-            CommitError::Read(error) => self.unread(error),
+            CommitError::Read(error) => self.state_error(error),
             CommitError::NotNext { .. } => self.corrupt(error.to_string()),
         })?;
         for block in blocks {
             self.put_block(&mut batch, block)?;
         }
-        self.put(&mut batch, key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()), checkpoint)?;
+        self.put(&mut batch, key(ArchiverTable::CHECKPOINT, &checkpoint.number.get().to_be_bytes()), checkpoint)?;
         self.move_tip(batch)
     }
 
@@ -159,11 +159,11 @@ impl Store {
         self.set_sync_point(None)?;
         while let Some(checkpoint) = self.last_checkpoint()?.filter(|newest| newest.number > last) {
             let mut batch = WriteBatch::default();
-            self.state.unwind(checkpoint.first_block.saturating_sub(1), &mut batch).map_err(|error| self.unread(error))?;
+            self.state.unwind(checkpoint.first_block.saturating_sub(1), &mut batch).map_err(|error| self.state_error(error))?;
             for block in checkpoint.blocks().rev() {
                 self.unwind_block(&mut batch, block)?;
             }
-            batch.delete(key(Table::CHECKPOINT, &checkpoint.number.get().to_be_bytes()));
+            batch.delete(key(ArchiverTable::CHECKPOINT, &checkpoint.number.get().to_be_bytes()));
             self.move_tip(batch)?;
         }
         Ok(())
@@ -171,21 +171,21 @@ impl Store {
 
     /// Returns the lowest checkpoint whose world state is kept. The chain cannot be unwound below it.
     pub(crate) fn history_from(&self) -> Result<CheckpointNumber, ArchiverError> {
-        let oldest = self.state.oldest().map_err(|error| self.unread(error))?;
+        let oldest = self.state.oldest().map_err(|error| self.state_error(error))?;
         Ok(self.block(oldest)?.map(|block| block.checkpoint).unwrap_or_default())
     }
 
     /// Prunes world states that are older than the state after `checkpoint`, one block at a time. Returns `true` if all are
-    /// pruned, and `false` if it stopped at the limit of `PRUNED_ROWS_AT_ONCE`.
+    /// pruned, and `false` if it stopped at the limit of `MAX_PRUNED_ROWS`.
     pub(crate) fn prune_history(&self, checkpoint: CheckpointNumber) -> Result<bool, ArchiverError> {
         let Some(checkpoint) = self.checkpoint(checkpoint)? else { return Ok(true) };
-        let (oldest, mut rows) = (self.state.oldest().map_err(|error| self.unread(error))?, 0);
+        let (oldest, mut rows) = (self.state.oldest().map_err(|error| self.state_error(error))?, 0);
         for block in (oldest.get()..checkpoint.block().get()).map(BlockNumber::new) {
-            if rows >= PRUNED_ROWS_AT_ONCE {
+            if rows >= MAX_PRUNED_ROWS {
                 return Ok(false);
             }
             let mut batch = WriteBatch::default();
-            self.state.prune_block(block, &mut batch).map_err(|error| self.unread(error))?;
+            self.state.prune_block(block, &mut batch).map_err(|error| self.state_error(error))?;
             rows += batch.len();
             self.write(batch)?;
         }
@@ -194,40 +194,40 @@ impl Store {
 
     /// Returns the oldest checkpoint that has not been pruned.
     pub(crate) fn kept_from(&self) -> Result<CheckpointNumber, ArchiverError> {
-        Ok(self.get(&key(Table::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
+        Ok(self.get(&key(ArchiverTable::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
     }
 
     /// Deletes the checkpoints before `kept_from` and their messages. The newest of these messages is kept, because the next
     /// message continues its rolling hash.
     pub(crate) fn prune(&self, kept_from: CheckpointNumber) -> Result<(), ArchiverError> {
         let from = self.kept_from()?;
-        let kept_from = kept_from.min(from.saturating_add(PRUNED_AT_ONCE));
+        let kept_from = kept_from.min(from.saturating_add(MAX_PRUNED_CHECKPOINTS));
         if kept_from <= from {
             return Ok(());
         }
-        let at = |number: CheckpointNumber| key(Table::CHECKPOINT, &number.get().to_be_bytes());
+        let at = |number: CheckpointNumber| key(ArchiverTable::CHECKPOINT, &number.get().to_be_bytes());
         let mut batch = WriteBatch::default();
         batch.delete_range(at(from), at(kept_from));
         if let Some(newest) = self.message_before(tree_start(kept_from).unwrap_or(0))? {
-            batch.delete_range(key(Table::MESSAGE, &[]), key(Table::MESSAGE, &newest.index.to_be_bytes()));
+            batch.delete_range(key(ArchiverTable::MESSAGE, &[]), key(ArchiverTable::MESSAGE, &newest.index.to_be_bytes()));
         }
-        self.put(&mut batch, key(Table::META, KEPT_FROM_KEY), &kept_from)?;
+        self.put(&mut batch, key(ArchiverTable::META, KEPT_FROM_KEY), &kept_from)?;
         self.write(batch)
     }
 
     pub(crate) fn last_message(&self) -> Result<Option<StoredMessage>, ArchiverError> {
-        self.last(Table::MESSAGE)
+        self.last(ArchiverTable::MESSAGE)
     }
 
     /// Returns the newest message whose index is below `index`.
     pub(crate) fn message_before(&self, index: u64) -> Result<Option<StoredMessage>, ArchiverError> {
-        self.last_below(Table::MESSAGE, &key(Table::MESSAGE, &index.to_be_bytes()))
+        self.last_below(ArchiverTable::MESSAGE, &key(ArchiverTable::MESSAGE, &index.to_be_bytes()))
     }
 
     pub(crate) fn insert_messages(&self, messages: &[StoredMessage]) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         for message in messages {
-            self.put(&mut batch, key(Table::MESSAGE, &message.index.to_be_bytes()), message)?;
+            self.put(&mut batch, key(ArchiverTable::MESSAGE, &message.index.to_be_bytes()), message)?;
         }
         self.write(batch)
     }
@@ -235,7 +235,7 @@ impl Store {
     /// Deletes every message at or above `index`.
     pub(crate) fn unwind_messages(&self, index: u64) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
-        self.delete_from(&mut batch, Table::MESSAGE, Some(index));
+        self.delete_from(&mut batch, ArchiverTable::MESSAGE, Some(index));
         self.write(batch)
     }
 
@@ -245,12 +245,12 @@ impl Store {
             return Ok(Vec::new());
         };
         let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(key(Table::MESSAGE, &start.saturating_add(MESSAGES_PER_TREE).to_be_bytes()));
-        let from = key(Table::MESSAGE, &start.to_be_bytes());
+        options.set_iterate_upper_bound(key(ArchiverTable::MESSAGE, &start.saturating_add(MESSAGES_PER_TREE).to_be_bytes()));
+        let from = key(ArchiverTable::MESSAGE, &start.to_be_bytes());
         let entries = self.db.iterator_opt(IteratorMode::From(&from, rocksdb::Direction::Forward), options);
         entries
             .map(|entry| {
-                let (_, value) = entry.map_err(|source| self.failed(source))?;
+                let (_, value) = entry.map_err(|source| self.database_error(source))?;
                 Ok(self.decode::<StoredMessage>(&value, "message")?.leaf)
             })
             .collect()
@@ -259,15 +259,15 @@ impl Store {
     /// Returns the checkpoint that has included the L1-to-L2 message `leaf`, or that will have to include it.
     pub(crate) fn checkpoint_of_message(&self, leaf: Fr) -> Result<Option<CheckpointNumber>, ArchiverError> {
         let checkpoint = |index: u64| CheckpointNumber::new(index / MESSAGES_PER_TREE + 1);
-        let tip = self.state.tip().map_err(|error| self.unread(error))?;
-        if let Some(index) = tip.find(Tree::L1ToL2Message, leaf).map_err(|error| self.unread(error))? {
+        let tip = self.state.tip().map_err(|error| self.state_error(error))?;
+        if let Some(index) = tip.find(Tree::L1ToL2Message, leaf).map_err(|error| self.state_error(error))? {
             return Ok(Some(checkpoint(index.into())));
         }
         let mut options = ReadOptions::default();
         let taken = u64::from(tip.state().of(Tree::L1ToL2Message).next_available_leaf_index);
-        options.set_iterate_range(key(Table::MESSAGE, &taken.to_be_bytes())..Table::MESSAGE.end());
-        for entry in self.db.iterator_opt(IteratorMode::Start, options).take(WAITING_MESSAGES) {
-            let message: StoredMessage = self.decode(&entry.map_err(|source| self.failed(source))?.1, "message")?;
+        options.set_iterate_range(key(ArchiverTable::MESSAGE, &taken.to_be_bytes())..ArchiverTable::MESSAGE.end());
+        for entry in self.db.iterator_opt(IteratorMode::Start, options).take(MAX_SCANNED_MESSAGES) {
+            let message: StoredMessage = self.decode(&entry.map_err(|source| self.database_error(source))?.1, "message")?;
             if message.leaf == leaf {
                 return Ok(Some(checkpoint(message.index)));
             }
@@ -277,10 +277,10 @@ impl Store {
 
     pub(crate) fn invalid_checkpoints(&self) -> Result<Vec<InvalidCheckpoint>, ArchiverError> {
         let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(Table::INVALID.end());
-        let from = key(Table::INVALID, &[]);
+        options.set_iterate_upper_bound(ArchiverTable::INVALID.end());
+        let from = key(ArchiverTable::INVALID, &[]);
         let entries = self.db.iterator_opt(IteratorMode::From(&from, rocksdb::Direction::Forward), options);
-        entries.map(|entry| self.decode(&entry.map_err(|source| self.failed(source))?.1, "invalid checkpoint")).collect()
+        entries.map(|entry| self.decode(&entry.map_err(|source| self.database_error(source))?.1, "invalid checkpoint")).collect()
     }
 
     pub(crate) fn insert_invalid(&self, invalid: &InvalidCheckpoint) -> Result<(), ArchiverError> {
@@ -296,41 +296,41 @@ impl Store {
     }
 
     pub(crate) fn sync_point(&self) -> Result<Option<SyncPoint>, ArchiverError> {
-        self.get(&key(Table::META, SYNC_POINT_KEY), "sync point")
+        self.get(&key(ArchiverTable::META, SYNC_POINT_KEY), "sync point")
     }
 
     /// Sets or clears the sync point, which is the L1 block up to which checkpoints have been read.
     pub(crate) fn set_sync_point(&self, point: Option<SyncPoint>) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
         match point {
-            Some(point) => self.put(&mut batch, key(Table::META, SYNC_POINT_KEY), &point)?,
-            None => batch.delete(key(Table::META, SYNC_POINT_KEY)),
+            Some(point) => self.put(&mut batch, key(ArchiverTable::META, SYNC_POINT_KEY), &point)?,
+            None => batch.delete(key(ArchiverTable::META, SYNC_POINT_KEY)),
         }
         self.write(batch)
     }
 
-    fn delete_from(&self, batch: &mut WriteBatch, table: Table, first: Option<u64>) {
+    fn delete_from(&self, batch: &mut WriteBatch, table: ArchiverTable, first: Option<u64>) {
         let Some(first) = first else { return };
         batch.delete_range(key(table, &first.to_be_bytes()), table.end());
     }
 
-    fn last<T: DeserializeOwned>(&self, table: Table) -> Result<Option<T>, ArchiverError> {
+    fn last<T: DeserializeOwned>(&self, table: ArchiverTable) -> Result<Option<T>, ArchiverError> {
         self.last_below(table, &table.end())
     }
 
-    fn last_below<T: DeserializeOwned>(&self, table: Table, bound: &[u8]) -> Result<Option<T>, ArchiverError> {
+    fn last_below<T: DeserializeOwned>(&self, table: ArchiverTable, bound: &[u8]) -> Result<Option<T>, ArchiverError> {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(key(table, &[]));
         options.set_iterate_upper_bound(bound.to_vec());
         match self.db.iterator_opt(IteratorMode::End, options).next() {
             Some(Ok((_, value))) => self.decode(&value, "last record").map(Some),
-            Some(Err(source)) => Err(self.failed(source)),
+            Some(Err(source)) => Err(self.database_error(source)),
             None => Ok(None),
         }
     }
 
     fn get<T: DeserializeOwned>(&self, key: &[u8], what: &str) -> Result<Option<T>, ArchiverError> {
-        let value = self.db.get_pinned(key).map_err(|source| self.failed(source))?;
+        let value = self.db.get_pinned(key).map_err(|source| self.database_error(source))?;
         value.map(|value| self.decode(&value, what)).transpose()
     }
 
@@ -353,10 +353,10 @@ impl Store {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), ArchiverError> {
-        self.db.write(batch).map_err(|source| self.failed(source))
+        self.db.write(batch).map_err(|source| self.database_error(source))
     }
 
-    fn failed(&self, source: rocksdb::Error) -> ArchiverError {
+    fn database_error(&self, source: rocksdb::Error) -> ArchiverError {
         if source.kind() == rocksdb::ErrorKind::Corruption {
             return self.corrupt(source.into_string());
         }
@@ -365,11 +365,11 @@ impl Store {
 
     /// Converts a world state read error into an `ArchiverError`. For damaged data, the result names the store's directory and
     /// the fix.
-    pub(crate) fn unread(&self, error: ReadError) -> ArchiverError {
+    pub(crate) fn state_error(&self, error: StateReadError) -> ArchiverError {
         match error {
-            ReadError::Database(source) => self.failed(source),
-            ReadError::Damaged { .. } => self.corrupt(error.to_string()),
-            ReadError::Moved { .. } | ReadError::Outside { .. } => ArchiverError::State(error),
+            StateReadError::Database(source) => self.database_error(source),
+            StateReadError::Damaged { .. } => self.corrupt(error.to_string()),
+            StateReadError::BlockGone { .. } | StateReadError::NotKept { .. } => ArchiverError::State(error),
         }
     }
 
@@ -379,7 +379,7 @@ impl Store {
 }
 
 fn invalid_key(invalid: &InvalidCheckpoint) -> Vec<u8> {
-    key(Table::INVALID, &[invalid.number.get().to_be_bytes().as_slice(), &invalid.archive].concat())
+    key(ArchiverTable::INVALID, &[invalid.number.get().to_be_bytes().as_slice(), &invalid.archive].concat())
 }
 
 #[cfg(test)]

@@ -1,24 +1,24 @@
 //! Runs a sync pass, which brings the store in line with the rollup's state at one L1 block.
 
-mod judge;
 mod messages;
+mod process;
 mod scan;
 
 use std::sync::Arc;
 
 use alloy_primitives::B256;
-use ollin_l1::{L1, L1Head, RollupStatus, Scrutiny};
+use ollin_l1::{L1, L1Head, LogCheck, RollupStatus};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use self::scan::Obstacle;
+use self::scan::FaultyCheckpoint;
 use crate::error::{ArchiverError, SyncError};
-use crate::kept;
 use crate::record::{InvalidCheckpoint, StoredCheckpoint};
-use crate::store::Store;
-use crate::tip::{Tip, TipState, Tips};
+use crate::retention;
+use crate::store::ArchiverStore;
+use crate::tip::{ArchiverTips, Tip, TipState};
 
 /// The range of L1 blocks in one request for logs, measured in L2 slots (one checkpoint each). Source: npm @aztec/archiver 4.1.2,
 /// `ARCHIVER_BATCH_SIZE`.
@@ -30,8 +30,8 @@ const REWIND_BLOCKS: u64 = 64;
 
 /// The results of a completed sync pass, apart from the tip state, which the `Synchronizer` keeps.
 #[derive(Clone, Debug)]
-pub(crate) struct Passed {
-    pub(crate) tips: Tips,
+pub(crate) struct SyncPassResult {
+    pub(crate) tips: ArchiverTips,
     pub(crate) inbox_in_progress: CheckpointNumber,
     pub(crate) invalid: Vec<InvalidCheckpoint>,
     pub(crate) fault: Option<String>,
@@ -41,7 +41,7 @@ pub(crate) struct Passed {
 #[derive(Debug)]
 pub(crate) struct Synchronizer {
     l1: L1,
-    store: Arc<Store>,
+    store: Arc<ArchiverStore>,
     schedule: Schedule,
     tip: TipState,
     /// The L1 block up to which inbox messages have been read. This is only a hint, as the inbox's rolling hash shows whether any
@@ -49,18 +49,18 @@ pub(crate) struct Synchronizer {
     messages_read: L1BlockNumber,
     /// The time since which the inbox contract has counted more messages than were found in its logs.
     missed_since: Option<Instant>,
-    obstacle: Option<Obstacle>,
+    faulty_checkpoint: Option<FaultyCheckpoint>,
     /// The L1 block of the last pass that ended without an error.
     last_head: Option<L1Head>,
     /// The level of checking for log queries. Logs are trusted until the contracts' state shows that some are missing.
-    scrutiny: Scrutiny,
+    scrutiny: LogCheck,
     proven: Tip,
     finalized: Tip,
 }
 
 impl Synchronizer {
     /// Creates a synchronizer that resumes from the last checkpoint in the store.
-    pub(crate) fn new(l1: L1, store: Arc<Store>) -> Result<Self, ArchiverError> {
+    pub(crate) fn new(l1: L1, store: Arc<ArchiverStore>) -> Result<Self, ArchiverError> {
         let schedule = l1.schedule();
         let tip = tip_state(&store, &schedule, store.last_checkpoint()?)?;
         let genesis = Tip::genesis();
@@ -72,9 +72,9 @@ impl Synchronizer {
             tip,
             messages_read,
             missed_since: None,
-            obstacle: None,
+            faulty_checkpoint: None,
             last_head: None,
-            scrutiny: Scrutiny::Believe,
+            scrutiny: LogCheck::Trust,
             proven: genesis,
             finalized: genesis,
         })
@@ -86,7 +86,7 @@ impl Synchronizer {
     }
 
     /// Runs one sync pass, which brings the store in line with L1 as of the block `head`.
-    pub(crate) async fn pass(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
+    pub(crate) async fn run_pass(&mut self, head: &L1Head) -> Result<SyncPassResult, SyncError> {
         let passed = self.read(head).await;
         if matches!(passed, Err(SyncError::CheckpointsMissing { .. })) {
             // Logs before the sync point were missed. Clearing it makes the next pass read them again, starting before the tip's
@@ -94,16 +94,16 @@ impl Synchronizer {
             self.store.set_sync_point(None)?;
         }
         match &passed {
-            Ok(_) => (self.scrutiny, self.last_head) = (Scrutiny::Believe, Some(*head)),
+            Ok(_) => (self.scrutiny, self.last_head) = (LogCheck::Trust, Some(*head)),
             Err(SyncError::CheckpointsMissing { .. } | SyncError::MessagesMissing { .. } | SyncError::Inbox(_)) => {
-                self.scrutiny = Scrutiny::Check
+                self.scrutiny = LogCheck::DetectPruning
             }
             Err(_) => {}
         }
         passed
     }
 
-    async fn read(&mut self, head: &L1Head) -> Result<Passed, SyncError> {
+    async fn read(&mut self, head: &L1Head) -> Result<SyncPassResult, SyncError> {
         let inbox_in_progress = self.sync_messages(head).await?;
         let status = self.unwind_to_common(head).await?;
         let next_l1_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
@@ -122,10 +122,10 @@ impl Synchronizer {
         let is_up_to_date =
             self.is_at(target, target_archive) && (self.follows_last_pass(head) || target == CheckpointNumber::new(0));
         let fault = if is_up_to_date { None } else { self.sync_checkpoints(head, target).await? };
-        let invalid = self.settle_invalid(head, target).await?;
+        let invalid = self.reconcile_invalid(head, target).await?;
         self.check_complete(target, target_archive, &invalid, fault.is_some())?;
         self.follow_proven(&status).await?;
-        Ok(Passed { tips: self.tips()?, inbox_in_progress, invalid, fault })
+        Ok(SyncPassResult { tips: self.tips()?, inbox_in_progress, invalid, fault })
     }
 
     /// Checks whether `head` is the L1 block of the last pass, or the block of the very next L1 slot.
@@ -145,7 +145,7 @@ impl Synchronizer {
     /// Runs `work` on a blocking thread, so that store access cannot delay Raft heartbeats on the async runtime.
     async fn blocking<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Store) -> Result<T, ArchiverError> + Send + 'static,
+        work: impl FnOnce(&ArchiverStore) -> Result<T, ArchiverError> + Send + 'static,
     ) -> Result<T, SyncError> {
         let store = Arc::clone(&self.store);
         Ok(spawn_blocking(move || work(&store)).await.map_err(|_| SyncError::Interrupted)??)
@@ -155,10 +155,10 @@ impl Synchronizer {
     /// checkpoints lost to a prune, an invalidation or a reorg.
     async fn unwind_to_common(&mut self, head: &L1Head) -> Result<RollupStatus, SyncError> {
         let status = self.l1.rollup_status(head.hash, self.tip.checkpoint).await?;
-        if status.archive_of_asked == self.tip.archive_root().to_word() {
+        if status.queried_archive == self.tip.archive_root().to_word() {
             return Ok(status);
         }
-        self.require_common(head).await?;
+        self.require_common_history(head).await?;
         let mut number = self.tip.checkpoint;
         loop {
             number = number.previous().ok_or(SyncError::Genesis)?;
@@ -178,8 +178,8 @@ impl Synchronizer {
     /// Fails if L1 disagrees even with the lowest checkpoint to which the store can be unwound. Nothing should be unwound in that
     /// case. Most likely an endpoint is days behind, and unwound checkpoints could not be read again once their blobs have
     /// expired.
-    async fn require_common(&self, head: &L1Head) -> Result<(), SyncError> {
-        let checkpoint = self.lowest()?;
+    async fn require_common_history(&self, head: &L1Head) -> Result<(), SyncError> {
+        let checkpoint = self.lowest_unwind_target()?;
         let Some(kept) = self.store.checkpoint(checkpoint)? else { return Ok(()) };
         if self.l1.archive_at(head.hash, checkpoint).await? == kept.archive.root.to_word() {
             return Ok(());
@@ -188,13 +188,13 @@ impl Synchronizer {
     }
 
     /// Returns the lowest checkpoint to which the chain can be unwound.
-    fn lowest(&self) -> Result<CheckpointNumber, ArchiverError> {
-        let of_records = kept::lowest(self.store.kept_from()?, self.schedule.epoch_duration);
+    fn lowest_unwind_target(&self) -> Result<CheckpointNumber, ArchiverError> {
+        let of_records = retention::lowest_unwind_target(self.store.kept_from()?, self.schedule.epoch_duration);
         Ok(self.store.history_from()?.max(of_records.unwrap_or_default()))
     }
 
     async fn unwind(&mut self, to: CheckpointNumber) -> Result<(), SyncError> {
-        let kept_from = self.lowest()?;
+        let kept_from = self.lowest_unwind_target()?;
         if to < kept_from {
             return Err(SyncError::Pruned { checkpoint: to, kept_from });
         }
@@ -212,7 +212,7 @@ impl Synchronizer {
 
     /// Deletes the records of invalid checkpoints that L1 has since dropped, and returns the invalid checkpoints that are still
     /// in its pending chain.
-    async fn settle_invalid(&self, head: &L1Head, target: CheckpointNumber) -> Result<Vec<InvalidCheckpoint>, SyncError> {
+    async fn reconcile_invalid(&self, head: &L1Head, target: CheckpointNumber) -> Result<Vec<InvalidCheckpoint>, SyncError> {
         let mut remaining = Vec::new();
         for invalid in self.store.invalid_checkpoints()? {
             // Compare numbers as well as roots. For a number above its tip the rollup returns a zero root, which a proposer may
@@ -262,9 +262,9 @@ impl Synchronizer {
         };
         if let Some(finalized) = self.tip_at(finalized, None)? {
             self.finalized = finalized;
-            let prune = move |store: &Store| {
-                store.prune_history(kept::history_from(finalized.checkpoint))?;
-                store.prune(kept::kept_from(finalized.checkpoint))
+            let prune = move |store: &ArchiverStore| {
+                store.prune_history(retention::history_from(finalized.checkpoint))?;
+                store.prune(retention::kept_from(finalized.checkpoint))
             };
             self.blocking(prune).await?;
         }
@@ -281,15 +281,15 @@ impl Synchronizer {
         Ok(stored.filter(|stored| archive.is_none_or(|archive| stored.archive.root.to_word() == archive)).as_ref().map(Tip::of))
     }
 
-    fn tips(&self) -> Result<Tips, SyncError> {
+    fn tips(&self) -> Result<ArchiverTips, SyncError> {
         let checkpointed = self.tip_at(self.tip.checkpoint, None)?.unwrap_or_else(Tip::genesis);
-        Ok(Tips { proposed: checkpointed, checkpointed, proven: self.proven, finalized: self.finalized })
+        Ok(ArchiverTips { proposed: checkpointed, checkpointed, proven: self.proven, finalized: self.finalized })
     }
 }
 
 /// Returns the tip state after a stored checkpoint, or the genesis state for `None`.
 pub(crate) fn tip_state(
-    store: &Store,
+    store: &ArchiverStore,
     schedule: &Schedule,
     checkpoint: Option<StoredCheckpoint>,
 ) -> Result<TipState, ArchiverError> {

@@ -51,7 +51,7 @@ impl Tip {
 
 /// The four tips of the L2 chain. Each tip is at or behind the tip listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tips {
+pub struct ArchiverTips {
     /// The newest known block. This is the last proposed block if there is any, and otherwise the last block on L1. Its
     /// checkpoint fields always name the last checkpoint on L1.
     pub proposed: Tip,
@@ -63,7 +63,7 @@ pub struct Tips {
     pub finalized: Tip,
 }
 
-impl Tips {
+impl ArchiverTips {
     /// Returns the tips before the first block.
     pub fn genesis() -> Self {
         let genesis = Tip::genesis();

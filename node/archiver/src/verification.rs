@@ -5,25 +5,25 @@ use std::sync::Arc;
 
 use alloy_primitives::B256;
 use ollin_protocol::blob::{
-    Blob, BlobCommitment, BlobError, BlockEnd, DecodedBlock, TxEffect, decode_checkpoint, fields_from_blobs,
+    Blob, BlobCodecError, BlobCommitment, BlockEnd, DecodedBlock, TxEffect, decode_checkpoint, fields_from_blobs,
 };
 use ollin_protocol::chain::{
-    BlockContent, BuiltBlock, BuiltCheckpoint, ChainError, ChainState, CheckpointBuilder, CheckpointInputs,
+    BlockContent, BuiltBlock, BuiltCheckpoint, ChainState, CheckpointBuildError, CheckpointBuilder, CheckpointInputs,
 };
 use ollin_protocol::header::{BlockHeader, PartialState};
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::tree::in_hash;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockIndex, BlockNumber};
-use ollin_world_state::{ApplyError, Closed, Fork, ReadError, SealError, Sealed, View};
+use ollin_world_state::{ApplyEffectError, BlockSealError, ClosedBlock, Fork, SealedBlock, StateReadError, StateView};
 
-use crate::fault::Fault;
-use crate::proposed::Proposed;
+use crate::fault::CheckpointFault;
+use crate::proposed::ProposedBlocks;
 use crate::record::StoredBlock;
 
 /// The data needed to verify a checkpoint, except for its blobs.
 #[derive(Clone, Debug)]
-pub(crate) struct Verification {
+pub(crate) struct CheckpointVerifier {
     /// The inputs for rebuilding the checkpoint. L1 fixes some of them, and the proposer chose the rest.
     pub(crate) inputs: CheckpointInputs,
     /// The arguments of the `propose` call, which are the values to verify.
@@ -35,14 +35,14 @@ pub(crate) struct Verification {
     /// This replica's chain state before the checkpoint.
     pub(crate) parent: ChainState,
     /// The proposed blocks that this replica has already executed. If the checkpoint contains them, their state trees are reused.
-    pub(crate) executed: Proposed,
+    pub(crate) executed: ProposedBlocks,
     /// This replica's state trees before the checkpoint.
-    pub(crate) state: View,
+    pub(crate) state: StateView,
 }
 
 /// A checkpoint that matched the result of rebuilding it from its inputs.
 #[derive(Debug)]
-pub(crate) struct Verified {
+pub(crate) struct VerifiedCheckpoint {
     pub(crate) built: BuiltCheckpoint,
     pub(crate) blocks: Vec<VerifiedBlock>,
 }
@@ -52,18 +52,18 @@ pub(crate) struct Verified {
 pub(crate) struct VerifiedBlock {
     pub(crate) record: StoredBlock,
     pub(crate) effects: Vec<TxEffect>,
-    pub(crate) state: Arc<Closed>,
+    pub(crate) state: Arc<ClosedBlock>,
 }
 
 /// An error from verifying a checkpoint.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unverified {
+pub(crate) enum VerificationError {
     /// The checkpoint is wrong, and a retry cannot change that.
     #[error(transparent)]
-    Fault(#[from] Fault),
+    Fault(#[from] CheckpointFault),
     /// This replica's world state could not be read. The checkpoint may still be valid.
     #[error(transparent)]
-    State(#[from] ReadError),
+    State(#[from] StateReadError),
 }
 
 /// A named value on L1 that differs from the value computed by this replica.
@@ -73,43 +73,51 @@ struct Difference {
     expected: String,
 }
 
-impl Verification {
+impl CheckpointVerifier {
     /// Decodes the blocks from `blobs`, applies them to this replica's state, and compares the result with everything that L1
     /// holds. The caller must have checked the blobs against the logged hashes.
     ///
     /// Without blobs, the checkpoint is assumed to be one empty block. If that assumption is wrong, verification fails, because
     /// the rebuilt blob does not have the logged hash.
-    pub(crate) fn verify(&self, blobs: Option<&[Blob]>) -> Result<Verified, Unverified> {
-        let mut builder = CheckpointBuilder::begin(&self.parent, self.inputs.clone()).map_err(|error| self.unbuilt(error))?;
+    pub(crate) fn verify(&self, blobs: Option<&[Blob]>) -> Result<VerifiedCheckpoint, VerificationError> {
+        let mut builder = CheckpointBuilder::begin(&self.parent, self.inputs.clone()).map_err(|error| self.build_fault(error))?;
         self.compare_start().map_err(|difference| self.mismatch(difference))?;
         let mut fork = self.state.fork();
-        fork.begin_checkpoint(&self.inputs.messages).map_err(|error| self.unbuilt(error.into()))?;
+        fork.begin_checkpoint(&self.inputs.messages).map_err(|error| self.build_fault(error.into()))?;
         let mut blocks = Vec::new();
         match blobs {
             None => blocks.push(self.block(&mut builder, fork, BlockContent::empty(*self.parent.partial()))?),
             Some(blobs) => {
                 for decoded in self.decode(blobs)? {
                     let end = decoded.end;
-                    let block = self.block(&mut builder, fork, decoded.try_into().map_err(|error| self.unbuilt(error))?)?;
+                    let block = self.block(&mut builder, fork, decoded.try_into().map_err(|error| self.build_fault(error))?)?;
                     compare_end(&end, &block.record.header)
-                        .map_err(|difference| self.wrong(block.record.number(), difference))?;
+                        .map_err(|difference| self.block_mismatch(block.record.number(), difference))?;
                     fork = block.state.fork();
                     blocks.push(block);
                 }
             }
         }
-        let built =
-            builder.finish_with(|blob| self.commitment(blob, blobs.unwrap_or_default())).map_err(|error| self.unbuilt(error))?;
+        let built = builder
+            .finish_with(|blob| self.commitment(blob, blobs.unwrap_or_default()))
+            .map_err(|error| self.build_fault(error))?;
         self.compare_header(&built).map_err(|difference| self.mismatch(difference))?;
-        Ok(Verified { built, blocks })
+        Ok(VerifiedCheckpoint { built, blocks })
     }
 
-    fn decode(&self, blobs: &[Blob]) -> Result<Vec<DecodedBlock>, Fault> {
+    fn decode(&self, blobs: &[Blob]) -> Result<Vec<DecodedBlock>, CheckpointFault> {
         let decoded = fields_from_blobs(blobs).and_then(|fields| decode_checkpoint(&fields));
-        Ok(decoded.map_err(|source| Fault::Blobs { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, source })?.blocks)
+        Ok(decoded
+            .map_err(|source| CheckpointFault::Blobs { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, source })?
+            .blocks)
     }
 
-    fn block(&self, builder: &mut CheckpointBuilder, fork: Fork, content: BlockContent) -> Result<VerifiedBlock, Unverified> {
+    fn block(
+        &self,
+        builder: &mut CheckpointBuilder,
+        fork: Fork,
+        content: BlockContent,
+    ) -> Result<VerifiedBlock, VerificationError> {
         let number = fork.parent().block().saturating_add(1);
         let (built, state) = self.block_state(builder, fork, &content)?;
         let record = StoredBlock {
@@ -129,7 +137,7 @@ impl Verification {
         builder: &mut CheckpointBuilder,
         fork: Fork,
         content: &BlockContent,
-    ) -> Result<(BuiltBlock, Arc<Closed>), Unverified> {
+    ) -> Result<(BuiltBlock, Arc<ClosedBlock>), VerificationError> {
         let number = fork.parent().block().saturating_add(1);
         let (sealed, built) = match self.executed.block(number) {
             Some(executed) => match builder.add(content) {
@@ -143,28 +151,28 @@ impl Verification {
             None => rayon::join(|| self.apply(number, fork, &content.effects), || builder.add(content)),
         };
         let sealed = sealed?;
-        compare_trees(&content.state, &sealed.state().partial).map_err(|difference| self.wrong(number, difference))?;
-        let built = built.map_err(|error| self.unbuilt(error))?;
-        Ok((built, sealed.close(built.hash).map_err(|error| self.unsealed(number, error))?))
+        compare_trees(&content.state, &sealed.state().partial).map_err(|difference| self.block_mismatch(number, difference))?;
+        let built = built.map_err(|error| self.build_fault(error))?;
+        Ok((built, sealed.close(built.hash).map_err(|error| self.seal_error(number, error))?))
     }
 
-    fn apply(&self, block: BlockNumber, mut fork: Fork, effects: &[TxEffect]) -> Result<Sealed, Unverified> {
+    fn apply(&self, block: BlockNumber, mut fork: Fork, effects: &[TxEffect]) -> Result<SealedBlock, VerificationError> {
         for effect in effects {
             match fork.apply(effect) {
                 Ok(()) => {}
-                Err(ApplyError::Read(error)) => return Err(error.into()),
+                Err(ApplyEffectError::Read(error)) => return Err(error.into()),
                 Err(error) => {
                     let reason = format!("transaction {}: {error}", effect.tx_hash);
-                    return Err(Fault::Effects { checkpoint: self.inputs.checkpoint, block, reason }.into());
+                    return Err(CheckpointFault::Effects { checkpoint: self.inputs.checkpoint, block, reason }.into());
                 }
             }
         }
-        fork.seal().map_err(|error| self.unsealed(block, error))
+        fork.seal().map_err(|error| self.seal_error(block, error))
     }
 
     /// Returns the KZG commitment of a rebuilt blob. If the blob equals a fetched blob, whose hash was already checked, the
     /// commitment from the calldata is reused instead of computed again.
-    fn commitment(&self, blob: &Blob, fetched: &[Blob]) -> Result<BlobCommitment, BlobError> {
+    fn commitment(&self, blob: &Blob, fetched: &[Blob]) -> Result<BlobCommitment, BlobCodecError> {
         let mut known = fetched.iter().zip(&self.versioned_blob_hashes).zip(&self.commitments);
         match known.find(|((fetched, hash), commitment)| *fetched == blob && commitment.versioned_hash() == **hash) {
             Some((_, commitment)) => Ok(*commitment),
@@ -176,59 +184,61 @@ impl Verification {
     /// later differences.
     fn compare_start(&self) -> Result<(), Difference> {
         let header = &self.args.header;
-        same("the archive before it", header.last_archive_root, self.state.state().archive.root)?;
-        same("the hash of its messages", header.in_hash, in_hash(&self.inputs.messages).unwrap_or_default())?;
-        same("its timestamp", header.timestamp, self.inputs.timestamp)
+        require_equal("the archive before it", header.last_archive_root, self.state.state().archive.root)?;
+        require_equal("the hash of its messages", header.in_hash, in_hash(&self.inputs.messages).unwrap_or_default())?;
+        require_equal("its timestamp", header.timestamp, self.inputs.timestamp)
     }
 
     fn compare_header(&self, built: &BuiltCheckpoint) -> Result<(), Difference> {
         let (found, expected) = (&self.args.header, &built.header);
         let hashes: Vec<B256> = built.commitments.iter().map(BlobCommitment::versioned_hash).collect();
-        same("the epoch's out hash", found.epoch_out_hash, expected.epoch_out_hash)?;
-        same("its mana", found.total_mana_used, expected.total_mana_used)?;
-        same("its blobs", format!("{:?}", self.versioned_blob_hashes), format!("{hashes:?}"))?;
-        same("the hash of its blobs", found.blobs_hash, expected.blobs_hash)?;
-        same("the hash of its block headers", found.block_headers_hash, expected.block_headers_hash)?;
-        same("its header", found.hash(), expected.hash())?;
-        same("the archive after it", self.args.archive, built.last_block.archive.root)
+        require_equal("the epoch's out hash", found.epoch_out_hash, expected.epoch_out_hash)?;
+        require_equal("its mana", found.total_mana_used, expected.total_mana_used)?;
+        require_equal("its blobs", format!("{:?}", self.versioned_blob_hashes), format!("{hashes:?}"))?;
+        require_equal("the hash of its blobs", found.blobs_hash, expected.blobs_hash)?;
+        require_equal("the hash of its block headers", found.block_headers_hash, expected.block_headers_hash)?;
+        require_equal("its header", found.hash(), expected.hash())?;
+        require_equal("the archive after it", self.args.archive, built.last_block.archive.root)
     }
 
-    fn mismatch(&self, Difference { what, found, expected }: Difference) -> Fault {
-        Fault::Mismatch { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, what, found, expected }
+    fn mismatch(&self, Difference { what, found, expected }: Difference) -> CheckpointFault {
+        CheckpointFault::Mismatch { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, what, found, expected }
     }
 
-    fn wrong(&self, block: BlockNumber, Difference { what, found, expected }: Difference) -> Fault {
-        Fault::Block { checkpoint: self.inputs.checkpoint, block, what, found, expected }
+    fn block_mismatch(&self, block: BlockNumber, Difference { what, found, expected }: Difference) -> CheckpointFault {
+        CheckpointFault::Block { checkpoint: self.inputs.checkpoint, block, what, found, expected }
     }
 
-    fn unbuilt(&self, source: ChainError) -> Fault {
-        Fault::Execution { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, source: Box::new(source) }
+    fn build_fault(&self, source: CheckpointBuildError) -> CheckpointFault {
+        CheckpointFault::Execution { checkpoint: self.inputs.checkpoint, slot: self.inputs.slot, source: Box::new(source) }
     }
 
-    fn unsealed(&self, block: BlockNumber, error: SealError) -> Unverified {
+    fn seal_error(&self, block: BlockNumber, error: BlockSealError) -> VerificationError {
         match error {
-            SealError::Read(error) => error.into(),
-            SealError::Full(_) => Fault::Effects { checkpoint: self.inputs.checkpoint, block, reason: error.to_string() }.into(),
+            BlockSealError::Read(error) => error.into(),
+            BlockSealError::Full(_) => {
+                CheckpointFault::Effects { checkpoint: self.inputs.checkpoint, block, reason: error.to_string() }.into()
+            }
         }
     }
 }
 
 fn compare_trees(found: &PartialState, expected: &PartialState) -> Result<(), Difference> {
-    same("the note hash tree", found.note_hash, expected.note_hash)?;
-    same("the nullifier tree", found.nullifier, expected.nullifier)?;
-    same("the public data tree", found.public_data, expected.public_data)
+    require_equal("the note hash tree", found.note_hash, expected.note_hash)?;
+    require_equal("the nullifier tree", found.nullifier, expected.nullifier)?;
+    require_equal("the public data tree", found.public_data, expected.public_data)
 }
 
 fn compare_end(found: &BlockEnd, expected: &BlockHeader) -> Result<(), Difference> {
     let messages = expected.state.l1_to_l2_message;
-    same("its number", found.marker.block_number, expected.global_variables.block_number)?;
-    same("its timestamp", found.marker.timestamp, expected.global_variables.timestamp)?;
-    same("the archive before it", found.last_archive_root, expected.last_archive.root)?;
-    same("the size of the message tree", found.state.l1_to_l2_message_size, messages.next_available_leaf_index.into())?;
-    found.l1_to_l2_message_root.map_or(Ok(()), |root| same("the root of the message tree", root, messages.root))
+    require_equal("its number", found.marker.block_number, expected.global_variables.block_number)?;
+    require_equal("its timestamp", found.marker.timestamp, expected.global_variables.timestamp)?;
+    require_equal("the archive before it", found.last_archive_root, expected.last_archive.root)?;
+    require_equal("the size of the message tree", found.state.l1_to_l2_message_size, messages.next_available_leaf_index.into())?;
+    found.l1_to_l2_message_root.map_or(Ok(()), |root| require_equal("the root of the message tree", root, messages.root))
 }
 
-fn same<T: PartialEq + Display>(what: &'static str, found: T, expected: T) -> Result<(), Difference> {
+fn require_equal<T: PartialEq + Display>(what: &'static str, found: T, expected: T) -> Result<(), Difference> {
     if found == expected { Ok(()) } else { Err(Difference { what, found: found.to_string(), expected: expected.to_string() }) }
 }
 

@@ -12,16 +12,16 @@ use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate, TxHash};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, Slot};
-use ollin_world_state::{Contracts, ReadError, View, WorldState};
+use ollin_world_state::{ContractSource, StateReadError, StateView, WorldState};
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
-use crate::place::Place;
-use crate::proposed::{Latest, Proposed, ProposedBlock};
-use crate::record::{InSlot, InvalidCheckpoint, MinedTx, StoredBlock, StoredCheckpoint};
-use crate::store::{Durability, Store};
-use crate::tip::{Tip, TipState, Tips};
-use crate::topic::Topic;
+use crate::proposed::{LatestState, ProposedBlock, ProposedBlocks};
+use crate::record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint};
+use crate::store::{ArchiverStore, Durability};
+use crate::tip::{ArchiverTips, Tip, TipState};
+use crate::topic::LogTopic;
+use crate::tx_position::TxPosition;
 
 /// The archiver's status after a poll of L1. All chain data in it is as of one L1 block, except `l1_head`, which may be newer.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +31,7 @@ pub struct ArchiverView {
     /// The L1 block at which this view's data was read, or `None` before the first complete sync pass.
     pub synced_at: Option<L1Head>,
     /// The proposed, checkpointed, proven and finalized tips.
-    pub tips: Tips,
+    pub tips: ArchiverTips,
     /// The state on which the next checkpoint is built.
     pub tip: TipState,
     /// The checkpoint whose message tree the inbox contract is currently filling. The trees of all earlier checkpoints are sealed
@@ -55,7 +55,7 @@ impl ArchiverView {
     }
 
     /// Drops the proposed blocks whose slot has passed on L1, then sets the proposed tip from the blocks that remain.
-    pub(crate) fn follow_proposed(&mut self, store: &Store, schedule: &Schedule) {
+    pub(crate) fn follow_proposed(&mut self, store: &ArchiverStore, schedule: &Schedule) {
         if let Some(open) = self.synced_at.and_then(|head| schedule.slot_of_next_block(head.timestamp)) {
             store.expire_proposed(open);
         }
@@ -70,7 +70,7 @@ impl ArchiverView {
         Self {
             l1_head: None,
             synced_at: None,
-            tips: Tips::genesis(),
+            tips: ArchiverTips::genesis(),
             tip,
             inbox_in_progress: CheckpointNumber::new(0),
             invalid: Vec::new(),
@@ -90,13 +90,13 @@ pub struct MessageTree {
 }
 
 /// A handle for reading the archiver, which is cheap to clone. Lookups of blocks, transactions, logs and contracts cover L1's
-/// pending chain and the proposed blocks on top of it. The [`Contracts`] implementation covers only the blocks on L1.
+/// pending chain and the proposed blocks on top of it. The [`ContractSource`] implementation covers only the blocks on L1.
 #[derive(Clone, Debug)]
 pub struct ArchiverHandle {
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<ArchiverStore>,
     pub(crate) view: watch::Sender<Arc<ArchiverView>>,
     pub(crate) schedule: Schedule,
-    pub(crate) wanted: Arc<Notify>,
+    pub(crate) poll_requested: Arc<Notify>,
 }
 
 impl ArchiverHandle {
@@ -106,8 +106,8 @@ impl ArchiverHandle {
     }
 
     /// Makes the archiver poll L1 now instead of waiting for the next interval.
-    pub fn look_now(&self) {
-        self.wanted.notify_one();
+    pub fn poll_now(&self) {
+        self.poll_requested.notify_one();
     }
 
     /// Returns the L1-to-L2 messages that a checkpoint must include. Returns `None` while the inbox is still filling the
@@ -133,7 +133,7 @@ impl ArchiverHandle {
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
-    pub fn checkpoint_in(&self, slot: Slot) -> Result<InSlot, ArchiverError> {
+    pub fn checkpoint_in(&self, slot: Slot) -> Result<SlotLookup, ArchiverError> {
         self.store.checkpoint_in(slot)
     }
 
@@ -150,7 +150,7 @@ impl ArchiverHandle {
     ///
     /// # Errors
     /// [`ArchiverError`] if the store cannot be read.
-    pub fn propose(&self, blocks: Proposed) -> Result<(), ArchiverError> {
+    pub fn propose(&self, blocks: ProposedBlocks) -> Result<(), ArchiverError> {
         if self.store.propose(blocks)? {
             self.view.send_if_modified(|view| {
                 let before = view.tips.proposed;
@@ -164,18 +164,18 @@ impl ArchiverHandle {
     /// Returns the state on which the next block is built, including the proposed blocks.
     ///
     /// # Errors
-    /// [`ReadError`] if the world state cannot be read.
-    pub fn latest(&self) -> Result<Latest, ReadError> {
+    /// [`StateReadError`] if the world state cannot be read.
+    pub fn latest(&self) -> Result<LatestState, StateReadError> {
         let proposed = self.store.proposed();
         let state = proposed.last().map_or_else(|| self.state().tip(), |last| Ok(last.state.view()))?;
-        Ok(Latest { state, proposed })
+        Ok(LatestState { state, proposed })
     }
 
     /// Returns the state trees after a block, whether the block is only proposed or already on L1.
     ///
     /// # Errors
-    /// [`ReadError::Outside`] for a block that was pruned or is not there yet.
-    pub fn state_at(&self, block: BlockNumber) -> Result<View, ReadError> {
+    /// [`StateReadError::NotKept`] for a block that was pruned or is not there yet.
+    pub fn state_at(&self, block: BlockNumber) -> Result<StateView, StateReadError> {
         self.store.proposed().block(block).map_or_else(|| self.state().at(block), |block| Ok(block.state.view()))
     }
 
@@ -195,7 +195,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, ArchiverError> {
-        self.either(|proposed| Some(proposed.block(number)?.record.clone()), |store| store.block(number))
+        self.proposed_or_stored(|proposed| Some(proposed.block(number)?.record.clone()), |store| store.block(number))
     }
 
     /// Returns the effects of a block's transactions, or `None` if the block has left the chain since the caller read it.
@@ -203,7 +203,10 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn effects(&self, block: &StoredBlock) -> Result<Option<Vec<TxEffect>>, ArchiverError> {
-        self.either(|proposed| Some(proposed.find(|one| one.hash == block.hash)?.effects.clone()), |store| store.effects(block))
+        self.proposed_or_stored(
+            |proposed| Some(proposed.find(|one| one.hash == block.hash)?.effects.clone()),
+            |store| store.effects(block),
+        )
     }
 
     /// Returns the number of the block that contains a transaction.
@@ -211,7 +214,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
-        self.either(|proposed| Some(proposed.place_of(hash)?.block), |store| store.block_of(hash))
+        self.proposed_or_stored(|proposed| Some(proposed.position_of(hash)?.block), |store| store.block_of(hash))
     }
 
     /// Returns the transaction with this hash, together with its block and its effect.
@@ -219,27 +222,31 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
-        self.either(|proposed| proposed.transaction_at(proposed.place_of(hash)?), |store| store.transaction(hash))
+        self.proposed_or_stored(|proposed| proposed.transaction_at(proposed.position_of(hash)?), |store| store.transaction(hash))
     }
 
     /// Returns the transaction at a position in the chain.
     ///
     /// # Errors
     /// [`ArchiverError`] if the store fails.
-    pub fn transaction_at(&self, place: Place) -> Result<Option<MinedTx>, ArchiverError> {
-        self.either(|proposed| proposed.transaction_at(place), |store| store.transaction_at(place))
+    pub fn transaction_at(&self, place: TxPosition) -> Result<Option<MinedTx>, ArchiverError> {
+        self.proposed_or_stored(|proposed| proposed.transaction_at(place), |store| store.transaction_at(place))
     }
 
     /// Returns the positions of the transactions that have logs matching `topic`, in chain order and starting at `from`. Each
     /// position comes with the number of matching logs.
-    pub fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
+    pub fn positions_of(
+        &self,
+        topic: LogTopic,
+        from: TxPosition,
+    ) -> impl Iterator<Item = Result<(TxPosition, usize), ArchiverError>> {
         let proposed = self.store.proposed();
         // The proposed blocks may be written to the database during the iteration. Stop reading the database where they begin, so
         // that none is listed twice.
         let end = proposed.first().map(StoredBlock::number);
         let is_before =
-            move |row: &Result<(Place, usize), _>| !matches!((row, end), (Ok((place, _)), Some(end)) if place.block >= end);
-        self.store.places_of(topic, from).take_while(is_before).chain(proposed.places_of(topic, from).into_iter().map(Ok))
+            move |row: &Result<(TxPosition, usize), _>| !matches!((row, end), (Ok((place, _)), Some(end)) if place.block >= end);
+        self.store.positions_of(topic, from).take_while(is_before).chain(proposed.positions_of(topic, from).into_iter().map(Ok))
     }
 
     /// Returns the block after which the archive tree has this root.
@@ -247,8 +254,8 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn block_by_archive(&self, root: Fr) -> Result<Option<StoredBlock>, ArchiverError> {
-        let among = |proposed: &Proposed| Some(proposed.find(|block| block.archive.root == root)?.record.clone());
-        self.either(among, |store| store.block_by_archive(root))
+        let among = |proposed: &ProposedBlocks| Some(proposed.find(|block| block.archive.root == root)?.record.clone());
+        self.proposed_or_stored(among, |store| store.block_by_archive(root))
     }
 
     /// Returns the checkpoint that has included the L1-to-L2 message `leaf`, or that will have to include it.
@@ -264,7 +271,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
-        self.either(|proposed| proposed.published().classes.get(&id).cloned(), |store| store.contract_class(id))
+        self.proposed_or_stored(|proposed| proposed.published().classes.get(&id).cloned(), |store| store.contract_class(id))
     }
 
     /// Returns the contract instance at this address, if a transaction has published it.
@@ -272,7 +279,10 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_instance(&self, address: Fr) -> Result<Option<ContractInstance>, ArchiverError> {
-        self.either(|proposed| proposed.published().instances.get(&address).copied(), |store| store.contract_instance(address))
+        self.proposed_or_stored(
+            |proposed| proposed.published().instances.get(&address).copied(),
+            |store| store.contract_instance(address),
+        )
     }
 
     /// Returns the upgrade announcement that applies to a contract in the next block.
@@ -280,7 +290,7 @@ impl ArchiverHandle {
     /// # Errors
     /// [`ArchiverError`] if the store fails.
     pub fn contract_update(&self, address: Fr) -> Result<Option<ContractUpdate>, ArchiverError> {
-        self.either(
+        self.proposed_or_stored(
             |proposed| Some(proposed.published().updates.get(&address)?.1),
             |store| store.contract_update(address, BlockNumber::new(u64::MAX)),
         )
@@ -319,36 +329,36 @@ impl ArchiverHandle {
     }
 
     /// Looks a value up in the proposed blocks first, and then in the database.
-    fn either<T>(
+    fn proposed_or_stored<T>(
         &self,
-        proposed: impl FnOnce(&Proposed) -> Option<T>,
-        stored: impl FnOnce(&Store) -> Result<Option<T>, ArchiverError>,
+        proposed: impl FnOnce(&ProposedBlocks) -> Option<T>,
+        stored: impl FnOnce(&ArchiverStore) -> Result<Option<T>, ArchiverError>,
     ) -> Result<Option<T>, ArchiverError> {
         proposed(&self.store.proposed()).map_or_else(|| stored(&self.store), |found| Ok(Some(found)))
     }
 }
 
-impl Contracts for ArchiverHandle {
-    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError> {
-        self.store.contract_instance(address).map_err(|error| unread(error, address))
+impl ContractSource for ArchiverHandle {
+    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, StateReadError> {
+        self.store.contract_instance(address).map_err(|error| to_read_error(error, address))
     }
 
-    fn class(&self, id: Fr) -> Result<Option<ContractClass>, ReadError> {
-        self.store.contract_class(id).map_err(|error| unread(error, id))
+    fn class(&self, id: Fr) -> Result<Option<ContractClass>, StateReadError> {
+        self.store.contract_class(id).map_err(|error| to_read_error(error, id))
     }
 
-    fn has_class(&self, id: Fr) -> Result<bool, ReadError> {
-        self.store.has_contract_class(id).map_err(|error| unread(error, id))
+    fn has_class(&self, id: Fr) -> Result<bool, StateReadError> {
+        self.store.has_contract_class(id).map_err(|error| to_read_error(error, id))
     }
 
-    fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, ReadError> {
-        self.store.contract_update(address, block).map_err(|error| unread(error, address))
+    fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, StateReadError> {
+        self.store.contract_update(address, block).map_err(|error| to_read_error(error, address))
     }
 }
 
-/// Converts a store error from a contract lookup into a world state `ReadError`. Contracts and trees share one database, and
+/// Converts a store error from a contract lookup into a world state `StateReadError`. Contracts and trees share one database, and
 /// transaction execution treats both as state.
-fn unread(error: ArchiverError, name: Fr) -> ReadError {
+fn to_read_error(error: ArchiverError, name: Fr) -> StateReadError {
     match error {
         ArchiverError::Store { source, .. } => source.into(),
         ArchiverError::State(error) => error,
@@ -356,7 +366,7 @@ fn unread(error: ArchiverError, name: Fr) -> ReadError {
         | ArchiverError::OtherRollup { .. }
         | ArchiverError::Newer { .. }
         | ArchiverError::WithoutBlocks { .. }
-        | ArchiverError::NotMoved { .. } => ReadError::Damaged {
+        | ArchiverError::NotMoved { .. } => StateReadError::Damaged {
             what: "a contract that cannot be read",
             family: rocksdb::DEFAULT_COLUMN_FAMILY_NAME,
             key: alloy_primitives::hex::encode(name.to_be_bytes()),

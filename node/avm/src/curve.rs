@@ -3,18 +3,18 @@
 use alloy_primitives::U256;
 
 use crate::field::{add, div, mul, sub};
-use crate::halt::Halt;
+use crate::halt::ExceptionalHalt;
 
 /// A point on the Grumpkin curve.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Point {
+pub(crate) enum GrumpkinPoint {
     Infinity,
     Finite(U256, U256),
 }
 
-impl Point {
-    pub(crate) fn finite(x: U256, y: U256) -> Result<Self, Halt> {
-        if add(mul(y, y), U256::from(17)) == mul(mul(x, x), x) { Ok(Self::Finite(x, y)) } else { Err(Halt::Operand) }
+impl GrumpkinPoint {
+    pub(crate) fn finite(x: U256, y: U256) -> Result<Self, ExceptionalHalt> {
+        if add(mul(y, y), U256::from(17)) == mul(mul(x, x), x) { Ok(Self::Finite(x, y)) } else { Err(ExceptionalHalt::Operand) }
     }
 
     pub(crate) fn plus(self, other: Self) -> Self {

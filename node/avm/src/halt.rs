@@ -5,7 +5,7 @@
 /// Every halt consumes all the gas of the call and leaves no output. The kind of halt is therefore not visible on chain, and an
 /// instruction may run its checks in any order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Halt {
+pub enum ExceptionalHalt {
     /// The call ran out of L2 gas or of data availability gas.
     #[error("out of gas")]
     OutOfGas,
@@ -35,7 +35,7 @@ pub enum Halt {
     Static,
     /// The transaction has reached one of its per-transaction limits.
     #[error("the transaction is at its limit of {0}")]
-    Limit(Limit),
+    Limit(TxLimit),
     /// The emitted nullifier is already in the nullifier tree, or was emitted earlier in this transaction.
     #[error("a nullifier is emitted twice")]
     DuplicateNullifier,
@@ -46,7 +46,7 @@ pub enum Halt {
 
 /// A resource that is limited per transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Limit {
+pub enum TxLimit {
     /// The number of note hashes is limited, including those from private execution.
     #[error("note hashes")]
     NoteHashes,

@@ -6,12 +6,12 @@ use ollin_protocol::blob::PublicLog;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::L2ToL1Message;
 
-use crate::halt::Halt;
-use crate::program::Program;
+use crate::halt::ExceptionalHalt;
+use crate::program::AvmProgram;
 
 /// The AVM's access to the state, including the transaction's changes so far. The implementation enforces the per-transaction
 /// limits, and silos values (hashes them with the contract's address).
-pub trait Host {
+pub trait AvmHost {
     /// An error that aborts the whole transaction. Contracts cannot catch it.
     type Error;
     /// A savepoint to which side effects can be rolled back.
@@ -25,7 +25,7 @@ pub trait Host {
     fn proceed(&self) -> Result<(), Self::Error>;
 
     /// Returns the decoded bytecode to run for a call to `contract`.
-    fn program(&mut self, contract: Fr) -> Result<Arc<Program>, Trap<Self::Error>>;
+    fn program(&mut self, contract: Fr) -> Result<Arc<AvmProgram>, Trap<Self::Error>>;
     /// Returns the contract instance at `address`, if there is one.
     fn instance(&self, address: Fr) -> Result<Option<Instance>, Self::Error>;
     /// Reads a public storage slot of any contract.
@@ -38,13 +38,13 @@ pub trait Host {
     fn has_nullifier(&self, nullifier: Fr) -> Result<bool, Self::Error>;
 
     /// Writes a public storage slot. Returns true if this is the transaction's first write to that slot.
-    fn store(&mut self, contract: Fr, slot: Fr, value: Fr) -> Result<bool, Halt>;
+    fn store(&mut self, contract: Fr, slot: Fr, value: Fr) -> Result<bool, ExceptionalHalt>;
     /// Emits a note hash. The host must silo it, that is, hash it with the address `contract`.
-    fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), Halt>;
+    fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), ExceptionalHalt>;
     /// Emits a nullifier. The host must silo it, that is, hash it with the address `contract`.
     fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<Self::Error>>;
     /// Emits a public log.
-    fn emit_log(&mut self, log: PublicLog) -> Result<(), Halt>;
+    fn emit_log(&mut self, log: PublicLog) -> Result<(), ExceptionalHalt>;
     /// Sends a message to L1.
     fn send_message(&mut self, message: L2ToL1Message) -> Result<(), Trap<Self::Error>>;
 }
@@ -64,13 +64,13 @@ pub struct Instance {
 #[derive(Debug)]
 pub enum Trap<E> {
     /// The current call halts, and its caller continues.
-    Halt(Halt),
+    Halt(ExceptionalHalt),
     /// The host failed, which aborts the whole transaction.
     Host(E),
 }
 
-impl<E> From<Halt> for Trap<E> {
-    fn from(halt: Halt) -> Self {
+impl<E> From<ExceptionalHalt> for Trap<E> {
+    fn from(halt: ExceptionalHalt) -> Self {
         Self::Halt(halt)
     }
 }

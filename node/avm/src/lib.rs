@@ -3,13 +3,13 @@
 //!
 //! A call runs in these steps:
 //!
-//! 1. The caller implements [`Host`], which holds the state, and passes it to [`call`] with the [`Globals`], a [`Context`] and
+//! 1. The caller implements [`AvmHost`], which holds the state, and passes it to [`call`] with the [`Globals`], a [`Context`] and
 //!    the calldata.
-//! 2. The host supplies the called contract's [`Program`], which is the bytecode of its class, decoded once and reused.
+//! 2. The host supplies the called contract's [`AvmProgram`], which is the bytecode of its class, decoded once and reused.
 //! 3. A frame with its own memory executes the instructions and charges gas. State reads and side effects go to the host, and
 //!    each nested call gets a new frame.
-//! 4. The call returns, reverts or stops with a [`Halt`]. Unless it returned, the host undoes its side effects.
-//! 5. The caller receives an [`Outcome`] with the output and the unspent gas.
+//! 4. The call returns, reverts or stops with a [`ExceptionalHalt`]. Unless it returned, the host undoes its side effects.
+//! 5. The caller receives an [`CallOutcome`] with the output and the unspent gas.
 //!
 //! Invariants:
 //! - Results match the official C++ simulator, which official nodes use to build and re-execute blocks, even where the TypeScript
@@ -38,10 +38,10 @@ mod value;
 pub use assembler::Assembler;
 pub use debug_log::DebugLog;
 pub use frame::{Context, Globals};
-pub use halt::{Halt, Limit};
-pub use host::{Host, Instance, Trap};
+pub use halt::{ExceptionalHalt, TxLimit};
+pub use host::{AvmHost, Instance, Trap};
 pub use machine::call;
 pub use opcode::Opcode;
-pub use outcome::{Cause, End, Function, Outcome};
-pub use program::Program;
+pub use outcome::{CallEnd, CallOutcome, CalledFunction, RevertCause};
+pub use program::AvmProgram;
 pub use value::Tag;

@@ -8,122 +8,128 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tree::{MESSAGE_TREE_HEIGHT, NOTE_HASH_TREE_HEIGHT};
 use ollin_protocol::tx::{Gas, L2ToL1Message};
 
-use crate::debug_log::Printed;
-use crate::frame::{Context, Effect, Exit, Frame, Globals, Read, Returned};
-use crate::halt::Halt;
-use crate::host::{Host, Instance, Trap};
-use crate::memory::{Memory, Slice, Span};
-use crate::outcome::{Cause, End, Function, Outcome};
-use crate::program::Program;
+use crate::debug_log::DebugLogBuffer;
+use crate::frame::{CallFrame, Context, FrameExit, Globals, NestedCallResult, SideEffectRequest, StateRead};
+use crate::halt::ExceptionalHalt;
+use crate::host::{AvmHost, Instance, Trap};
+use crate::memory::{CallMemory, Slice, Span};
+use crate::outcome::{CallEnd, CallOutcome, CalledFunction, RevertCause};
+use crate::program::AvmProgram;
 
 /// The maximum number of output fields that are reported for a call. The reported output has no effect on the chain.
-const REPORTED_FIELDS: usize = 300;
+const MAX_REPORTED_FIELDS: usize = 300;
 
 /// A call on the call stack that has not ended yet.
-struct Call<H: Host> {
-    frame: Frame,
-    program: Result<Arc<Program>, Halt>,
+struct ActiveCall<H: AvmHost> {
+    frame: CallFrame,
+    program: Result<Arc<AvmProgram>, ExceptionalHalt>,
     /// The location of the calldata in the caller's memory, which does not change while this call runs.
     calldata: Span,
     before: H::Mark,
     /// The cause of the most recent failure of a nested call.
-    nested_cause: Option<Cause>,
+    nested_cause: Option<RevertCause>,
 }
 
 /// A change to the call stack: a nested call starts, or the current call ends.
-enum Turn {
+enum StackChange {
     Enter(Context, Span),
-    Leave(End, Span),
+    Leave(CallEnd, Span),
 }
 
 /// Runs a public call, with all of its nested calls, until it ends.
 ///
 /// # Errors
 /// Returns any error from the host. Side effects are not rolled back in that case, because the whole transaction is aborted.
-pub fn call<H: Host>(host: &mut H, globals: &Globals, context: Context, calldata: &[Fr]) -> Result<Outcome, H::Error> {
+pub fn call<H: AvmHost>(host: &mut H, globals: &Globals, context: Context, calldata: &[Fr]) -> Result<CallOutcome, H::Error> {
     let (outermost, span) = in_memory(calldata);
-    let (mut callers, mut running) = (Vec::<Call<H>>::new(), Call::enter(host, context, span)?);
-    let mut printed = Printed { logs: Vec::new(), room_cells: globals.debug_cells };
+    let (mut callers, mut running) = (Vec::<ActiveCall<H>>::new(), ActiveCall::enter(host, context, span)?);
+    let mut printed = DebugLogBuffer { logs: Vec::new(), remaining_cells: globals.debug_cells };
     loop {
         let caller = callers.last().map_or(&outermost, |caller| &caller.frame.memory);
         let (end, output) = match running.run(host, caller, globals, &mut printed) {
-            Ok(Turn::Enter(context, calldata)) => {
-                callers.push(std::mem::replace(&mut running, Call::enter(host, context, calldata)?));
+            Ok(StackChange::Enter(context, calldata)) => {
+                callers.push(std::mem::replace(&mut running, ActiveCall::enter(host, context, calldata)?));
                 continue;
             }
-            Ok(Turn::Leave(end, output)) => (end, output),
-            Err(Trap::Halt(halt)) => (End::Halted(halt), Span::default()),
+            Ok(StackChange::Leave(end, output)) => (end, output),
+            Err(Trap::Halt(halt)) => (CallEnd::Halted(halt), Span::default()),
             Err(Trap::Host(error)) => return Err(error),
         };
-        let cause = (end != End::Returned).then(|| running.cause(caller, end, output));
-        let Frame { context, memory, .. } = running.frame;
-        let gas_left = if matches!(end, End::Halted(_)) { Gas::default() } else { context.gas };
-        if end != End::Returned {
+        let cause = (end != CallEnd::Returned).then(|| running.cause(caller, end, output));
+        let CallFrame { context, memory, .. } = running.frame;
+        let gas_left = if matches!(end, CallEnd::Halted(_)) { Gas::default() } else { context.gas };
+        if end != CallEnd::Returned {
             host.undo(running.before);
         }
         let Some(caller) = callers.pop() else {
-            return Ok(Outcome { end, gas_left, output: reported(&memory, output), cause, debug_logs: printed.logs });
+            return Ok(CallOutcome { end, gas_left, output: reported(&memory, output), cause, debug_logs: printed.logs });
         };
         running = caller;
         running.nested_cause = cause.or(running.nested_cause);
         running.frame.context.gas.da_gas += gas_left.da_gas;
         running.frame.context.gas.l2_gas += gas_left.l2_gas;
-        running.frame.last_call = Returned { is_success: end == End::Returned, memory, output };
+        running.frame.last_call = NestedCallResult { is_success: end == CallEnd::Returned, memory, output };
     }
 }
 
-impl<H: Host> Call<H> {
+impl<H: AvmHost> ActiveCall<H> {
     fn enter(host: &mut H, context: Context, calldata: Span) -> Result<Self, H::Error> {
         let program = match host.program(context.address) {
             Ok(program) => Ok(program),
             Err(Trap::Halt(halt)) => Err(halt),
             Err(Trap::Host(error)) => return Err(error),
         };
-        Ok(Self { frame: Frame::new(context), program, calldata, before: host.mark(), nested_cause: None })
+        Ok(Self { frame: CallFrame::new(context), program, calldata, before: host.mark(), nested_cause: None })
     }
 
     /// Returns the cause of this call's failure. If a nested call failed earlier, its cause is reused, with this call added to
     /// the stack trace.
-    fn cause(&mut self, caller: &Memory, end: End, output: Span) -> Cause {
-        let mut cause = self.nested_cause.take().unwrap_or_else(|| Cause {
+    fn cause(&mut self, caller: &CallMemory, end: CallEnd, output: Span) -> RevertCause {
+        let mut cause = self.nested_cause.take().unwrap_or_else(|| RevertCause {
             stack: Vec::new(),
             end,
             output: reported(&self.frame.memory, output),
             offsets: self.program.as_ref().map_or_else(|_| vec![0], |program| self.frame.offsets(program)),
         });
         let selector = self.calldata.addresses().next().and_then(|first| caller.get(first).number.try_into().ok());
-        cause.stack.push(Function { contract: self.frame.context.address, selector });
+        cause.stack.push(CalledFunction { contract: self.frame.context.address, selector });
         cause
     }
 
-    fn run(&mut self, host: &mut H, caller: &Memory, globals: &Globals, printed: &mut Printed) -> Result<Turn, Trap<H::Error>> {
+    fn run(
+        &mut self,
+        host: &mut H,
+        caller: &CallMemory,
+        globals: &Globals,
+        printed: &mut DebugLogBuffer,
+    ) -> Result<StackChange, Trap<H::Error>> {
         let (frame, program) = (&mut self.frame, self.program.as_ref().map_err(|halt| *halt)?);
         loop {
             host.proceed().map_err(Trap::Host)?;
             match frame.run(program, Slice { memory: caller, span: self.calldata }, globals)? {
-                Exit::Stride => {}
-                Exit::Print(print) => printed.add(frame.context.address, &frame.memory, &print),
-                Exit::Read(request) => read(host, &mut frame.memory, request)?,
-                Exit::Effect(_) if frame.context.is_static => return Err(Halt::Static.into()),
-                Exit::Effect(request) => emit(host, frame, request)?,
-                exit @ (Exit::Call(operands) | Exit::StaticCall(operands)) => {
-                    let (mut context, calldata) = frame.nest(operands)?;
-                    context.is_static |= matches!(exit, Exit::StaticCall(_));
-                    return Ok(Turn::Enter(context, calldata));
+                FrameExit::Yield => {}
+                FrameExit::DebugLog(print) => printed.add(frame.context.address, &frame.memory, &print),
+                FrameExit::Read(request) => read(host, &mut frame.memory, request)?,
+                FrameExit::Effect(_) if frame.context.is_static => return Err(ExceptionalHalt::Static.into()),
+                FrameExit::Effect(request) => emit(host, frame, request)?,
+                exit @ (FrameExit::Call(operands) | FrameExit::StaticCall(operands)) => {
+                    let (mut context, calldata) = frame.prepare_nested_call(operands)?;
+                    context.is_static |= matches!(exit, FrameExit::StaticCall(_));
+                    return Ok(StackChange::Enter(context, calldata));
                 }
-                Exit::Return(output) => return Ok(Turn::Leave(End::Returned, output)),
-                Exit::Revert(output) => return Ok(Turn::Leave(End::Reverted, output)),
+                FrameExit::Return(output) => return Ok(StackChange::Leave(CallEnd::Returned, output)),
+                FrameExit::Revert(output) => return Ok(StackChange::Leave(CallEnd::Reverted, output)),
             }
         }
     }
 }
 
-fn reported(memory: &Memory, output: Span) -> Vec<Fr> {
-    output.addresses().take(REPORTED_FIELDS).map(|address| memory.get(address).untagged()).collect()
+fn reported(memory: &CallMemory, output: Span) -> Vec<Fr> {
+    output.addresses().take(MAX_REPORTED_FIELDS).map(|address| memory.get(address).untagged()).collect()
 }
 
-fn in_memory(calldata: &[Fr]) -> (Memory, Span) {
-    let (mut memory, mut span) = (Memory::default(), Span::default());
+fn in_memory(calldata: &[Fr]) -> (CallMemory, Span) {
+    let (mut memory, mut span) = (CallMemory::default(), Span::default());
     for field in calldata {
         memory.set(span.size, (*field).into());
         span.size += 1;
@@ -131,7 +137,7 @@ fn in_memory(calldata: &[Fr]) -> (Memory, Span) {
     (memory, span)
 }
 
-fn read<H: Host>(host: &H, memory: &mut Memory, request: Read) -> Result<(), Trap<H::Error>> {
+fn read<H: AvmHost>(host: &H, memory: &mut CallMemory, request: StateRead) -> Result<(), Trap<H::Error>> {
     let field = |address| memory.get(address).fr();
     // An unset leaf is zero, so a hash of zero counts as existing at an unset index. Nothing exists at an index beyond the tree's
     // capacity.
@@ -140,16 +146,16 @@ fn read<H: Host>(host: &H, memory: &mut Memory, request: Read) -> Result<(), Tra
         Ok::<_, Trap<_>>(index >> height == 0 && leaf(host, index).map_err(Trap::Host)? == hash)
     };
     let (result, value) = match request {
-        Read::Storage([slot, contract, result]) => {
+        StateRead::Storage([slot, contract, result]) => {
             (result, host.storage(field(contract)?, field(slot)?).map_err(Trap::Host)?.into())
         }
-        Read::Nullifier([nullifier, result]) => (result, host.has_nullifier(field(nullifier)?).map_err(Trap::Host)?.into()),
-        Read::NoteHash([hash, index, result]) => (result, is_leaf(hash, index, NOTE_HASH_TREE_HEIGHT, H::note_hash)?.into()),
-        Read::Message([hash, index, result]) => (result, is_leaf(hash, index, MESSAGE_TREE_HEIGHT, H::message)?.into()),
-        Read::Instance { addresses: [address, result], member } => {
+        StateRead::Nullifier([nullifier, result]) => (result, host.has_nullifier(field(nullifier)?).map_err(Trap::Host)?.into()),
+        StateRead::NoteHash([hash, index, result]) => (result, is_leaf(hash, index, NOTE_HASH_TREE_HEIGHT, H::note_hash)?.into()),
+        StateRead::Message([hash, index, result]) => (result, is_leaf(hash, index, MESSAGE_TREE_HEIGHT, H::message)?.into()),
+        StateRead::Instance { addresses: [address, result], member } => {
             let instance = host.instance(field(address)?).map_err(Trap::Host)?;
             let Instance { deployer, class_id, initialization_hash } = instance.unwrap_or_default();
-            let member = *[deployer, class_id, initialization_hash].get(member as usize).ok_or(Halt::Operand)?;
+            let member = *[deployer, class_id, initialization_hash].get(member as usize).ok_or(ExceptionalHalt::Operand)?;
             return Ok(memory.write(result, [instance.is_some().into(), member.into()])?);
         }
     };
@@ -159,33 +165,37 @@ fn read<H: Host>(host: &H, memory: &mut Memory, request: Read) -> Result<(), Tra
 
 /// Passes a side effect to the host and charges its data availability gas. Charging afterwards is safe, because running out of
 /// gas rolls the effect back.
-fn emit<H: Host>(host: &mut H, frame: &mut Frame, request: Effect) -> Result<(), Trap<H::Error>> {
+fn emit<H: AvmHost>(host: &mut H, frame: &mut CallFrame, request: SideEffectRequest) -> Result<(), Trap<H::Error>> {
     let (contract_address, field) = (frame.context.address, |address| frame.memory.get(address).fr());
     match request {
-        Effect::Storage([value, slot]) => {
+        SideEffectRequest::Storage([value, slot]) => {
             // Only the first write to a storage slot is charged, because the blob holds each slot and its value once.
             if host.store(contract_address, field(slot)?, field(value)?)? {
                 frame.pay_fields(2)?;
             }
         }
-        Effect::NoteHash([note_hash]) => {
+        SideEffectRequest::NoteHash([note_hash]) => {
             host.emit_note_hash(contract_address, field(note_hash)?)?;
             frame.pay_fields(1)?;
         }
-        Effect::Nullifier([nullifier]) => {
+        SideEffectRequest::Nullifier([nullifier]) => {
             host.emit_nullifier(contract_address, field(nullifier)?)?;
             frame.pay_fields(1)?;
         }
-        Effect::Message([recipient, content]) => {
+        SideEffectRequest::Message([recipient, content]) => {
             let recipient = l1_address(field(recipient)?)?;
             host.send_message(L2ToL1Message { recipient, content: field(content)?, contract_address })?;
             frame.pay_fields(1)?;
         }
-        Effect::Log(span) => host.emit_log(PublicLog { contract_address, fields: frame.paid_log(span)? })?,
+        SideEffectRequest::Log(span) => {
+            host.emit_log(PublicLog { contract_address, fields: frame.charge_and_read_log(span)? })?
+        }
     }
     Ok(())
 }
 
-fn l1_address(field: Fr) -> Result<Address, Halt> {
-    Some(Address::from_word(field.to_word())).filter(|address| Fr::from_address(*address) == field).ok_or(Halt::Operand)
+fn l1_address(field: Fr) -> Result<Address, ExceptionalHalt> {
+    Some(Address::from_word(field.to_word()))
+        .filter(|address| Fr::from_address(*address) == field)
+        .ok_or(ExceptionalHalt::Operand)
 }

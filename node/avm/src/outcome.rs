@@ -4,32 +4,32 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Gas;
 
 use crate::debug_log::DebugLog;
-use crate::halt::Halt;
+use crate::halt::ExceptionalHalt;
 
 /// The result of a public call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct CallOutcome {
     /// The way in which the call ended.
-    pub end: End,
+    pub end: CallEnd,
     /// The gas that the call did not spend.
     pub gas_left: Gas,
     /// The first 300 fields of the call's return data or revert data.
     pub output: Vec<Fr>,
     /// The origin of the failure, or `None` if the call returned successfully.
-    pub cause: Option<Cause>,
+    pub cause: Option<RevertCause>,
     /// The debug logs of the call and its nested calls, including reverted calls, up to the limit `Globals::debug_cells`.
     pub debug_logs: Vec<DebugLog>,
 }
 
 /// The way in which a call ended. Side effects are kept only if the call returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum CallEnd {
     /// The call succeeded with a `RETURN` instruction.
     Returned,
     /// The call failed with a `REVERT` instruction.
     Reverted,
     /// The call was aborted by an error, such as running out of gas.
-    Halted(Halt),
+    Halted(ExceptionalHalt),
 }
 
 /// The details of the call in which a failure began. That call is found by starting at the outermost call, and descending at each
@@ -37,11 +37,11 @@ pub enum End {
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/avm/avm.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub struct RevertCause {
     /// The stack trace, starting with the call in which the failure began, followed by its callers.
-    pub stack: Vec<Function>,
+    pub stack: Vec<CalledFunction>,
     /// The way in which the failing call ended.
-    pub end: End,
+    pub end: CallEnd,
     /// The first 300 fields of the failing call's revert data.
     pub output: Vec<Fr>,
     /// The bytecode offsets of the failing call's active internal calls, followed by the offset of its last instruction. A wallet
@@ -51,7 +51,7 @@ pub struct Cause {
 
 /// A called contract function, as one entry of a stack trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Function {
+pub struct CalledFunction {
     /// The address of the called contract.
     pub contract: Fr,
     /// The function selector, which is the first field of the calldata. `None` if the calldata is empty or that field exceeds 32

@@ -4,19 +4,19 @@ use alloy_primitives::U256;
 
 use crate::field::MODULUS;
 use crate::opcode::{ENCODINGS, MAX_ADDRESSES, Opcode, addressing_gas};
-use crate::value::{Tag, Value};
+use crate::value::{Tag, TaggedValue};
 
 /// Decoded bytecode, holding every instruction that is reachable from the entry point at byte 0.
 ///
 /// All jump targets are immediates, so the decoder can follow them before execution. Decoding from front to back would be wrong,
 /// because a jump may land inside another instruction, and both interpretations of those bytes are then valid code.
 #[derive(Debug, Default)]
-pub struct Program {
+pub struct AvmProgram {
     /// The decoded instructions. An entry is `None` if the bytes are not a valid instruction, which halts only a call that
     /// reaches that entry.
     pub(crate) instructions: Vec<Option<Instruction>>,
     /// The constants that `SET` instructions store.
-    pub(crate) constants: Vec<Value>,
+    pub(crate) constants: Vec<TaggedValue>,
     /// The byte offset in the bytecode of each entry in `instructions`.
     pub(crate) offsets: Vec<u32>,
 }
@@ -29,27 +29,27 @@ pub(crate) struct Instruction {
     pub(crate) addresses: [u16; MAX_ADDRESSES],
     /// The L2 gas cost of the opcode plus its addressing mode.
     pub(crate) gas: u32,
-    /// The immediate operand. For a jump it is the target's index in `Program::instructions`, and for `SET` it is an index into
-    /// `Program::constants`.
+    /// The immediate operand. For a jump it is the target's index in `AvmProgram::instructions`, and for `SET` it is an index into
+    /// `AvmProgram::constants`.
     pub(crate) immediate: u32,
     /// The index of the following instruction. It is unused if execution cannot fall through to that instruction.
     pub(crate) next: u32,
 }
 
 /// A table that assigns instruction indices to bytecode offsets, in the order in which the decoder reaches the offsets.
-struct Reached {
+struct ReachableOffsets {
     offsets: Vec<usize>,
     /// The instruction index assigned to each bytecode offset. The last entry represents all offsets beyond the end of the
     /// bytecode.
-    places: Vec<Option<u32>>,
+    indices: Vec<Option<u32>>,
 }
 
-impl Program {
+impl AvmProgram {
     /// Decodes bytecode. It accepts any bytes, and uses time and memory proportional to their length.
     pub fn decode(bytecode: &[u8]) -> Self {
         let mut program = Self::default();
-        let mut reached = Reached { offsets: Vec::new(), places: vec![None; bytecode.len() + 1] };
-        reached.place(0);
+        let mut reached = ReachableOffsets { offsets: Vec::new(), indices: vec![None; bytecode.len() + 1] };
+        reached.index_of(0);
         while let Some(&offset) = reached.offsets.get(program.instructions.len()) {
             let instruction = program.read(bytecode, offset, &mut reached);
             program.instructions.push(instruction);
@@ -65,7 +65,7 @@ impl Program {
         size_of::<Self>() + size_of_val(&*self.instructions) + size_of_val(&*self.constants) + size_of_val(&*self.offsets)
     }
 
-    fn read(&mut self, bytecode: &[u8], offset: usize, reached: &mut Reached) -> Option<Instruction> {
+    fn read(&mut self, bytecode: &[u8], offset: usize, reached: &mut ReachableOffsets) -> Option<Instruction> {
         let (first, mut rest) = bytecode.get(offset..)?.split_first()?;
         let encoding = ENCODINGS.get(usize::from(*first))?;
         let mut short = |bytes| Some(rest.split_off(..bytes)?.iter().fold(0, |high, low| high << 8 | u16::from(*low)));
@@ -76,11 +76,11 @@ impl Program {
         let tag = *Tag::ALL.get(usize::from(short(encoding.tag_bytes())?))?;
         let number = U256::from_be_slice(rest.split_off(..encoding.immediate_bytes)?);
         let is_last = matches!(opcode, Opcode::Jump | Opcode::InternalReturn | Opcode::Return | Opcode::Revert);
-        let next = if is_last { 0 } else { reached.place(bytecode.len() - rest.len())? };
+        let next = if is_last { 0 } else { reached.index_of(bytecode.len() - rest.len())? };
         let immediate = if matches!(opcode, Opcode::Jump | Opcode::JumpIf | Opcode::InternalCall) {
-            reached.place(number.saturating_to())?
+            reached.index_of(number.saturating_to())?
         } else if opcode == Opcode::Set {
-            self.constants.push(Value::field(number.reduce_mod(MODULUS)).cast(tag));
+            self.constants.push(TaggedValue::field(number.reduce_mod(MODULUS)).cast(tag));
             (self.constants.len() - 1).try_into().ok()?
         } else {
             number.saturating_to()
@@ -89,13 +89,13 @@ impl Program {
     }
 }
 
-impl Reached {
-    fn place(&mut self, offset: usize) -> Option<u32> {
-        let offset = offset.min(self.places.len() - 1);
-        if self.places[offset].is_none() {
-            self.places[offset] = Some(self.offsets.len().try_into().ok()?);
+impl ReachableOffsets {
+    fn index_of(&mut self, offset: usize) -> Option<u32> {
+        let offset = offset.min(self.indices.len() - 1);
+        if self.indices[offset].is_none() {
+            self.indices[offset] = Some(self.offsets.len().try_into().ok()?);
             self.offsets.push(offset);
         }
-        self.places[offset]
+        self.indices[offset]
     }
 }

@@ -3,7 +3,7 @@
 use alloy_primitives::U256;
 use ollin_protocol::field::Fr;
 
-use crate::halt::Halt;
+use crate::halt::ExceptionalHalt;
 
 /// The type of a value in AVM memory. The variants are numbered as in the bytecode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Tag {
 /// The content of a memory cell, which is a type tag and a number within that type's range. An unwritten cell holds the default
 /// value.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Value {
+pub(crate) struct TaggedValue {
     pub(crate) number: U256,
     pub(crate) tag: Tag,
 }
@@ -49,7 +49,7 @@ impl Tag {
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "numbers are cut into limbs, or are as narrow as their tags say")]
-impl Value {
+impl TaggedValue {
     /// Creates a field element. `number` must be below the field modulus.
     #[inline]
     pub(crate) const fn field(number: U256) -> Self {
@@ -76,36 +76,36 @@ impl Value {
     }
 
     #[inline]
-    pub(crate) fn integer(&self) -> Result<u128, Halt> {
-        if self.tag == Tag::Field { Err(Halt::Tag) } else { Ok(self.low()) }
+    pub(crate) fn integer(&self) -> Result<u128, ExceptionalHalt> {
+        if self.tag == Tag::Field { Err(ExceptionalHalt::Tag) } else { Ok(self.low()) }
     }
 
     #[inline]
-    pub(crate) fn tagged(&self, tag: Tag) -> Result<&Self, Halt> {
-        if self.tag == tag { Ok(self) } else { Err(Halt::Tag) }
+    pub(crate) fn tagged(&self, tag: Tag) -> Result<&Self, ExceptionalHalt> {
+        if self.tag == tag { Ok(self) } else { Err(ExceptionalHalt::Tag) }
     }
 
     #[inline]
-    pub(crate) fn bit(&self) -> Result<bool, Halt> {
+    pub(crate) fn bit(&self) -> Result<bool, ExceptionalHalt> {
         Ok(self.tagged(Tag::U1)?.low() as u8 != 0)
     }
 
     #[inline]
-    pub(crate) fn u32(&self) -> Result<u32, Halt> {
+    pub(crate) fn u32(&self) -> Result<u32, ExceptionalHalt> {
         Ok(self.tagged(Tag::U32)?.low() as u32)
     }
 
     #[inline]
-    pub(crate) fn u64(&self) -> Result<u64, Halt> {
+    pub(crate) fn u64(&self) -> Result<u64, ExceptionalHalt> {
         Ok(self.tagged(Tag::U64)?.low() as u64)
     }
 
     #[inline]
-    pub(crate) fn element(&self) -> Result<U256, Halt> {
+    pub(crate) fn element(&self) -> Result<U256, ExceptionalHalt> {
         Ok(self.tagged(Tag::Field)?.number)
     }
 
-    pub(crate) fn fr(&self) -> Result<Fr, Halt> {
+    pub(crate) fn fr(&self) -> Result<Fr, ExceptionalHalt> {
         Ok(self.tagged(Tag::Field)?.untagged())
     }
 
@@ -114,14 +114,14 @@ impl Value {
     }
 }
 
-impl From<bool> for Value {
+impl From<bool> for TaggedValue {
     #[inline]
     fn from(bit: bool) -> Self {
         Self::wrapping(Tag::U1, bit)
     }
 }
 
-impl From<Fr> for Value {
+impl From<Fr> for TaggedValue {
     fn from(element: Fr) -> Self {
         Self::field(element.to_u256())
     }

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use ollin_execution::{Room, ValidatorLimits};
+use ollin_execution::{BlockCapacity, ValidatorLimits};
 
-use crate::claims::Claims;
+use crate::claims::SlotClaims;
 use crate::pace::SubSlot;
 
 /// The settings that control how a proposer fills blocks.
@@ -29,13 +29,13 @@ pub struct BlockPolicy {
 
 /// The limits for filling one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct BlockBudget {
     /// The minimum number of transactions. A block with fewer is built only if it is full.
-    pub least: usize,
+    pub min_transactions: usize,
     /// The maximum number of transactions.
-    pub most: usize,
+    pub max_transactions: usize,
     /// The block's share of the checkpoint's gas.
-    pub share: Room,
+    pub share: BlockCapacity,
     /// The time allowed for executing and hashing the block.
     pub time: Duration,
 }
@@ -47,7 +47,7 @@ impl BlockPolicy {
     /// Official validators need 12 to 38 ms per transaction just to update their trees, so they might not attest a larger block
     /// in time.
     #[must_use]
-    pub fn among_peers(self) -> Self {
+    pub fn with_official_default(self) -> Self {
         const OFFICIAL_MAX_PER_BLOCK: usize = 32;
         let is_unbounded = self.max_per_block.is_none() && self.max_per_checkpoint.is_none();
         if is_unbounded { Self { max_per_block: Some(OFFICIAL_MAX_PER_BLOCK), ..self } } else { self }
@@ -55,7 +55,7 @@ impl BlockPolicy {
 
     /// Returns the policy capped by the operator's validation limits, so that we never build a block that we would not attest.
     #[must_use]
-    pub fn within(self, limits: ValidatorLimits) -> Self {
+    pub fn capped_by(self, limits: ValidatorLimits) -> Self {
         let lower = |one: Option<usize>, other: Option<usize>| one.into_iter().chain(other).min();
         Self {
             max_attested_per_block: limits.txs_per_block,
@@ -65,7 +65,7 @@ impl BlockPolicy {
     }
 
     /// Returns the budget of the next block, given the `earlier` blocks of the same checkpoint.
-    pub fn budget(&self, earlier: &Claims, sub_slot: SubSlot, mana_limit: u128) -> Budget {
+    pub fn budget(&self, earlier: &SlotClaims, sub_slot: SubSlot, mana_limit: u128) -> BlockBudget {
         let part = |whole: usize| {
             let part = (whole as u128 * u128::from(self.allocation_percent)).div_ceil(u128::from(sub_slot.count.max(1)) * 100);
             usize::try_from(part).unwrap_or(usize::MAX)
@@ -87,8 +87,8 @@ impl BlockPolicy {
         } else {
             self.min_transactions.min(most)
         };
-        let share = Room::of_checkpoint(mana_limit).share(sub_slot.count, self.allocation_percent);
-        Budget { least, most, share, time: sub_slot.time }
+        let share = BlockCapacity::of_checkpoint(mana_limit).share(sub_slot.count, self.allocation_percent);
+        BlockBudget { min_transactions: least, max_transactions: most, share, time: sub_slot.time }
     }
 }
 
@@ -108,9 +108,9 @@ mod tests {
 
     /// Returns the minimum and maximum transaction count of the block that follows `blocks` blocks of one transaction each.
     fn bounds(policy: BlockPolicy, blocks: usize, number: u64, count: u64) -> (usize, usize) {
-        let earlier = Claims { blocks: several(1, 3).blocks[..blocks].to_vec(), checkpoint: None };
+        let earlier = SlotClaims { blocks: several(1, 3).blocks[..blocks].to_vec(), checkpoint: None };
         let budget = policy.budget(&earlier, SubSlot { number, count, time: Duration::ZERO }, 1);
-        (budget.least, budget.most)
+        (budget.min_transactions, budget.max_transactions)
     }
 
     #[test]
@@ -125,11 +125,14 @@ mod tests {
     #[test]
     fn among_peers_a_block_takes_32_unless_a_limit_is_set_and_never_more_than_a_validator_would() {
         let unbounded = BlockPolicy { max_per_checkpoint: None, ..MAINNET };
-        assert_eq!([unbounded.among_peers(), MAINNET.among_peers()].map(|policy| bounds(policy, 0, 0, 1).1), [32, 72]);
+        assert_eq!(
+            [unbounded.with_official_default(), MAINNET.with_official_default()].map(|policy| bounds(policy, 0, 0, 1).1),
+            [32, 72]
+        );
         let limits = ValidatorLimits { txs_per_block: Some(5), txs_per_checkpoint: Some(7), ..ValidatorLimits::default() };
-        assert_eq!([0, 3].map(|blocks| bounds(MAINNET.within(limits), blocks, 0, 1).1), [5, 4]);
+        assert_eq!([0, 3].map(|blocks| bounds(MAINNET.capped_by(limits), blocks, 0, 1).1), [5, 4]);
         let generous = ValidatorLimits { txs_per_block: Some(50), ..ValidatorLimits::default() };
-        assert_eq!(bounds(MAINNET.within(generous), 0, 0, 4), bounds(MAINNET, 0, 0, 4), "a limit never enlarges a block");
+        assert_eq!(bounds(MAINNET.capped_by(generous), 0, 0, 4), bounds(MAINNET, 0, 0, 4), "a limit never enlarges a block");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The payloads that a proposer claims in one slot: its blocks and, at the end, its checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claims {
+pub struct SlotClaims {
     /// The slot's blocks, in order.
     pub blocks: Vec<BlockPayload>,
     /// The checkpoint that covers all the blocks, or `None` until it is closed.
@@ -19,14 +19,14 @@ pub struct Claims {
 
 /// A claim that this process has submitted to the signing log. The response may not have arrived, so the claim may still commit.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct PendingClaim {
     /// The number of blocks that were bound in the log when the claim was submitted.
-    pub after: usize,
+    pub bound_blocks: usize,
     /// The payloads that were already bound, followed by the newly submitted ones.
-    pub claims: Claims,
+    pub claims: SlotClaims,
 }
 
-impl Claims {
+impl SlotClaims {
     /// Creates the claims for a checkpoint that consists of a single block.
     pub fn single(checkpoint: CheckpointPayload) -> Self {
         Self { blocks: vec![checkpoint.last_block.clone()], checkpoint: Some(checkpoint) }
@@ -34,7 +34,7 @@ impl Claims {
 
     /// Converts another proposer's gossiped blocks into payloads, along with its checkpoint if `closing` is given. Fields that no
     /// signature covers are left empty.
-    pub fn heard(blocks: &[BlockProposal], closing: Option<ProposeArgs>, checkpoint: CheckpointNumber) -> Self {
+    pub fn from_gossip(blocks: &[BlockProposal], closing: Option<ProposeArgs>, checkpoint: CheckpointNumber) -> Self {
         let payload = |block: &BlockProposal| {
             let BlockProposal { header, index, in_hash, archive, .. } = *block;
             BlockPayload {
@@ -60,7 +60,7 @@ impl Claims {
     /// Reads the payloads that the log has bound to the proposer's duties, using `bound` to look up each duty.
     ///
     /// Returns `None` if the log has dropped the checkpoint's payload, which means that the slot is over.
-    pub fn bound(bound: impl Fn(DutyKind) -> Option<BoundDuty>) -> Option<Self> {
+    pub fn from_log(bound: impl Fn(DutyKind) -> Option<BoundDuty>) -> Option<Self> {
         // Read the checkpoint before the blocks, because the log may advance between the reads. A checkpoint is never bound
         // before its blocks, so this order cannot miss any of them.
         let checkpoint = match bound(DutyKind::CheckpointProposal).map(|bound| bound.payload) {
@@ -85,8 +85,8 @@ impl Claims {
     /// The log wins if it has bound anything since `asked` was submitted. Otherwise that claim may still commit, so it must be
     /// retried before a different root or the next block is claimed.
     #[must_use]
-    pub fn or_asked(self, asked: Option<&Asked>) -> Self {
-        let is_open = |asked: &&Asked| self.checkpoint.is_none() && self.blocks.len() == asked.after;
+    pub fn or_pending(self, asked: Option<&PendingClaim>) -> Self {
+        let is_open = |asked: &&PendingClaim| self.checkpoint.is_none() && self.blocks.len() == asked.bound_blocks;
         let asked = asked.filter(|asked| is_open(asked) || planted(Fault::ConflictWithoutAdoption));
         asked.filter(|_| !planted(Fault::DraftForgotten)).map_or(self, |asked| asked.claims.clone())
     }
@@ -107,11 +107,11 @@ mod tests {
     use super::*;
     use crate::sample::{drafted, several};
 
-    /// Returns the result of `Claims::bound` for a log that has bound these payloads.
-    fn bound(blocks: &[BlockPayload], checkpoint: Option<&CheckpointPayload>) -> Option<Claims> {
+    /// Returns the result of `SlotClaims::from_log` for a log that has bound these payloads.
+    fn bound(blocks: &[BlockPayload], checkpoint: Option<&CheckpointPayload>) -> Option<SlotClaims> {
         let payloads = blocks.iter().cloned().map(DutyPayload::Block).chain(checkpoint.cloned().map(DutyPayload::Checkpoint));
         let payloads: Vec<_> = payloads.collect();
-        Claims::bound(|kind| {
+        SlotClaims::from_log(|kind| {
             let payload = payloads.iter().find(|payload| payload.kind() == kind)?;
             Some(BoundDuty { root: payload.signing_root(), payload: Some(payload.clone()) })
         })
@@ -119,23 +119,23 @@ mod tests {
 
     #[test]
     fn what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again() {
-        let [others, own] = [1, 2].map(|coinbase| Claims::single(drafted(coinbase).checkpoint));
+        let [others, own] = [1, 2].map(|coinbase| SlotClaims::single(drafted(coinbase).checkpoint));
         assert_ne!(own, others, "two proposals, each with a root of its own");
-        let asked = Asked { after: 0, claims: own.clone() };
-        assert_eq!(others.clone().or_asked(Some(&asked)), others, "the log binds another's payload: it is adopted");
-        assert_eq!(Claims::default().or_asked(Some(&asked)), own, "its claim may have committed: the same root again");
-        assert!(Claims::default().or_asked(None).is_empty());
+        let asked = PendingClaim { bound_blocks: 0, claims: own.clone() };
+        assert_eq!(others.clone().or_pending(Some(&asked)), others, "the log binds another's payload: it is adopted");
+        assert_eq!(SlotClaims::default().or_pending(Some(&asked)), own, "its claim may have committed: the same root again");
+        assert!(SlotClaims::default().or_pending(None).is_empty());
     }
 
     #[test]
     fn a_block_whose_claim_is_unknown_is_asked_for_until_the_log_has_moved_on() {
         let whole = several(1, 3);
         let first = |count: usize| bound(&whole.blocks[..count], None).unwrap();
-        let asked = Asked { after: 1, claims: first(2) };
-        assert_eq!(first(1).or_asked(Some(&asked)), first(2));
-        assert_eq!(first(3).or_asked(Some(&asked)), first(3), "another leader has gone on");
+        let asked = PendingClaim { bound_blocks: 1, claims: first(2) };
+        assert_eq!(first(1).or_pending(Some(&asked)), first(2));
+        assert_eq!(first(3).or_pending(Some(&asked)), first(3), "another leader has gone on");
         let closed = several(1, 1);
-        assert_eq!(closed.clone().or_asked(Some(&asked)), closed, "or has closed the checkpoint");
+        assert_eq!(closed.clone().or_pending(Some(&asked)), closed, "or has closed the checkpoint");
     }
 
     #[test]
@@ -144,6 +144,6 @@ mod tests {
         assert_eq!(bound(&long.blocks, long.checkpoint.as_ref()).as_ref(), Some(&long));
         assert_eq!(bound(&long.blocks, short.checkpoint.as_ref()), Some(short));
         let root = DutyPayload::Block(long.blocks[0].clone()).signing_root();
-        assert_eq!(Claims::bound(|_| Some(BoundDuty { root, payload: None })), None, "a dropped one is never replaced");
+        assert_eq!(SlotClaims::from_log(|_| Some(BoundDuty { root, payload: None })), None, "a dropped one is never replaced");
     }
 }

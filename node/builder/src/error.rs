@@ -10,7 +10,7 @@ use crate::proposal::{AbandonReason, BuildError};
 pub enum ExecutionError {
     /// Something that the execution needs is missing at the moment. A retry may succeed.
     #[error(transparent)]
-    Unavailable(Unavailable),
+    Unavailable(TransientError),
     /// The blocks could not be reproduced exactly as given, so they must not be sent or attested.
     #[error(transparent)]
     Abandoned(AbandonReason),
@@ -21,7 +21,7 @@ pub enum ExecutionError {
 
 /// A temporary reason why a block cannot be executed.
 #[derive(Debug, thiserror::Error)]
-pub enum Unavailable {
+pub enum TransientError {
     /// The archiver has not yet synced L1 up to the slot.
     #[error("the archiver has not synced L1 up to the slot yet")]
     NotSynced,
@@ -36,7 +36,7 @@ pub enum Unavailable {
     Archiver(#[from] ollin_archiver::ArchiverError),
     /// The world state's trees cannot be read.
     #[error("the world state failed: {0}")]
-    State(#[from] ollin_world_state::SealError),
+    State(#[from] ollin_world_state::BlockSealError),
     /// The transaction pool returned an error or lacks a transaction.
     #[error("the transaction pool failed: {0}")]
     Pool(#[from] ollin_mempool::PoolError),
@@ -57,7 +57,7 @@ impl ExecutionError {
     }
 }
 
-impl<E: Into<Unavailable>> From<E> for ExecutionError {
+impl<E: Into<TransientError>> From<E> for ExecutionError {
     fn from(error: E) -> Self {
         Self::Unavailable(error.into())
     }

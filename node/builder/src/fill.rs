@@ -2,29 +2,29 @@
 //!
 //! Transactions are tried in order of priority fee. That order alone would let a few expensive transactions keep all others out,
 //! because data gas is free, time is not priced, and a failed transaction pays nothing. The last quarter of a block, called the
-//! *reserve*, is therefore offered first to transactions that cost about as much as a transfer. [`Round`] lists the steps.
+//! *reserve*, is therefore offered first to transactions that cost about as much as a transfer. [`FillRound`] lists the steps.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ollin_execution::{Block, Left, MAX_TRANSACTIONS, Room};
-use ollin_mempool::Candidate;
+use ollin_execution::{BlockCapacity, BlockExecution, MAX_TRANSACTIONS, SkipReason};
+use ollin_mempool::TxCandidate;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Tx, TxHash};
-use ollin_world_state::ReadError;
+use ollin_world_state::StateReadError;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::budget::Budget;
+use crate::budget::BlockBudget;
 use crate::suspects::Suspects;
 
 /// The estimated time of one Poseidon2 permutation on a slow core, including the reads that it needs.
-const HASH: Duration = Duration::from_micros(30);
+const HASH_TIME_ESTIMATE: Duration = Duration::from_micros(30);
 /// The percentage of a block's time, gas and transaction count that is reserved for small transactions.
 const RESERVE_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it, [`Round::ByPriority`]
+/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it, [`FillRound::ByPriority`]
 /// skips transactions with public calls.
 const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted before [`Round::Oldest`] skips transactions with public calls. Time wasted
+/// The percentage of a block's time that may be wasted before [`FillRound::Oldest`] skips transactions with public calls. Time wasted
 /// in the first round counts too.
 const WASTED_IN_ALL_PERCENT: u8 = 75;
 /// The percentage of a block's time after which a rolled-back transaction is marked as overlong.
@@ -34,17 +34,17 @@ const WASTED_IN_ALL_PERCENT: u8 = 75;
 const OVERLONG_PERCENT: u8 = 25;
 /// The percentage of a block's time that one transaction with public calls may use in the block's reserve for small transactions.
 /// A payer that wastes three quarters of that time is marked as wasteful.
-const QUICK_PERCENT: u8 = 2;
+const QUICK_TIME_PERCENT: u8 = 2;
 /// The maximum number of blob fields, public effects included, for a transaction with public calls in the block's reserve for
 /// small transactions.
-const QUICK_FIELDS: usize = 192;
+const QUICK_MAX_BLOB_FIELDS: usize = 192;
 
 /// A callback that returns a transaction's body, or `None` if it has left the pool.
-type Bodies<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
+type BodyLookup<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
 
 /// One pass over the transactions that are not yet in the block. The passes run in the order listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Round {
+enum FillRound {
     /// This pass fills the block up to the reserve in order of priority fee. It skips transactions with public calls whose payer
     /// recently had a transaction fail without paying.
     ByPriority,
@@ -64,7 +64,7 @@ enum Round {
 
 /// The outcome of trying to add one transaction to the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Attempt {
+enum OfferOutcome {
     /// The transaction is in the block, or cannot enter it.
     Decided,
     /// The transaction ran out of time or block capacity. A later round may try it again.
@@ -73,7 +73,7 @@ enum Attempt {
 
 /// The time spent trying to add one transaction to the block.
 #[derive(Clone, Copy, Debug)]
-struct Took {
+struct TimeSpent {
     /// The wall-clock time, which counts against the block's time budget.
     elapsed: Duration,
     /// The thread's CPU time. Payers are rated by CPU time, because a busy host is not their fault.
@@ -92,8 +92,8 @@ pub(crate) struct Filled {
 
 /// One block while it is being filled.
 pub(crate) struct Filler<'a> {
-    block: &'a mut Block,
-    budget: &'a Budget,
+    block: &'a mut BlockExecution,
+    budget: &'a BlockBudget,
     suspects: &'a mut Suspects,
     started: Instant,
     filled: Filled,
@@ -109,19 +109,19 @@ pub(crate) struct Filler<'a> {
 #[derive(Clone, Copy, Debug)]
 struct Allowance {
     time: Duration,
-    room: Room,
+    room: BlockCapacity,
     transactions: usize,
 }
 
 impl Filled {
     /// Checks whether the block is worth building. It must have the minimum number of transactions, or be full and not empty.
-    pub(crate) const fn is_enough(&self, budget: &Budget) -> bool {
-        self.included.len() >= budget.least || self.is_full && !self.included.is_empty()
+    pub(crate) const fn is_enough(&self, budget: &BlockBudget) -> bool {
+        self.included.len() >= budget.min_transactions || self.is_full && !self.included.is_empty()
     }
 }
 
 impl<'a> Filler<'a> {
-    pub(crate) fn new(block: &'a mut Block, budget: &'a Budget, suspects: &'a mut Suspects) -> Self {
+    pub(crate) fn new(block: &'a mut BlockExecution, budget: &'a BlockBudget, suspects: &'a mut Suspects) -> Self {
         let (filled, wasted_by_payer) = (Filled::default(), BTreeMap::new());
         Self {
             block,
@@ -136,9 +136,9 @@ impl<'a> Filler<'a> {
     }
 
     /// Fills the block from the `waiting` transactions, which must be sorted by priority, highest first.
-    pub(crate) fn fill(mut self, mut waiting: Vec<Candidate>, bodies: Bodies<'_>) -> Result<Filled, ReadError> {
+    pub(crate) fn fill(mut self, mut waiting: Vec<TxCandidate>, bodies: BodyLookup<'_>) -> Result<Filled, StateReadError> {
         let (time, room, most) =
-            (self.budget.time, self.budget.share.min(self.block.room()), self.budget.most.min(MAX_TRANSACTIONS));
+            (self.budget.time, self.budget.share.min(self.block.capacity()), self.budget.max_transactions.min(MAX_TRANSACTIONS));
         let reserved_places = (most * usize::from(RESERVE_PERCENT)).div_ceil(100).min(most.saturating_sub(1));
         let before_reserve = Allowance {
             time: percent_of(time, 100 - RESERVE_PERCENT),
@@ -146,42 +146,44 @@ impl<'a> Filler<'a> {
             transactions: most - reserved_places,
         };
         waiting.sort_by_cached_key(|candidate| !self.suspects.overlong.contains(candidate.hash));
-        waiting = self.walk(Round::ByPriority, waiting, before_reserve, bodies)?;
+        waiting = self.run_round(FillRound::ByPriority, waiting, before_reserve, bodies)?;
 
         // The first transaction may have exceeded the whole budget. In that case the reserve is added on top of what it used.
         let mut with_reserve = Allowance {
             time: time.max(self.spent() + percent_of(time, RESERVE_PERCENT)),
-            room: room.max(self.block.taken().plus(room.percent(RESERVE_PERCENT))),
+            room: room.max(self.block.used().plus(room.percent(RESERVE_PERCENT))),
             transactions: most,
         };
-        waiting = self.walk(Round::Plain, waiting, with_reserve, bodies)?;
+        waiting = self.run_round(FillRound::Plain, waiting, with_reserve, bodies)?;
         // Cap transactions with public calls at the reserve's time, so that they cannot waste the time left for the oldest
         // transactions.
         with_reserve.time = with_reserve.time.min(self.spent() + percent_of(time, RESERVE_PERCENT));
-        for round in [Round::Quick, Round::QuickOfSuspects] {
-            waiting.sort_by_cached_key(|candidate| self.suspects.taken_back.noted_in(candidate.hash));
-            waiting = self.walk(round, waiting, with_reserve, bodies)?;
+        for round in [FillRound::Quick, FillRound::QuickOfSuspects] {
+            waiting.sort_by_cached_key(|candidate| self.suspects.rolled_back.noted_in(candidate.hash));
+            waiting = self.run_round(round, waiting, with_reserve, bodies)?;
         }
 
         waiting.sort_by_key(|candidate| candidate.received_ms);
-        waiting = self.walk(Round::Oldest, waiting, Allowance { time, room, transactions: most }, bodies)?;
+        waiting = self.run_round(FillRound::Oldest, waiting, Allowance { time, room, transactions: most }, bodies)?;
         Ok(Filled { is_full: !waiting.is_empty(), ..self.filled })
     }
 
     /// Tries the transactions that are eligible for `round`, and returns all transactions that are still waiting afterwards.
-    fn walk(
+    fn run_round(
         &mut self,
-        round: Round,
-        waiting: Vec<Candidate>,
+        round: FillRound,
+        waiting: Vec<TxCandidate>,
         allowance: Allowance,
-        bodies: Bodies<'_>,
-    ) -> Result<Vec<Candidate>, ReadError> {
+        bodies: BodyLookup<'_>,
+    ) -> Result<Vec<TxCandidate>, StateReadError> {
         let (mut untried, mut still_waiting) = (waiting.into_iter(), Vec::new());
         while self.filled.included.len() < allowance.transactions
             && (self.spent() < allowance.time || !self.has_offered)
             && let Some(candidate) = untried.next()
         {
-            if !self.belongs(&candidate, round) || self.attempt(&candidate, round, allowance, bodies)? == Attempt::StillWaits {
+            if !self.is_eligible(&candidate, round)
+                || self.attempt(&candidate, round, allowance, bodies)? == OfferOutcome::StillWaits
+            {
                 still_waiting.push(candidate);
             }
         }
@@ -189,12 +191,12 @@ impl<'a> Filler<'a> {
         Ok(still_waiting)
     }
 
-    fn belongs(&self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round) -> bool {
+    fn is_eligible(&self, &TxCandidate { hash, payer, cost, .. }: &TxCandidate, round: FillRound) -> bool {
         if !cost.has_public_calls {
             return match round {
-                Round::ByPriority | Round::Oldest => true,
-                Round::Plain => cost.is_small,
-                Round::Quick | Round::QuickOfSuspects => false,
+                FillRound::ByPriority | FillRound::Oldest => true,
+                FillRound::Plain => cost.is_small,
+                FillRound::Quick | FillRound::QuickOfSuspects => false,
             };
         }
         if self.suspects.overlong.contains(hash) && !self.filled.included.is_empty() {
@@ -202,61 +204,70 @@ impl<'a> Filler<'a> {
         }
         let may_waste = |percent| self.wasted <= percent_of(self.budget.time, percent);
         match round {
-            Round::ByPriority => may_waste(WASTED_BY_PRIORITY_PERCENT) && !self.suspects.failed_payers.contains(payer),
-            Round::Plain => false,
-            Round::Quick => cost.is_small && !self.suspects.wasteful_payers.contains(payer),
-            Round::QuickOfSuspects => cost.is_small && self.suspects.wasteful_payers.contains(payer),
-            Round::Oldest => may_waste(WASTED_IN_ALL_PERCENT),
+            FillRound::ByPriority => may_waste(WASTED_BY_PRIORITY_PERCENT) && !self.suspects.failed_payers.contains(payer),
+            FillRound::Plain => false,
+            FillRound::Quick => cost.is_small && !self.suspects.wasteful_payers.contains(payer),
+            FillRound::QuickOfSuspects => cost.is_small && self.suspects.wasteful_payers.contains(payer),
+            FillRound::Oldest => may_waste(WASTED_IN_ALL_PERCENT),
         }
     }
 
     /// Offers one transaction to the block.
     fn attempt(
         &mut self,
-        candidate: &Candidate,
-        round: Round,
+        candidate: &TxCandidate,
+        round: FillRound,
         allowance: Allowance,
-        bodies: Bodies<'_>,
-    ) -> Result<Attempt, ReadError> {
+        bodies: BodyLookup<'_>,
+    ) -> Result<OfferOutcome, StateReadError> {
         let (room, time) = self.limits(round, allowance);
         if !self.block.may_fit(candidate.cost, room) {
-            return Ok(Attempt::StillWaits);
+            return Ok(OfferOutcome::StillWaits);
         }
-        let Some(tx) = bodies(candidate.hash) else { return Ok(Attempt::Decided) };
+        let Some(tx) = bodies(candidate.hash) else { return Ok(OfferOutcome::Decided) };
         let (begun, processor_before) = (Instant::now(), processor_time());
         let offered = self.block.offer(&tx, room, time.map(|time| begun + time));
-        let took = Took { elapsed: begun.elapsed(), processor: processor_time().saturating_sub(processor_before) };
+        let took = TimeSpent { elapsed: begun.elapsed(), processor: processor_time().saturating_sub(processor_before) };
         self.note_attempt(candidate, round, offered.as_ref().err(), took);
         match offered {
             Ok(()) => self.filled.included.push(tx),
-            Err(Left::Invalid(reasons)) if reasons.is_skipped() => {}
-            Err(left @ (Left::Invalid(_) | Left::Failed(_))) => self.filled.failed.push((candidate.hash, left.to_string())),
-            Err(Left::NoRoom | Left::NoTime) => return Ok(Attempt::StillWaits),
-            Err(Left::State(error)) => return Err(error),
+            Err(SkipReason::Invalid(reasons)) if reasons.is_skipped() => {}
+            Err(left @ (SkipReason::Invalid(_) | SkipReason::Failed(_))) => {
+                self.filled.failed.push((candidate.hash, left.to_string()))
+            }
+            Err(SkipReason::NoRoom | SkipReason::NoTime) => return Ok(OfferOutcome::StillWaits),
+            Err(SkipReason::State(error)) => return Err(error),
         }
-        Ok(Attempt::Decided)
+        Ok(OfferOutcome::Decided)
     }
 
     /// Returns the capacity that the block must not exceed with the next transaction, and that transaction's time limit.
-    fn limits(&self, round: Round, allowance: Allowance) -> (Room, Option<Duration>) {
+    fn limits(&self, round: FillRound, allowance: Allowance) -> (BlockCapacity, Option<Duration>) {
         let time_left = allowance.time.saturating_sub(self.spent());
         match round {
-            Round::Quick | Round::QuickOfSuspects => {
-                (allowance.room.min(self.block.taken().plus(Room::of_fields(QUICK_FIELDS))), Some(self.quick_time()))
-            }
+            FillRound::Quick | FillRound::QuickOfSuspects => (
+                allowance.room.min(self.block.used().plus(BlockCapacity::of_fields(QUICK_MAX_BLOB_FIELDS))),
+                Some(self.quick_time()),
+            ),
             // The first transaction is limited only by the checkpoint's gas. Otherwise a transaction that is larger or slower
             // than a block's budget would never be included.
-            Round::ByPriority | Round::Oldest if self.filled.included.is_empty() => (Room::UNLIMITED, None),
-            Round::ByPriority | Round::Plain | Round::Oldest => (allowance.room, Some(time_left)),
+            FillRound::ByPriority | FillRound::Oldest if self.filled.included.is_empty() => (BlockCapacity::UNLIMITED, None),
+            FillRound::ByPriority | FillRound::Plain | FillRound::Oldest => (allowance.room, Some(time_left)),
         }
     }
 
     /// Records the time wasted on a transaction that was not included, and marks it or its payer as suspect if needed. `left` is
     /// the reason it was left out, or `None` if it was included.
-    fn note_attempt(&mut self, &Candidate { hash, payer, cost, .. }: &Candidate, round: Round, left: Option<&Left>, took: Took) {
+    fn note_attempt(
+        &mut self,
+        &TxCandidate { hash, payer, cost, .. }: &TxCandidate,
+        round: FillRound,
+        left: Option<&SkipReason>,
+        took: TimeSpent,
+    ) {
         self.has_offered = true;
         let Some(left) = left else { return };
-        if matches!(round, Round::ByPriority | Round::Oldest) {
+        if matches!(round, FillRound::ByPriority | FillRound::Oldest) {
             self.wasted += took.elapsed;
         }
         if !cost.has_public_calls {
@@ -268,24 +279,24 @@ impl<'a> Filler<'a> {
             self.suspects.wasteful_payers.note(payer);
         }
         match left {
-            Left::Invalid(_) | Left::Failed(_) if is_wasteful => self.suspects.failed_payers.note(payer),
-            Left::NoRoom | Left::NoTime => {
-                self.suspects.taken_back.note(hash);
+            SkipReason::Invalid(_) | SkipReason::Failed(_) if is_wasteful => self.suspects.failed_payers.note(payer),
+            SkipReason::NoRoom | SkipReason::NoTime => {
+                self.suspects.rolled_back.note(hash);
                 if took.elapsed >= percent_of(self.budget.time, OVERLONG_PERCENT) {
                     self.suspects.overlong.note(hash);
                 }
             }
-            Left::Invalid(_) | Left::Failed(_) | Left::State(_) => {}
+            SkipReason::Invalid(_) | SkipReason::Failed(_) | SkipReason::State(_) => {}
         }
     }
 
     fn quick_time(&self) -> Duration {
-        percent_of(self.budget.time, QUICK_PERCENT)
+        percent_of(self.budget.time, QUICK_TIME_PERCENT)
     }
 
     /// Returns the time that the block has taken so far, with an estimate for hashing it.
     fn spent(&self) -> Duration {
-        self.started.elapsed() + HASH.saturating_mul(u32::try_from(self.block.hashes_ahead()).unwrap_or(u32::MAX))
+        self.started.elapsed() + HASH_TIME_ESTIMATE.saturating_mul(u32::try_from(self.block.pending_hashes()).unwrap_or(u32::MAX))
     }
 }
 

@@ -5,7 +5,7 @@ use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_l1::L1;
 use ollin_protocol::units::Slot;
 
-use crate::error::Unavailable;
+use crate::error::TransientError;
 use crate::proposal::L1Inputs;
 
 /// This replica's view of L1: a client for live calls, and the archiver for the history synced so far.
@@ -30,11 +30,11 @@ impl L1View {
     /// has synced to.
     ///
     /// # Errors
-    /// [`Unavailable`] if the archiver is behind, a read fails, or the contract would not accept the proposal.
-    pub async fn inputs(&self, slot: Slot, proposer: Address) -> Result<L1Inputs, Unavailable> {
+    /// [`TransientError`] if the archiver is behind, a read fails, or the contract would not accept the proposal.
+    pub async fn inputs(&self, slot: Slot, proposer: Address) -> Result<L1Inputs, TransientError> {
         let (view, schedule) = (self.archiver.view().borrow().clone(), self.l1.schedule());
         let Some(synced) = view.synced_at else {
-            return Err(Unavailable::NotSynced);
+            return Err(TransientError::NotSynced);
         };
         let slot_start = schedule.slot_start(slot);
         let next_l1_block = slot_start.max(synced.timestamp.saturating_add(schedule.ethereum_slot_duration));
@@ -47,12 +47,12 @@ impl L1View {
             self.l1.escape_hatch_open(synced.hash, schedule.epoch_of(slot)),
         );
         if is_hatch_open? {
-            return Err(Unavailable::NotProposable("the epoch's escape hatch is open".to_owned()));
+            return Err(TransientError::NotProposable("the epoch's escape hatch is open".to_owned()));
         }
         match proposable {
             Ok(proposable) if proposable.slot == slot && proposable.checkpoint == checkpoint => {}
-            Ok(other) => return Err(Unavailable::NotProposable(format!("{other:?}"))),
-            Err(error) if error.revert().is_some() => return Err(Unavailable::NotProposable(error.to_string())),
+            Ok(other) => return Err(TransientError::NotProposable(format!("{other:?}"))),
+            Err(error) if error.revert().is_some() => return Err(TransientError::NotProposable(error.to_string())),
             Err(error) => return Err(error.into()),
         }
         let fee_per_l2_gas = self.l1.mana_min_fee(synced.hash, next_l1_block, invalidation).await?;
@@ -65,17 +65,17 @@ impl L1View {
     /// fee.
     ///
     /// # Errors
-    /// [`Unavailable`] if the archiver is behind or cannot be read, or if L1 already has a checkpoint for this slot or a later
+    /// [`TransientError`] if the archiver is behind or cannot be read, or if L1 already has a checkpoint for this slot or a later
     /// one.
-    pub fn inputs_of_stranger(&self, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
+    pub fn inputs_for_other_proposer(&self, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, TransientError> {
         let view = self.archiver.view().borrow().clone();
         check_follows(view.tip.slot, slot)?;
         self.inputs_on(&view, slot, fee_per_l2_gas)
     }
 
-    fn inputs_on(&self, view: &ArchiverView, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, Unavailable> {
+    fn inputs_on(&self, view: &ArchiverView, slot: Slot, fee_per_l2_gas: u128) -> Result<L1Inputs, TransientError> {
         let (schedule, constants, checkpoint) = (self.l1.schedule(), self.l1.constants(), view.tip.checkpoint.saturating_add(1));
-        let synced = view.synced_at.ok_or(Unavailable::NotSynced)?;
+        let synced = view.synced_at.ok_or(TransientError::NotSynced)?;
         Ok(L1Inputs {
             l1_block: synced.number,
             l1_block_hash: synced.hash,
@@ -87,7 +87,7 @@ impl L1View {
             timestamp: schedule.slot_start(slot),
             fee_per_l2_gas,
             mana_limit: constants.mana_limit,
-            messages: self.archiver.messages(checkpoint)?.ok_or(Unavailable::NotSynced)?,
+            messages: self.archiver.messages(checkpoint)?.ok_or(TransientError::NotSynced)?,
             previous_out_hashes: view.tip.previous_out_hashes(schedule.epoch_of(slot)),
             invalidation: view.invalidation().cloned(),
         })
@@ -96,9 +96,9 @@ impl L1View {
 
 /// Checks that `slot` is later than the slot of the tip checkpoint. Otherwise a proposer could make us attest a second checkpoint
 /// on top of its first in the same slot.
-fn check_follows(tip_slot: Option<Slot>, slot: Slot) -> Result<(), Unavailable> {
+fn check_follows(tip_slot: Option<Slot>, slot: Slot) -> Result<(), TransientError> {
     if tip_slot >= Some(slot) {
-        return Err(Unavailable::NotProposable(format!("L1 has a checkpoint of slot {slot} or a later one")));
+        return Err(TransientError::NotProposable(format!("L1 has a checkpoint of slot {slot} or a later one")));
     }
     Ok(())
 }

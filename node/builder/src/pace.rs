@@ -34,7 +34,7 @@ impl SubSlot {
     /// divided into sub-slots always uses this value.
     pub fn latest(timetable: &Timetable) -> Self {
         let count = timetable.maximum_blocks;
-        Self { number: count.saturating_sub(1), count, time: least(timetable) / 2 }
+        Self { number: count.saturating_sub(1), count, time: min_time_to_start(timetable) / 2 }
     }
 
     /// Checks whether this is the slot's last sub-slot, whose block is claimed together with the checkpoint.
@@ -51,7 +51,7 @@ pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     };
     let count = timetable.maximum_blocks;
     let left = |number| Some((number, timetable.block_deadline(number)?.checked_sub(elapsed)?));
-    match (first_free..count).filter_map(left).find(|(_, left)| *left >= least(timetable)) {
+    match (first_free..count).filter_map(left).find(|(_, left)| *left >= min_time_to_start(timetable)) {
         None => Pace::Over,
         Some((1.., left)) if left > length => Pace::Wait,
         // Allow only a third of the time. The last transaction may overrun it, and a follower should re-execute the block within
@@ -65,13 +65,13 @@ pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
 /// With sub-slots this can be later than the official deadline. A slot without transactions waits for its last sub-slot, and a
 /// failover at that point must not lose the slot. The spare time after the last sub-slot is therefore allowed too.
 pub fn start_deadline(timetable: &Timetable) -> Duration {
-    let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(least(timetable)));
+    let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(min_time_to_start(timetable)));
     timetable.initialize_deadline.max(latest.unwrap_or_default())
 }
 
 /// Returns the time that must remain in a sub-slot for a block to be started. This is the official minimum, capped at half a
 /// sub-slot so that short sub-slots stay usable.
-fn least(timetable: &Timetable) -> Duration {
+fn min_time_to_start(timetable: &Timetable) -> Duration {
     timetable.block_duration.map_or(timetable.minimum_execution, |length| timetable.minimum_execution.min(length / 2))
 }
 

@@ -1,10 +1,10 @@
 //! Assembles block and checkpoint payloads from executed blocks and L1's inputs, and compares them with claimed payloads.
 
 use alloy_primitives::{Address, B256};
-use ollin_execution::{Conditions, MAX_TRANSACTIONS};
+use ollin_execution::{BlockConditions, MAX_TRANSACTIONS};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::blob;
-use ollin_protocol::chain::{BlockContent, BuiltBlock, ChainError, ChainState, CheckpointBuilder, CheckpointInputs};
+use ollin_protocol::chain::{BlockContent, BuiltBlock, ChainState, CheckpointBuildError, CheckpointBuilder, CheckpointInputs};
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::invalidation::Invalidation;
@@ -57,7 +57,7 @@ pub struct Recipients {
 
 /// An executed checkpoint, with its blob commitments encoded for the rollup's `propose` call.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Proposal {
+pub struct ClosedCheckpoint {
     /// The checkpoint's payload, which includes its last block.
     pub checkpoint: CheckpointPayload,
     /// The encoded blob commitments: one byte for the number of blobs, then 48 bytes per commitment.
@@ -71,7 +71,7 @@ pub struct Proposal {
 
 /// A builder that collects a checkpoint's payloads block by block.
 #[derive(Clone, Debug)]
-pub(crate) struct Assembly {
+pub(crate) struct PayloadAssembler {
     builder: CheckpointBuilder,
     checkpoint: CheckpointNumber,
     start: CheckpointStart,
@@ -81,9 +81,9 @@ pub(crate) struct Assembly {
 
 impl L1Inputs {
     /// Returns the values against which the transactions of the checkpoint's first block are validated.
-    pub(crate) const fn conditions(&self) -> Conditions {
+    pub(crate) const fn conditions(&self) -> BlockConditions {
         let gas_fees = GasFees { fee_per_da_gas: 0, fee_per_l2_gas: self.fee_per_l2_gas };
-        Conditions { block: self.block, timestamp: self.timestamp, gas_fees, mana_limit: self.mana_limit }
+        BlockConditions { block: self.block, timestamp: self.timestamp, gas_fees, mana_limit: self.mana_limit }
     }
 
     /// Checks that claimed blocks still match these L1 inputs, as far as possible without executing them. The checks run in the
@@ -152,15 +152,15 @@ pub enum AbandonReason {
 pub enum BuildError {
     /// The block or checkpoint cannot be appended to the chain state.
     #[error(transparent)]
-    Chain(#[from] ChainError),
+    Chain(#[from] CheckpointBuildError),
     /// The checkpoint's blobs cannot be encoded.
     #[error(transparent)]
-    Blob(#[from] blob::BlobError),
+    Blob(#[from] blob::BlobCodecError),
 }
 
-impl Assembly {
+impl PayloadAssembler {
     /// Begins the checkpoint of `slot`.
-    pub(crate) fn begin(slot: Slot, recipients: Recipients, inputs: &L1Inputs) -> Result<Self, ChainError> {
+    pub(crate) fn begin(slot: Slot, recipients: Recipients, inputs: &L1Inputs) -> Result<Self, CheckpointBuildError> {
         let (Recipients { coinbase, fee_recipient }, gas_fees) = (recipients, inputs.conditions().gas_fees);
         let start = CheckpointStart {
             parent_archive: inputs.parent.archive().root,
@@ -195,14 +195,14 @@ impl Assembly {
     }
 
     /// Adds a block that this replica has just built.
-    pub(crate) fn add(&mut self, content: &BlockContent, sub_slot: SubSlot) -> Result<BuiltBlock, ChainError> {
+    pub(crate) fn add(&mut self, content: &BlockContent, sub_slot: SubSlot) -> Result<BuiltBlock, CheckpointBuildError> {
         let built = self.builder.add(content)?;
         self.blocks.push(BlockPayload { is_last: sub_slot.is_last(), ..self.payload(&built, content) });
         Ok(built)
     }
 
     /// Adds a claimed block, given the `content` from re-executing it. Returns `Ok` only if every signed byte matches the claim.
-    pub(crate) fn repeat(&mut self, claimed: &BlockPayload, content: &BlockContent) -> Result<BuiltBlock, AbandonReason> {
+    pub(crate) fn add_claimed(&mut self, claimed: &BlockPayload, content: &BlockContent) -> Result<BuiltBlock, AbandonReason> {
         let built = self.builder.add(content).map_err(AbandonReason::execution)?;
         let found = BlockPayload { is_last: claimed.is_last, start: claimed.start, ..self.payload(&built, content) };
         require(found == *claimed, || AbandonReason::HeaderDiffers { claimed: claimed.header.hash(), found: built.hash })?;
@@ -211,27 +211,27 @@ impl Assembly {
     }
 
     /// Closes the checkpoint and makes its blobs.
-    pub(crate) fn close(mut self, inputs: &L1Inputs) -> Result<Proposal, BuildError> {
+    pub(crate) fn close(mut self, inputs: &L1Inputs) -> Result<ClosedCheckpoint, BuildError> {
         let (built, block_count) = (self.builder.finish()?, u32::try_from(self.blocks.len()).unwrap_or(u32::MAX));
         let checkpoint = CheckpointPayload {
             header: built.header,
             archive: built.last_block.archive.root,
             fee_asset_price_modifier: 0,
             block_count,
-            last_block: self.blocks.pop().ok_or(ChainError::NoBlock)?,
+            last_block: self.blocks.pop().ok_or(CheckpointBuildError::NoBlock)?,
             checkpoint: self.checkpoint,
         };
         let blob_input = blob::encode_blob_input(&built.commitments)?;
-        Ok(Proposal { checkpoint, blob_input, blob_fields: built.blob_fields, invalidation: inputs.invalidation.clone() })
+        Ok(ClosedCheckpoint { checkpoint, blob_input, blob_fields: built.blob_fields, invalidation: inputs.invalidation.clone() })
     }
 
     /// Closes the checkpoint and compares it with the `claimed` checkpoint. Returns `Ok` only if every signed byte matches.
-    pub(crate) fn close_as(self, claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
+    pub(crate) fn close_claimed(self, claimed: CheckpointPayload, inputs: &L1Inputs) -> Result<ClosedCheckpoint, AbandonReason> {
         let closed = self.close(inputs).map_err(AbandonReason::execution)?;
         let CheckpointPayload { header, archive, .. } = closed.checkpoint;
         let differs = || AbandonReason::HeaderDiffers { claimed: claimed.header.hash(), found: header.hash() };
         require((header, archive) == (claimed.header, claimed.archive), differs)?;
-        Ok(Proposal { checkpoint: claimed, ..closed })
+        Ok(ClosedCheckpoint { checkpoint: claimed, ..closed })
     }
 
     fn payload(&self, built: &BuiltBlock, content: &BlockContent) -> BlockPayload {

@@ -11,9 +11,9 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::payload::CheckpointPayload;
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, L1BlockNumber, Slot};
 
-use crate::claims::Claims;
+use crate::claims::SlotClaims;
 use crate::pace::SubSlot;
-use crate::proposal::{AbandonReason, Assembly, L1Inputs, Proposal, Recipients};
+use crate::proposal::{AbandonReason, ClosedCheckpoint, L1Inputs, PayloadAssembler, Recipients};
 
 const SLOT: Slot = Slot::new(9);
 
@@ -42,35 +42,36 @@ pub fn claimed() -> CheckpointPayload {
 }
 
 /// Returns an empty checkpoint for slot 9. Every byte of its coinbase address is `coinbase`.
-pub fn drafted(coinbase: u8) -> Proposal {
+pub fn drafted(coinbase: u8) -> ClosedCheckpoint {
     let mut assembly = begin(coinbase);
     assembly.add(&content(0), sub_slot(0, 1)).unwrap();
     assembly.close(&inputs()).unwrap()
 }
 
 /// Returns a closed checkpoint for slot 9 with `blocks` blocks of one transaction each. The slot's last sub-slot has no block.
-pub fn several(coinbase: u8, blocks: u32) -> Claims {
+pub fn several(coinbase: u8, blocks: u32) -> SlotClaims {
     let mut assembly = begin(coinbase);
     for number in 0..blocks {
         assembly.add(&content(number + 1), sub_slot(number.into(), 8)).unwrap();
     }
-    Claims { blocks: assembly.blocks().to_vec(), checkpoint: Some(assembly.close(&inputs()).unwrap().checkpoint) }
+    SlotClaims { blocks: assembly.blocks().to_vec(), checkpoint: Some(assembly.close(&inputs()).unwrap().checkpoint) }
 }
 
 /// Rebuilds a sample from [`drafted`] or [`several`] with the same checks as a successor. Sample block contents stand in for real
 /// execution.
-pub fn reexecute(claims: Claims, inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
+pub fn reexecute(claims: SlotClaims, inputs: &L1Inputs) -> Result<ClosedCheckpoint, AbandonReason> {
     inputs.check(&claims.blocks)?;
-    let mut assembly = Assembly::begin(SLOT, Recipients::of(&claims.blocks[0]), inputs).map_err(AbandonReason::execution)?;
+    let mut assembly =
+        PayloadAssembler::begin(SLOT, Recipients::of(&claims.blocks[0]), inputs).map_err(AbandonReason::execution)?;
     for block in &claims.blocks {
-        assembly.repeat(block, &content(block.header.state.partial.note_hash.next_available_leaf_index / 64))?;
+        assembly.add_claimed(block, &content(block.header.state.partial.note_hash.next_available_leaf_index / 64))?;
     }
-    assembly.close_as(claims.checkpoint.unwrap(), inputs)
+    assembly.close_claimed(claims.checkpoint.unwrap(), inputs)
 }
 
-pub(crate) fn begin(coinbase: u8) -> Assembly {
+pub(crate) fn begin(coinbase: u8) -> PayloadAssembler {
     let recipients = Recipients { coinbase: Address::repeat_byte(coinbase), fee_recipient: Fr::from_u64(5) };
-    Assembly::begin(SLOT, recipients, &inputs()).unwrap()
+    PayloadAssembler::begin(SLOT, recipients, &inputs()).unwrap()
 }
 
 const fn sub_slot(number: u64, count: u64) -> SubSlot {

@@ -16,18 +16,18 @@ const MAX_REMEMBERED: usize = 16_384;
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
     /// Payers whose transactions have wasted time and then failed without paying.
-    pub(crate) failed_payers: Recent<Fr>,
+    pub(crate) failed_payers: ExpiringSet<Fr>,
     /// Payers whose transactions have wasted time by failing or by being rolled back.
-    pub(crate) wasteful_payers: Recent<Fr>,
+    pub(crate) wasteful_payers: ExpiringSet<Fr>,
     /// Transactions whose public calls were rolled back for lack of time or block capacity.
-    pub(crate) taken_back: Recent<TxHash>,
+    pub(crate) rolled_back: ExpiringSet<TxHash>,
     /// Transactions that were rolled back after running for a large part of a block's time.
-    pub(crate) overlong: Recent<TxHash>,
+    pub(crate) overlong: ExpiringSet<TxHash>,
 }
 
 /// A set whose entries expire after a number of slots.
 #[derive(Debug, Default)]
-pub(crate) struct Recent<K> {
+pub(crate) struct ExpiringSet<K> {
     now: Slot,
     noted: BTreeMap<K, Slot>,
     by_slot: BTreeSet<(Slot, K)>,
@@ -38,12 +38,12 @@ impl Suspects {
     pub(crate) fn begin_slot(&mut self, slot: Slot) {
         self.failed_payers.advance(slot, REMEMBERED_SLOTS);
         self.wasteful_payers.advance(slot, REMEMBERED_SLOTS);
-        self.taken_back.advance(slot, REMEMBERED_SLOTS);
+        self.rolled_back.advance(slot, REMEMBERED_SLOTS);
         self.overlong.advance(slot, REMEMBERED_SLOTS);
     }
 }
 
-impl<K: Copy + Ord> Recent<K> {
+impl<K: Copy + Ord> ExpiringSet<K> {
     pub(crate) fn note(&mut self, member: K) {
         if let Some(earlier) = self.noted.insert(member, self.now) {
             self.by_slot.remove(&(earlier, member));
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn members_are_forgotten_by_age_and_by_number() {
-        let mut recent = Recent::default();
+        let mut recent = ExpiringSet::default();
         for (member, slot) in [(0, 5), (1, 5), (0, 6)] {
             recent.advance(Slot::new(slot), 4);
             recent.note(member);

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ollin_archiver::{ArchiverHandle, ArchiverView};
-use ollin_l1::{L1Block, L1Head, Outline};
+use ollin_l1::{L1Block, L1Head, RollupBasics};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// The interval between polls of L1 while a new block is due. Replicas compare their clocks by the time at which each first sees
 /// the block.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A handle for reading the latest L1 block. It is cheap to clone.
 #[derive(Clone, Debug)]
-pub struct HeadFeed(pub(crate) Source);
+pub struct HeadFeed(pub(crate) HeadSource);
 
 #[derive(Clone, Debug)]
-pub(crate) enum Source {
+pub(crate) enum HeadSource {
     Archiver(watch::Receiver<Arc<ArchiverView>>),
     Poll(watch::Receiver<Option<L1Block>>),
 }
@@ -27,10 +27,10 @@ impl HeadFeed {
     /// Returns the latest L1 block, or `None` before the first response from L1.
     pub fn latest(&self) -> Option<L1Block> {
         match &self.0 {
-            Source::Archiver(view) => {
+            HeadSource::Archiver(view) => {
                 view.borrow().l1_head.map(|L1Head { number, hash, timestamp, .. }| L1Block { number, hash, timestamp })
             }
-            Source::Poll(head) => *head.borrow(),
+            HeadSource::Poll(head) => *head.borrow(),
         }
     }
 
@@ -38,8 +38,8 @@ impl HeadFeed {
     /// returns.
     pub async fn changed(&mut self) {
         let changed = match &mut self.0 {
-            Source::Archiver(view) => view.changed().await,
-            Source::Poll(head) => head.changed().await,
+            HeadSource::Archiver(view) => view.changed().await,
+            HeadSource::Poll(head) => head.changed().await,
         };
         if changed.is_err() {
             std::future::pending::<()>().await;
@@ -49,32 +49,32 @@ impl HeadFeed {
 
 impl From<ArchiverHandle> for HeadFeed {
     fn from(archiver: ArchiverHandle) -> Self {
-        Self(Source::Archiver(archiver.view()))
+        Self(HeadSource::Archiver(archiver.view()))
     }
 }
 
 /// A task that polls L1 to update a [`HeadFeed`], for replicas that run no archiver.
 #[derive(Debug)]
-pub struct HeadPoll {
-    l1: Outline,
+pub struct HeadPoller {
+    l1: RollupBasics,
     head: watch::Sender<Option<L1Block>>,
 }
 
-impl HeadPoll {
+impl HeadPoller {
     /// Creates the polling task and the feed that it updates.
-    pub fn new(l1: Outline) -> (Self, HeadFeed) {
+    pub fn new(l1: RollupBasics) -> (Self, HeadFeed) {
         let (head, feed) = watch::channel(None);
-        (Self { l1, head }, HeadFeed(Source::Poll(feed)))
+        (Self { l1, head }, HeadFeed(HeadSource::Poll(feed)))
     }
 
     /// Polls L1 until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
-        while shutdown.run_until_cancelled(self.look()).await.is_some() {}
+        while shutdown.run_until_cancelled(self.poll()).await.is_some() {}
     }
 
     /// Fetches the L1 head once, then sleeps until the next block is due. Polling more often would cost money, because providers
     /// bill per request.
-    async fn look(&self) {
+    async fn poll(&self) {
         let l1_slot = Duration::from_secs(self.l1.schedule().ethereum_slot_duration);
         let rest = match self.l1.head().await {
             Ok(head) => {
@@ -86,6 +86,6 @@ impl HeadPoll {
                 Duration::ZERO
             }
         };
-        tokio::time::sleep(rest.max(POLL)).await;
+        tokio::time::sleep(rest.max(POLL_INTERVAL)).await;
     }
 }

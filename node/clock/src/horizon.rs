@@ -9,27 +9,27 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::head::HeadFeed;
-use crate::present::Present;
+use crate::verified_clock::VerifiedClock;
 
 /// The interval between updates of the horizon.
-const TICK: Duration = Duration::from_millis(50);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A task that tracks the current time, verified against L1, and sets the signing log's horizon from it. Clones share the same
 /// clock state.
 #[derive(Clone)]
-pub struct Horizon {
+pub struct HorizonUpdater {
     log: SigningLog,
     head: HeadFeed,
     schedule: Schedule,
     /// The clock verified against L1. The lock is held while the time is read and the horizon is set, so that an older reading
     /// never overwrites a newer one.
-    present: Arc<Mutex<Present>>,
+    clock: Arc<Mutex<VerifiedClock>>,
 }
 
-impl Horizon {
+impl HorizonUpdater {
     /// Creates the task that sets the horizon of `log` from this host's clocks and the L1 head.
     pub fn new(log: SigningLog, head: impl Into<HeadFeed>, schedule: Schedule) -> Self {
-        Self { log, head: head.into(), schedule, present: Arc::new(Mutex::new(Present::new(schedule))) }
+        Self { log, head: head.into(), schedule, clock: Arc::new(Mutex::new(VerifiedClock::new(schedule))) }
     }
 
     /// Updates the horizon periodically until `shutdown` is cancelled.
@@ -46,7 +46,7 @@ impl Horizon {
                 (true, true) | (false, false) => {}
             }
             was_known = is_known;
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(UPDATE_INTERVAL).await;
         }
     }
 
@@ -54,8 +54,8 @@ impl Horizon {
     ///
     /// Returns the verified time since the Unix epoch. If the time cannot be verified, it clears the horizon and returns `None`.
     pub fn advance(&self) -> Option<Duration> {
-        let mut looks = self.present.lock();
-        let present = looks.look(crate::now(), Instant::now(), self.head.latest().map(|head| head.timestamp));
+        let mut looks = self.clock.lock();
+        let present = looks.read(crate::now(), Instant::now(), self.head.latest().map(|head| head.timestamp));
         match present.and_then(|present| self.schedule.slot_of_next_block(present.as_secs())) {
             Some(latest) => self.log.set_slot_horizon(latest),
             None => self.log.forget_slot_horizon(),
@@ -77,7 +77,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::head::Source;
+    use crate::head::HeadSource;
 
     /// Returns the log's horizon, taken from the refusal of a claim for a slot far in the future.
     async fn horizon_of(log: &SigningLog) -> Option<u64> {
@@ -98,9 +98,10 @@ mod tests {
         let genesis_time = crate::now().as_secs();
         let schedule = Schedule { genesis_time, slot_duration: 3600, epoch_duration: 32, ethereum_slot_duration: 12 };
         let ((head, feed), shutdown) = (watch::channel(None), CancellationToken::new());
-        let task = tokio::spawn(Horizon::new(log.clone(), HeadFeed(Source::Poll(feed)), schedule).run(shutdown.clone()));
+        let task =
+            tokio::spawn(HorizonUpdater::new(log.clone(), HeadFeed(HeadSource::Poll(feed)), schedule).run(shutdown.clone()));
 
-        let (mut tick, deadline) = (tokio::time::interval(TICK), Instant::now() + Duration::from_secs(60));
+        let (mut tick, deadline) = (tokio::time::interval(UPDATE_INTERVAL), Instant::now() + Duration::from_secs(60));
         for (after_s, expected) in [(0, Some(0)), (3590, Some(1)), (36_000, None), (3591, Some(1))] {
             let timestamp = genesis_time + after_s;
             head.send_replace(Some(L1Block { number: L1BlockNumber::new(after_s), hash: Default::default(), timestamp }));

@@ -4,14 +4,14 @@
 //! build blocks and on replicas that only sign. A new L1 block has these effects:
 //!
 //! 1. [`HeadFeed`] delivers the new L1 head.
-//! 2. [`Horizon`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest slot for
+//! 2. [`HorizonUpdater`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest slot for
 //!    which the log admits claims (rule R7).
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
 mod head;
 mod horizon;
-mod present;
 mod retention;
+mod verified_clock;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,8 +19,8 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
 
-pub use head::{HeadFeed, HeadPoll};
-pub use horizon::Horizon;
+pub use head::{HeadFeed, HeadPoller};
+pub use horizon::HorizonUpdater;
 pub use retention::Retention;
 
 /// Returns this host's wall-clock time since the Unix epoch.
@@ -59,7 +59,7 @@ pub fn since_build_start(schedule: &Schedule, slot: Slot) -> Duration {
 ///
 /// Returns `None` before genesis, or if the two times are more than a slot apart.
 pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
-    schedule.slot_of_next_block(present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs())
+    schedule.slot_of_next_block(verified_clock::agreed_time(schedule, Duration::from_secs(clock), head)?.as_secs())
 }
 
 /// Returns the last slot that may already have begun on any replica. A newcomer to a cluster, or a new cluster, must not bind a
@@ -67,9 +67,9 @@ pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
 ///
 /// The result is one slot after `latest_slot`, because another replica may have signed with a clock that was up to a slot ahead.
 /// Before genesis it is the first slot. Returns `None` if `clock` and `head` are more than a slot apart.
-pub fn begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
+pub fn last_begun_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     let margin = if planted(Fault::FloorWithoutMargin) { 0 } else { schedule.slot_duration };
-    let latest = present::agreed(schedule, Duration::from_secs(clock), head)?.as_secs().saturating_add(margin);
+    let latest = verified_clock::agreed_time(schedule, Duration::from_secs(clock), head)?.as_secs().saturating_add(margin);
     Some(schedule.slot_of_next_block(latest).unwrap_or_default())
 }
 
@@ -97,11 +97,11 @@ mod tests {
             // The clock that admitted the claim is off by up to a slot in either direction. The clock that sets the floor is
             // correct.
             for (wrong, now) in (head - 72..=head + 72).flat_map(|wrong| [(wrong, head), (wrong, head + 11)]) {
-                let (admitted, floor) = (latest_slot(&SCHEDULE, wrong, head), begun_slot(&SCHEDULE, now, head));
+                let (admitted, floor) = (latest_slot(&SCHEDULE, wrong, head), last_begun_slot(&SCHEDULE, now, head));
                 assert!(admitted <= floor, "admitted by {wrong}, floor at {now}, head {head}: {admitted:?} {floor:?}");
             }
         }
-        assert_eq!(begun_slot(&SCHEDULE, 1000, 1000), Some(Slot::new(1)));
-        assert_eq!(begun_slot(&SCHEDULE, 1000, 1073), None, "one of them is wrong");
+        assert_eq!(last_begun_slot(&SCHEDULE, 1000, 1000), Some(Slot::new(1)));
+        assert_eq!(last_begun_slot(&SCHEDULE, 1000, 1073), None, "one of them is wrong");
     }
 }

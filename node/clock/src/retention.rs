@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{CommandError, Phase, SigningLog};
-use ollin_l1::Outline;
+use ollin_consensus::{CommandError, SetupPhase, SigningLog};
+use ollin_l1::RollupBasics;
 use ollin_protocol::units::Slot;
 use tokio_util::sync::CancellationToken;
 
 /// The minimum interval between checks of L1's finality. It is also the timeout for each command sent to the log.
-const EVERY: Duration = Duration::from_secs(2);
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of slots by which finality must advance before the watermark is raised again. One small log entry then removes that
 /// many slots of records.
 const WATERMARK_STEP: u64 = 32;
@@ -19,7 +19,7 @@ const WATERMARK_STEP: u64 = 32;
 /// A task that drops old payloads and raises the watermark while this replica is the active leader.
 pub struct Retention {
     log: SigningLog,
-    l1: Outline,
+    l1: RollupBasics,
     /// The last slot up to which this process requested that payloads be dropped.
     dropped: Option<Slot>,
     /// The last slot to which this process requested that the watermark be raised.
@@ -28,22 +28,22 @@ pub struct Retention {
 
 impl Retention {
     /// Creates the retention task for `log`.
-    pub const fn new(log: SigningLog, l1: Outline) -> Self {
+    pub const fn new(log: SigningLog, l1: RollupBasics) -> Self {
         Self { log, l1, dropped: None, raised: None }
     }
 
     /// Runs the task until `shutdown` is cancelled.
     pub async fn run(mut self, shutdown: CancellationToken) {
-        while shutdown.run_until_cancelled(self.look()).await.is_some() {}
+        while shutdown.run_until_cancelled(self.poll()).await.is_some() {}
     }
 
-    async fn look(&mut self) {
-        tokio::time::sleep(EVERY.max(Duration::from_secs(self.l1.schedule().ethereum_slot_duration))).await;
+    async fn poll(&mut self) {
+        tokio::time::sleep(MIN_POLL_INTERVAL.max(Duration::from_secs(self.l1.schedule().ethereum_slot_duration))).await;
         let acts = self.log.role().borrow().active_term().is_some();
         if acts
-            && self.log.view().phase == Phase::Open
+            && self.log.view().phase == SetupPhase::Open
             && let Some(slot) = self.final_slot().await
-            && let Err(error) = self.let_go(slot).await
+            && let Err(error) = self.drop_finalized(slot).await
         {
             tracing::debug!(%error, "cannot drop old payloads and records, will retry");
         }
@@ -55,14 +55,14 @@ impl Retention {
         self.l1.schedule().slot_at(block.timestamp)?.previous()
     }
 
-    async fn let_go(&mut self, final_slot: Slot) -> Result<(), CommandError> {
-        let line = self.unneeded(final_slot);
+    async fn drop_finalized(&mut self, final_slot: Slot) -> Result<(), CommandError> {
+        let line = self.last_droppable_slot(final_slot);
         if self.dropped < Some(line) {
-            self.log.drop_payloads(line, Instant::now() + EVERY).await?;
+            self.log.drop_payloads(line, Instant::now() + MIN_POLL_INTERVAL).await?;
             self.dropped = Some(line);
         }
         if self.raised.is_none_or(|raised| final_slot >= raised.saturating_add(WATERMARK_STEP)) {
-            self.log.raise_watermark(final_slot, Instant::now() + EVERY).await?;
+            self.log.raise_watermark(final_slot, Instant::now() + MIN_POLL_INTERVAL).await?;
             self.raised = Some(final_slot);
         }
         Ok(())
@@ -70,7 +70,7 @@ impl Retention {
 
     /// Returns the last slot whose payloads can be dropped. Payloads are kept while an unsettled L1 attempt needs them. With
     /// official nodes they are kept one slot longer, because a node's requests are served for one slot after the slot ends.
-    fn unneeded(&self, final_slot: Slot) -> Slot {
+    fn last_droppable_slot(&self, final_slot: Slot) -> Slot {
         let served = final_slot.saturating_sub(self.log.drop_in().family().map_or(0, |_| 1));
         let states = self.log.publishers().into_iter().map(|publisher| self.log.publisher_state(publisher));
         let attempts =

@@ -14,15 +14,17 @@ use ollin_protocol::units::ReplicaId;
 use reqwest::Url;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
 
-pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedArgs, TransferArgs, UpgradeArgs};
-pub(crate) use members::{AddArgs, DiscardArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target};
+pub(crate) use leadership::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
+pub(crate) use members::{
+    AddMemberArgs, DiscardArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs,
+};
 pub(crate) use recover::RecoverArgs;
 
 /// An operator's command, as parsed from the command line.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub enum OperatorCommand {
     /// Show the state of the cluster as one replica sees it
-    Status(StatusArgs),
+    Status(ClusterStatusArgs),
     /// Create or recover the cluster, change its members, or transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -36,7 +38,7 @@ pub enum Command {
 
 /// The arguments of `ollin status`.
 #[derive(Debug, Args)]
-pub struct StatusArgs {
+pub struct ClusterStatusArgs {
     /// URL of a replica's public port, or of its admin port if --api-key-file is given
     #[arg(long, default_value = "http://127.0.0.1:8080")]
     pub(crate) url: Url,
@@ -64,7 +66,7 @@ pub enum ClusterCommand {
     Drain(DrainArgs),
     /// Let a recovering replica stop waiting for a replica that is down. Nothing more is signed in the slots that have already
     /// begun
-    ProceedWithout(ProceedArgs),
+    ProceedWithout(ProceedWithoutArgs),
     /// Turn the last surviving replica into a new cluster after the quorum is permanently lost. Nothing more is signed in the
     /// slots that have already begun
     Recover(RecoverArgs),
@@ -81,17 +83,17 @@ pub struct CertificatesArgs {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) out: PathBuf,
     /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
-    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica)]
+    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica_address)]
     pub(crate) replicas: Vec<(ReplicaId, String)>,
     /// The id and address of a witness, which is a replica that votes but holds no keys. Repeat for each witness
-    #[arg(long = "witness", value_name = "ID=HOST:PORT", value_parser = parse_replica)]
+    #[arg(long = "witness", value_name = "ID=HOST:PORT", value_parser = parse_replica_address)]
     pub(crate) witnesses: Vec<(ReplicaId, String)>,
     /// Add certificates for more replicas to the existing cluster in the output directory
     #[arg(long)]
     pub(crate) extend: bool,
     /// An extra host name or IP address by which official nodes reach the replicas. Each ports-cert.pem lists it in addition to
     /// the replica's own host. Repeatable
-    #[arg(long = "port-name", value_name = "NAME", value_parser = parse_name)]
+    #[arg(long = "port-name", value_name = "NAME", value_parser = parse_server_name)]
     pub(crate) port_names: Vec<String>,
     /// Generate only ports-cert.pem and ports-key.pem, for every full replica of the existing cluster in the output directory
     #[arg(long, conflicts_with_all = ["replicas", "witnesses", "extend"])]
@@ -126,7 +128,7 @@ pub struct CreateArgs {
 
 /// An error from parsing an `ID=HOST:PORT` argument.
 #[derive(Debug, thiserror::Error)]
-enum ReplicaFault {
+enum ReplicaArgumentError {
     #[error("expected ID=HOST:PORT, such as 1=replica-one:7000")]
     Form,
     #[error("the id is {0}, expected a whole number, at least 1")]
@@ -135,21 +137,21 @@ enum ReplicaFault {
     Port(String),
 }
 
-fn parse_name(text: &str) -> Result<String, InvalidDnsNameError> {
+fn parse_server_name(text: &str) -> Result<String, InvalidDnsNameError> {
     ServerName::try_from(text).map(|_| text.to_owned())
 }
 
-fn parse_replica(text: &str) -> Result<(ReplicaId, String), ReplicaFault> {
-    let (id, address) = text.split_once('=').ok_or(ReplicaFault::Form)?;
-    let (host, port) = address.rsplit_once(':').ok_or(ReplicaFault::Form)?;
+fn parse_replica_address(text: &str) -> Result<(ReplicaId, String), ReplicaArgumentError> {
+    let (id, address) = text.split_once('=').ok_or(ReplicaArgumentError::Form)?;
+    let (host, port) = address.rsplit_once(':').ok_or(ReplicaArgumentError::Form)?;
     let is_bracketed = host.starts_with('[') && host.ends_with(']');
     if host.is_empty() || (host.contains(':') && !is_bracketed) || host.contains(['/', ' ', '@']) {
-        return Err(ReplicaFault::Form);
+        return Err(ReplicaArgumentError::Form);
     }
-    let number = id.parse().ok().filter(|id| *id != 0).ok_or_else(|| ReplicaFault::Id(id.to_owned()))?;
+    let number = id.parse().ok().filter(|id| *id != 0).ok_or_else(|| ReplicaArgumentError::Id(id.to_owned()))?;
     let valid_port = port.parse::<u16>().is_ok_and(|port| port != 0);
     if !valid_port {
-        return Err(ReplicaFault::Port(port.to_owned()));
+        return Err(ReplicaArgumentError::Port(port.to_owned()));
     }
     Ok((ReplicaId::new(number), address.to_owned()))
 }
@@ -160,12 +162,12 @@ mod tests {
 
     #[test]
     fn replicas_are_an_id_and_an_address() {
-        assert_eq!(parse_replica("1=host:7000").unwrap(), (ReplicaId::new(1), "host:7000".to_owned()));
-        assert_eq!(parse_replica("2=[::1]:7000").unwrap().1, "[::1]:7000");
+        assert_eq!(parse_replica_address("1=host:7000").unwrap(), (ReplicaId::new(1), "host:7000".to_owned()));
+        assert_eq!(parse_replica_address("2=[::1]:7000").unwrap().1, "[::1]:7000");
         for wrong in
             ["host:7000", "0=host:7000", "x=host:7000", "1=host", "1=:7", "1=host:0", "1=host:70000", "1=::1:7", "1=a b:7"]
         {
-            assert!(parse_replica(wrong).is_err(), "{wrong}");
+            assert!(parse_replica_address(wrong).is_err(), "{wrong}");
         }
     }
 }

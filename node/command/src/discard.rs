@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use crate::cli::DiscardArgs;
-use crate::refusal::{Refusal, require_access};
+use crate::refusal::{CliError, require_access};
 
 /// Moves the store aside and prints its new path. Returns exit code 0 on success, or 3 if refused.
 pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
@@ -25,6 +25,6 @@ pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        Err(error) => Refusal::of("discard", format!("{:#}", anyhow::Error::new(error))).report(*json),
+        Err(error) => CliError::new("discard", format!("{:#}", anyhow::Error::new(error))).report(*json),
     }
 }

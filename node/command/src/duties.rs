@@ -25,18 +25,18 @@ use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
-use ollin_schema::{DropInOrder, DutiesAnswer, DutiesRequest};
+use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse};
 use serde::Serialize;
 
 use crate::cli::AdminAccess;
 use crate::cli::duties::{
-    AddArgs, AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListArgs, MissedArgs, ReleaseArgs, SourceArgs, UnfreezeArgs,
-    VerifyArgs,
+    AddAttesterArgs, AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, ReleaseArgs, SourceArgs,
+    UnfreezeArgs, VerifyArgs,
 };
-use crate::http::give;
-use crate::refusal::{REFUSED, Refusal, exit};
-use official::{Table, TableFault};
-use postgres::TakenOver;
+use crate::http::post_admin_request;
+use crate::refusal::{CliError, EXIT_REFUSED, exit};
+use official::{OfficialDutyTable, OfficialTableError};
+use postgres::TableTakeover;
 use text::text;
 use verify::verify;
 
@@ -46,7 +46,7 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
         DutiesCommand::List(arguments) => exit(arguments.source.admin.json, list(arguments).await),
         DutiesCommand::Export(arguments) => exit(arguments.source.admin.json, export(arguments).await),
         DutiesCommand::Import(arguments) => exit(arguments.admin.json, import(arguments).await),
-        DutiesCommand::Verify(arguments) => exit(arguments.json, verified(arguments).map_err(Refusal::from)),
+        DutiesCommand::Verify(arguments) => exit(arguments.json, verify_and_print(arguments).map_err(CliError::from)),
         DutiesCommand::Missed(arguments) => exit(arguments.source.admin.json, missed(arguments).await),
     }
 }
@@ -58,40 +58,40 @@ pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
         AttesterCommand::Release(ReleaseArgs { attester, last_slot, admin }) => {
             let last_slot = last_slot.map(Slot::new);
             let request = DutiesRequest::ReleaseAttester { attester: *attester, last_slot };
-            exit(admin.json, shown(admin, request).await)
+            exit(admin.json, request_and_print(admin, request).await)
         }
         AttesterCommand::Unfreeze(UnfreezeArgs { attester, last_seen, reason, admin }) => {
             let last_seen = Slot::new(*last_seen);
             let request = DutiesRequest::Unfreeze { attester: *attester, last_seen, reason: reason.clone() };
-            exit(admin.json, shown(admin, request).await)
+            exit(admin.json, request_and_print(admin, request).await)
         }
     }
 }
 
-async fn list(arguments: &ListArgs) -> Result<ExitCode, Refusal> {
-    let ListArgs { source: SourceArgs { admin, data_directory }, attester, slot, limit } = arguments;
+async fn list(arguments: &ListDutiesArgs) -> Result<ExitCode, CliError> {
+    let ListDutiesArgs { source: SourceArgs { admin, data_directory }, attester, slot, limit } = arguments;
     let slot = slot.map(Slot::new);
     match data_directory {
-        Some(directory) => show(admin, &offline::list(directory, *attester, slot, *limit)?),
-        None => shown(admin, DutiesRequest::List { attester: *attester, slot, limit: *limit }).await,
+        Some(directory) => print_response(admin, &offline::list(directory, *attester, slot, *limit)?),
+        None => request_and_print(admin, DutiesRequest::List { attester: *attester, slot, limit: *limit }).await,
     }
 }
 
-async fn missed(arguments: &MissedArgs) -> Result<ExitCode, Refusal> {
+async fn missed(arguments: &MissedArgs) -> Result<ExitCode, CliError> {
     let SourceArgs { admin, data_directory } = &arguments.source;
     match data_directory {
-        Some(directory) => show(admin, &DutiesAnswer::Missed(offline::missed(directory)?)),
-        None => shown(admin, DutiesRequest::Missed {}).await,
+        Some(directory) => print_response(admin, &DutiesResponse::Missed(offline::missed(directory)?)),
+        None => request_and_print(admin, DutiesRequest::Missed {}).await,
     }
 }
 
-async fn export(arguments: &ExportArgs) -> Result<ExitCode, Refusal> {
+async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
     let ExportArgs { source: SourceArgs { admin, data_directory }, attesters, out } = arguments;
     let file = match data_directory {
         Some(directory) => offline::export(directory, attesters)?,
         None => {
-            let answer = ask(admin, &DutiesRequest::Export { attesters: attesters.clone() }).await?;
-            let DutiesAnswer::Exported(file) = answer else {
+            let answer = send_request(admin, &DutiesRequest::Export { attesters: attesters.clone() }).await?;
+            let DutiesResponse::Exported(file) = answer else {
                 return Err(anyhow!("unexpected response from the replica: {answer:?}").into());
             };
             file
@@ -112,11 +112,11 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, Refusal> {
         print!("{file}");
         return Ok(ExitCode::SUCCESS);
     };
-    written(out, &file, admin)
+    write_interchange(out, &file, admin)
 }
 
 /// Writes an interchange file to `out`, which must not exist yet, and prints a summary of its contents.
-fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refusal> {
+fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, CliError> {
     let interchange = Interchange::parse(file.as_bytes()).context("the file to write")?;
     let mut open = fs::OpenOptions::new();
     let written = open.write(true).create_new(true).open(out).and_then(|mut opened| {
@@ -133,21 +133,21 @@ fn written(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, Refu
     Ok(ExitCode::SUCCESS)
 }
 
-async fn import(arguments: &ImportArgs) -> Result<ExitCode, Refusal> {
+async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
     let ImportArgs { file, admin, .. } = arguments;
     let text = match file {
         Some(file) => read_interchange(file)?,
-        None => taken_over(arguments).await?,
+        None => take_over_table(arguments).await?,
     };
     if let Some(out) = &arguments.out {
-        return written(out, &text, admin);
+        return write_interchange(out, &text, admin);
     }
-    let (accept, drop_in) = import_order(arguments, None);
-    shown(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
+    let (accept, drop_in) = import_options(arguments, None);
+    request_and_print(admin, DutiesRequest::Import { file: text, accept, drop_in, dry_run: false }).await
 }
 
 /// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
-fn read_interchange(file: &Path) -> Result<String, Refusal> {
+fn read_interchange(file: &Path) -> Result<String, CliError> {
     let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
     let fault = if text.trim().is_empty() {
         "is empty"
@@ -156,11 +156,11 @@ fn read_interchange(file: &Path) -> Result<String, Refusal> {
     } else {
         return Ok(text);
     };
-    Err(Refusal::of("file", format!("{} {fault}", file.display())).and(advice::NO_FILE))
+    Err(CliError::new("file", format!("{} {fault}", file.display())).with_advice(advice::NO_FILE))
 }
 
-fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInOrder>) {
-    let drop_in = DropInOrder { family: arguments.family, schema_version, after_of: None };
+fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<String>, Option<DropInRequest>) {
+    let drop_in = DropInRequest { family: arguments.family, schema_version, after_of: None };
     (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
 
@@ -168,21 +168,22 @@ fn import_order(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<Str
 /// file.
 ///
 /// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
-async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
+async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     let (Some(url), Some(chain_id)) = (&arguments.from_postgres, arguments.l1_chain_id) else {
         return Err(anyhow!("expected an interchange file, or --from-postgres with --l1-chain-id").into());
     };
     let (table, schema_version) = postgres::preview(url, arguments.rollup).await?;
-    let rehearsed = rehearse(arguments, &table, chain_id, schema_version).await;
-    rehearsed.map_err(|refusal| refusal.and("Nothing was changed in the database"))?;
-    let TakenOver { table, writers } = postgres::take_over(url, table.rollup).await?;
+    let rehearsed = dry_run_import(arguments, &table, chain_id, schema_version).await;
+    rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
+    let TableTakeover { table, writers } = postgres::take_over(url, table.rollup).await?;
     if writers.is_empty() {
         eprintln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
     eprintln!("ollin: write privileges on validator_duties are revoked ({writers}): the official signers can no longer sign");
-    let (file, unproven) =
-        table.interchange(chain_id).map_err(|fault| not_official(fault).and("Their write privileges stay revoked"))?;
+    let (file, unproven) = table
+        .to_interchange(chain_id)
+        .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
     if arguments.drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
         eprintln!(
@@ -201,39 +202,44 @@ async fn taken_over(arguments: &ImportArgs) -> Result<String, Refusal> {
 }
 
 /// Performs a dry run of the import, so that any refusal occurs before the official signers lose their write privileges.
-async fn rehearse(arguments: &ImportArgs, table: &Table, chain_id: u64, schema_version: i32) -> Result<(), Refusal> {
-    let (file, _) = table.interchange(chain_id).map_err(not_official)?;
+async fn dry_run_import(
+    arguments: &ImportArgs,
+    table: &OfficialDutyTable,
+    chain_id: u64,
+    schema_version: i32,
+) -> Result<(), CliError> {
+    let (file, _) = table.to_interchange(chain_id).map_err(invalid_table_refusal)?;
     if let Some(out) = &arguments.out {
         let tried = fs::File::create_new(out).and_then(|_| fs::remove_file(out));
         return Ok(tried.with_context(|| format!("{} cannot be written", out.display()))?);
     }
-    let (accept, drop_in) = import_order(arguments, Some(schema_version));
-    match ask(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
+    let (accept, drop_in) = import_options(arguments, Some(schema_version));
+    match send_request(&arguments.admin, &DutiesRequest::Import { file: file.to_json(), accept, drop_in, dry_run: true }).await {
         // The table may hold only rows of an earlier rollup, because the rows of the cluster's rollup have expired. Suggest
         // `--rollup` for that case.
         Err(refusal) if refusal.code == "import" && arguments.rollup.is_none() => {
-            Err(refusal.and(&advice::only_rollup(table.rollup)))
+            Err(refusal.with_advice(&advice::only_rollup(table.rollup)))
         }
         answer => answer.map(drop),
     }
 }
 
-fn not_official(fault: TableFault) -> Refusal {
-    Refusal::of("postgres", format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)))
+fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
+    CliError::new("postgres", format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)))
 }
 
-async fn add(arguments: &AddArgs) -> Result<ExitCode, Refusal> {
-    let AddArgs { attester, after, drop_in, family, accept, admin } = arguments;
-    let (after, after_of) = after.as_deref().map(|file| stop_line(file, attester)).transpose()?.unzip();
-    let drop_in = drop_in.then_some(DropInOrder { family: *family, schema_version: None, after_of });
-    shown(admin, DutiesRequest::AddAttester { attester: *attester, after, drop_in, accept: accept.clone() }).await
+async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
+    let AddAttesterArgs { attester, after, drop_in, family, accept, admin } = arguments;
+    let (after, after_of) = after.as_deref().map(|file| read_stop_line(file, attester)).transpose()?.unzip();
+    let drop_in = drop_in.then_some(DropInRequest { family: *family, schema_version: None, after_of });
+    request_and_print(admin, DutiesRequest::AddAttester { attester: *attester, after, drop_in, accept: accept.clone() }).await
 }
 
 /// Returns an attester's stop line from an interchange file, with the file's chain id and rollup address. Refuses a file in which
 /// the attester is missing or not released.
-fn stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), Refusal> {
+fn read_stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), CliError> {
     let text = read_interchange(file)?;
-    let refused = |message: String| Refusal::of("file", message);
+    let refused = |message: String| CliError::new("file", message);
     let interchange = Interchange::parse(text.as_bytes());
     let interchange = interchange.map_err(|fault| refused(format!("{}: {:#}", file.display(), anyhow::Error::new(fault))))?;
     match interchange.attesters().get(attester) {
@@ -246,44 +252,44 @@ fn stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), 
     }
 }
 
-fn verified(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
+fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let verified = verify(&arguments.paths, arguments.head.as_ref())?;
     if arguments.json {
         println!("{}", serde_json::to_string_pretty(&verified)?);
     } else {
         print!("{}", verified.text());
     }
-    Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) })
+    Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(EXIT_REFUSED) })
 }
 
 /// Sends a request to the replica and prints the response.
-async fn shown(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, Refusal> {
-    show(admin, &ask(admin, &request).await?)
+async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
+    print_response(admin, &send_request(admin, &request).await?)
 }
 
-fn show(admin: &AdminAccess, answer: &DutiesAnswer) -> Result<ExitCode, Refusal> {
+fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCode, CliError> {
     if admin.json {
-        println!("{}", inner(answer)?);
+        println!("{}", response_json(answer)?);
     } else {
         print!("{}", text(answer));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn ask(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesAnswer, Refusal> {
-    give(admin, "/duties", request, "refused").await
+async fn send_request(admin: &AdminAccess, request: &DutiesRequest) -> Result<DutiesResponse, CliError> {
+    post_admin_request(admin, "/duties", request, "refused").await
 }
 
 /// Returns the body of a response as JSON, without the tag that names the enum variant.
-fn inner(answer: &DutiesAnswer) -> anyhow::Result<String> {
+fn response_json(answer: &DutiesResponse) -> anyhow::Result<String> {
     fn pretty(value: &impl Serialize) -> anyhow::Result<String> {
         Ok(serde_json::to_string_pretty(value)?)
     }
     match answer {
-        DutiesAnswer::List(list) => pretty(list),
-        DutiesAnswer::Exported(file) => Ok(file.clone()),
-        DutiesAnswer::Imported(imported) => pretty(imported),
-        DutiesAnswer::Missed(missed) => pretty(missed),
-        DutiesAnswer::Added(moved) | DutiesAnswer::Released(moved) | DutiesAnswer::Unfrozen(moved) => pretty(moved),
+        DutiesResponse::List(list) => pretty(list),
+        DutiesResponse::Exported(file) => Ok(file.clone()),
+        DutiesResponse::Imported(imported) => pretty(imported),
+        DutiesResponse::Missed(missed) => pretty(missed),
+        DutiesResponse::Added(moved) | DutiesResponse::Released(moved) | DutiesResponse::Unfrozen(moved) => pretty(moved),
     }
 }

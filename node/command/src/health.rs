@@ -1,13 +1,13 @@
 //! Derives the health of a cluster from one replica's status.
 
-use ollin_schema::view::{ClusterStatus, DutyState, FitnessWord, Member, RoleWord};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessName, MemberStatus, RoleName};
 
 /// The age, in milliseconds, of a member's last report at which the member counts as unreachable.
-pub(crate) const SILENT_MS: u64 = 3_000;
+pub(crate) const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Health {
+pub(crate) enum ClusterHealth {
     /// The cluster has an active leader, and nothing needs attention.
     Healthy,
     /// Something needs the operator's attention, although the quorum is not known to be lost.
@@ -16,10 +16,10 @@ pub(crate) enum Health {
     NoQuorum(Vec<String>),
 }
 
-impl Health {
+impl ClusterHealth {
     /// Derives the health from a replica's status. The leader knows directly which members are reachable. On any other replica,
     /// reachability is inferred from the age of each member's last report.
-    pub(crate) fn of(status: &ClusterStatus) -> Self {
+    pub(crate) fn from_status(status: &ClusterStatus) -> Self {
         // Skip these two warnings, because the checks below report the same conditions as the first reason.
         let warnings = status.warnings.iter().filter(|warning| !["not_created", "no_leader"].contains(&warning.code.as_str()));
         let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
@@ -32,15 +32,15 @@ impl Health {
         if status.leader.is_none() && status.halted.is_none() {
             return Self::NoQuorum(and_warnings("no leader is known"));
         }
-        if status.replica.role == RoleWord::Leader && status.replica.duty_state == DutyState::Standby {
+        if status.replica.role == RoleName::Leader && status.replica.duty_state == DutyState::Standby {
             return Self::NoQuorum(and_warnings(
                 "this replica is the leader but is not active: no quorum answers, or slots must be closed first",
             ));
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
-        let is_old = |member: &Member| {
+        let is_old = |member: &MemberStatus| {
             let report = status.leadership.replicas.iter().find(|replica| replica.id == member.id);
-            report.is_some_and(|report| report.age_ms.is_none_or(|age| age >= SILENT_MS))
+            report.is_some_and(|report| report.age_ms.is_none_or(|age| age >= MEMBER_TIMEOUT_MS))
         };
         let silent = status.members.iter().filter(|member| !member.reachable.unwrap_or_else(|| !is_old(member)));
         // A follower that does not start elections keeps reporting a leader that is long gone, so check whether that leader is
@@ -59,7 +59,7 @@ impl Health {
         });
         // Leadership moves to the fittest replica. If even the leader is unable to work a slot, no other replica would do better.
         let leader = status.leadership.replicas.iter().find(|replica| Some(replica.id) == status.leader);
-        let unable = leader.filter(|leader| leader.class == Some(FitnessWord::Unable) && !leader.reasons.is_empty());
+        let unable = leader.filter(|leader| leader.class == Some(FitnessName::Unable) && !leader.reasons.is_empty());
         let unable = unable.map(|leader| format!("the leader cannot work a slot: {}", leader.reasons.join("; ")));
         let reasons: Vec<_> = halted.chain(unable).chain(silent).chain(warnings).collect();
         if reasons.is_empty() { Self::Healthy } else { Self::Degraded(reasons) }
@@ -75,7 +75,7 @@ impl Health {
     }
 
     /// Returns the label to display and its ANSI colour code.
-    pub(crate) fn word(&self) -> (&'static str, u8) {
+    pub(crate) fn label_and_colour(&self) -> (&'static str, u8) {
         match self {
             Self::Healthy => ("healthy", 32),
             Self::Degraded(_) => ("degraded", 33),
@@ -95,12 +95,12 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{ReplicaFitness, Warning};
+    use ollin_schema::view::{ReplicaFitness, StatusWarning};
 
     use super::*;
 
     fn well() -> ClusterStatus {
-        let member = |id| Member {
+        let member = |id| MemberStatus {
             id: ReplicaId::new(id),
             raft_id: id,
             address: None,
@@ -117,23 +117,23 @@ mod tests {
             members: (1..=3).map(member).collect(),
             ..ClusterStatus::default()
         };
-        status.replica.role = RoleWord::Leader;
+        status.replica.role = RoleName::Leader;
         status.replica.duty_state = DutyState::Active;
         status
     }
 
     #[test]
     fn an_acting_leader_with_all_members_is_healthy() {
-        assert_eq!(Health::of(&well()), Health::Healthy);
-        assert_eq!(Health::of(&well()).exit_code(), 0);
+        assert_eq!(ClusterHealth::from_status(&well()), ClusterHealth::Healthy);
+        assert_eq!(ClusterHealth::from_status(&well()).exit_code(), 0);
     }
 
     #[test]
     fn a_silent_member_or_a_warning_is_degraded_and_named() {
         let mut status = well();
         status.members[2].reachable = Some(false);
-        status.warnings.push(Warning { code: "clock_skew".to_owned(), message: "20 s apart".to_owned() });
-        let health = Health::of(&status);
+        status.warnings.push(StatusWarning { code: "clock_skew".to_owned(), message: "20 s apart".to_owned() });
+        let health = ClusterHealth::from_status(&status);
         assert_eq!(health.reasons(), ["replica 3 does not answer", "clock_skew: 20 s apart"]);
         assert_eq!(health.exit_code(), 1);
     }
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn a_follower_knows_a_silent_member_by_its_old_report() {
         let mut status = well();
-        status.replica.role = RoleWord::Follower;
+        status.replica.role = RoleName::Follower;
         let report = |id: u64, age_ms| ReplicaFitness {
             id: ReplicaId::new(id),
             class: None,
@@ -150,40 +150,44 @@ mod tests {
             round_trip_us: None,
         };
         status.members.iter_mut().for_each(|member| member.reachable = None);
-        status.leadership.replicas = vec![report(1, Some(400)), report(2, Some(0)), report(3, Some(SILENT_MS))];
-        assert_eq!(Health::of(&status).reasons(), ["replica 3 does not answer"]);
+        status.leadership.replicas = vec![report(1, Some(400)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
+        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["replica 3 does not answer"]);
         status.leadership.replicas[2] = report(3, Some(0));
         (status.leadership.replicas[0].class, status.leadership.replicas[0].reasons) =
-            (Some(FitnessWord::Unable), vec!["the archiver is behind".to_owned()]);
-        assert_eq!(Health::of(&status).reasons(), ["the leader cannot work a slot: the archiver is behind"]);
-        status.leadership.replicas = vec![report(1, Some(SILENT_MS)), report(2, Some(0)), report(3, Some(SILENT_MS))];
-        assert_eq!(Health::of(&status).exit_code(), 2, "the leader that it names is gone");
+            (Some(FitnessName::Unable), vec!["the archiver is behind".to_owned()]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["the leader cannot work a slot: the archiver is behind"]);
+        status.leadership.replicas =
+            vec![report(1, Some(MEMBER_TIMEOUT_MS)), report(2, Some(0)), report(3, Some(MEMBER_TIMEOUT_MS))];
+        assert_eq!(ClusterHealth::from_status(&status).exit_code(), 2, "the leader that it names is gone");
     }
 
     #[test]
     fn without_a_leader_or_a_lease_there_is_no_quorum() {
-        assert_eq!(Health::of(&ClusterStatus { leader: None, ..well() }).exit_code(), 2);
+        assert_eq!(ClusterHealth::from_status(&ClusterStatus { leader: None, ..well() }).exit_code(), 2);
         let mut alone = well();
         alone.replica.duty_state = DutyState::Standby;
-        assert_eq!(Health::of(&alone).exit_code(), 2);
+        assert_eq!(ClusterHealth::from_status(&alone).exit_code(), 2);
     }
 
     #[test]
     fn what_helps_is_told_also_without_a_leader() {
-        let warning = |code: &str| Warning { code: code.to_owned(), message: "see there".to_owned() };
+        let warning = |code: &str| StatusWarning { code: code.to_owned(), message: "see there".to_owned() };
         let status = ClusterStatus { leader: None, warnings: vec![warning("no_leader"), warning("recovering")], ..well() };
-        assert_eq!(Health::of(&status).reasons(), ["no leader is known", "recovering: see there"]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["no leader is known", "recovering: see there"]);
     }
 
     #[test]
     fn a_halted_replica_says_why_whatever_else_it_does_not_know() {
         let halted = Some("its store is empty".to_owned());
         let status = ClusterStatus { phase: "sealed".to_owned(), leader: None, halted, members: Vec::new(), ..well() };
-        assert_eq!(Health::of(&status).reasons(), ["this replica is halted: its store is empty"]);
+        assert_eq!(ClusterHealth::from_status(&status).reasons(), ["this replica is halted: its store is empty"]);
     }
 
     #[test]
     fn a_cluster_that_was_not_created_is_degraded() {
-        assert_eq!(Health::of(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).exit_code(), 1);
+        assert_eq!(
+            ClusterHealth::from_status(&ClusterStatus { phase: "sealed".to_owned(), leader: None, ..well() }).exit_code(),
+            1
+        );
     }
 }

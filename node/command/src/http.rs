@@ -7,36 +7,36 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use ollin_schema::view::ClusterStatus;
-use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateOrder};
+use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cli::{AdminAccess, CreateArgs, StatusArgs};
-use crate::health::Health;
-use crate::refusal::{Refusal, exit};
-use crate::status_text::{self, Ink};
+use crate::cli::{AdminAccess, ClusterStatusArgs, CreateArgs};
+use crate::health::ClusterHealth;
+use crate::refusal::{CliError, exit};
+use crate::status_text::{self, ColourMode};
 
 /// The timeout for fetching a replica's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for an admin request. It is longer than the time for which the replica itself waits for the request's outcome.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(200);
+const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(200);
 
 /// The refresh interval of `ollin status --watch`.
-const WATCH_EVERY: Duration = Duration::from_secs(1);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs `ollin status` once, or with `--watch` until interrupted. The exit code of a single run reflects the cluster's health.
 ///
 /// # Errors
 /// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
 /// continues.
-pub(crate) async fn status(arguments: &StatusArgs) -> anyhow::Result<ExitCode> {
+pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
     if !arguments.watch {
         let status = fetch(arguments).await?;
-        print!("{}", shown(&status, arguments)?);
-        return Ok(ExitCode::from(Health::of(&status).exit_code()));
+        print!("{}", format_status(&status, arguments)?);
+        return Ok(ExitCode::from(ClusterHealth::from_status(&status).exit_code()));
     }
-    let mut tick = tokio::time::interval(WATCH_EVERY);
+    let mut tick = tokio::time::interval(WATCH_INTERVAL);
     let clear = if stdout().is_terminal() { "\u{1b}[2J\u{1b}[H" } else { "" };
     loop {
         tokio::select! {
@@ -44,7 +44,7 @@ pub(crate) async fn status(arguments: &StatusArgs) -> anyhow::Result<ExitCode> {
             _ = tick.tick() => {}
         }
         let text = match fetch(arguments).await {
-            Ok(status) => shown(&status, arguments)?,
+            Ok(status) => format_status(&status, arguments)?,
             Err(error) => format!("{error:#}\n"),
         };
         print!("{clear}{text}");
@@ -52,7 +52,7 @@ pub(crate) async fn status(arguments: &StatusArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn fetch(arguments: &StatusArgs) -> anyhow::Result<ClusterStatus> {
+async fn fetch(arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
     let url = arguments.url.join("/cluster/status").context("the URL of the replica")?;
     fetch_status(&url, arguments.api_key_file.as_deref()).await
 }
@@ -64,28 +64,29 @@ pub(crate) async fn fetch_status(url: &Url, api_key_file: Option<&Path>) -> anyh
     response.json().await.with_context(|| format!("the answer of {url} is not a cluster status"))
 }
 
-fn shown(status: &ClusterStatus, arguments: &StatusArgs) -> anyhow::Result<String> {
+fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {
     if arguments.json {
         return Ok(format!("{}\n", serde_json::to_string_pretty(status)?));
     }
     let can_colour = stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let ink = if can_colour { Ink::Colour } else { Ink::Plain };
-    Ok(status_text::render(status, &Health::of(status), ink))
+    let ink = if can_colour { ColourMode::Colour } else { ColourMode::Plain };
+    Ok(status_text::render(status, &ClusterHealth::from_status(status), ink))
 }
 
 /// Runs `ollin cluster create` and returns its exit code.
 pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {
-    exit(arguments.admin.json, created(arguments).await.map(|()| ExitCode::SUCCESS))
+    exit(arguments.admin.json, create_and_print(arguments).await.map(|()| ExitCode::SUCCESS))
 }
 
-async fn created(arguments: &CreateArgs) -> Result<(), Refusal> {
-    let order = CreateOrder {
+async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
+    let order = CreateRequest {
         listen_slots: arguments.listen,
         accept: arguments.accept.clone(),
         drop_in: arguments.drop_in.clone(),
         family: arguments.family,
     };
-    let created: ClusterCreated = give(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
+    let created: ClusterCreated =
+        post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
     if arguments.admin.json {
         println!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());
@@ -124,15 +125,15 @@ fn print_companion(companion: &CompanionSetup) {
 
 /// Posts a request to a replica's admin port and returns the parsed response. If the replica refuses, the error message is
 /// prefixed with `undone`.
-pub(crate) async fn give<T: DeserializeOwned>(
+pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     admin: &AdminAccess,
     path: &str,
     order: &impl Serialize,
     undone: &str,
-) -> Result<T, Refusal> {
+) -> Result<T, CliError> {
     let url = admin.admin_url.join(path).context("the admin URL of the replica")?;
     let request = with_key(client()?.post(url.clone()), admin.api_key_file.as_deref())?;
-    let response = send_any(request.json(order).timeout(ORDER_TIMEOUT), &url).await?;
+    let response = send_allowing_error_status(request.json(order).timeout(ADMIN_REQUEST_TIMEOUT), &url).await?;
     let status = response.status();
     let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
     if status == StatusCode::OK {
@@ -140,7 +141,7 @@ pub(crate) async fn give<T: DeserializeOwned>(
         return Ok(done?);
     }
     match serde_json::from_str::<CommandRefused>(&text) {
-        Ok(refused) => Err(Refusal::of(refused.code, format!("{undone}: {}", refused.message))),
+        Ok(refused) => Err(CliError::new(refused.code, format!("{undone}: {}", refused.message))),
         Err(_) => Err(anyhow!("{url} answered {status}: {text}").into()),
     }
 }
@@ -157,14 +158,14 @@ pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::
 }
 
 async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
-    let response = send_any(request, url).await?;
+    let response = send_allowing_error_status(request, url).await?;
     if !response.status().is_success() {
         bail!("{url} answered {}: {}", response.status(), response.text().await.unwrap_or_default());
     }
     Ok(response)
 }
 
-pub(crate) async fn send_any(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
+pub(crate) async fn send_allowing_error_status(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
     let response =
         request.send().await.with_context(|| format!("no replica answers at {url}: is it running, and is this its port?"))?;
     if response.status() == StatusCode::UNAUTHORIZED {

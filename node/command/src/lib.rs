@@ -3,20 +3,20 @@
 //! They run in the operator's shell. A command either sends HTTP requests to a running replica, or works on local files such as
 //! the data directory of a stopped replica. For example, `ollin cluster transfer` takes these steps:
 //!
-//! 1. clap parses the command line into a [`Command`], and `Command::run` calls the function for that subcommand.
+//! 1. clap parses the command line into a [`OperatorCommand`], and `OperatorCommand::run` calls the function for that subcommand.
 //! 2. That function builds a request, and the `http` module posts it to the replica's admin port with the admin key.
 //! 3. On success, the command prints the response as text, or as JSON with `--json`.
 //! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which
 //!    changed nothing, from a failure whose outcome may be unknown.
 
+mod certificates;
 mod cli;
-mod cluster;
 mod discard;
 mod duties;
 mod health;
 mod http;
+mod leadership;
 mod members;
-mod order;
 mod recover;
 pub mod refusal;
 mod status_text;
@@ -24,9 +24,9 @@ mod status_text;
 use std::process::ExitCode;
 
 use cli::ClusterCommand;
-pub use cli::Command;
+pub use cli::OperatorCommand;
 
-impl Command {
+impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.
     ///
     /// # Errors
@@ -37,12 +37,12 @@ impl Command {
             Self::Status(arguments) => http::status(arguments).await?,
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
-            Self::Cluster(ClusterCommand::Certificates(arguments)) => cluster::certificates(arguments),
+            Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,
-            Self::Cluster(ClusterCommand::Transfer(arguments)) => order::transfer(arguments).await,
-            Self::Cluster(ClusterCommand::Drain(arguments)) => order::drain(arguments).await,
-            Self::Cluster(ClusterCommand::ProceedWithout(arguments)) => order::proceed_without(arguments).await,
-            Self::Cluster(ClusterCommand::Upgrade(arguments)) => order::upgrade(arguments).await,
+            Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,
+            Self::Cluster(ClusterCommand::Drain(arguments)) => leadership::drain(arguments).await,
+            Self::Cluster(ClusterCommand::ProceedWithout(arguments)) => leadership::proceed_without(arguments).await,
+            Self::Cluster(ClusterCommand::Upgrade(arguments)) => leadership::upgrade(arguments).await,
             Self::Cluster(ClusterCommand::Recover(arguments)) => recover::run(arguments).await,
             Self::Cluster(ClusterCommand::Members(command)) => members::run(command).await,
         })

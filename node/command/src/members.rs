@@ -14,19 +14,19 @@ use ollin_schema::view::ClusterStatus;
 use ollin_schema::{MemberChange, MembersChanged};
 use serde::Serialize;
 
-use crate::cli::{AddArgs, MembersCommand, Newcomer, OneArgs, ReplaceArgs, Target};
-use crate::refusal::{Refusal, exit};
+use crate::cli::{AddMemberArgs, MemberArgs, MembersCommand, MembershipOptions, NewReplicaArgs, ReplaceArgs};
+use crate::refusal::{CliError, exit};
 use crate::{discard, http};
 
 /// The delay before a temporarily refused membership change is retried.
-const EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum time for which a request is retried after a temporary refusal, such as during a leader change or just after a
 /// member was stopped.
-const SETTLING: Duration = Duration::from_secs(15);
+const TEMPORARY_REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The result of a membership command, in the form that `--json` prints.
 #[derive(Debug, Serialize)]
-struct Done {
+struct MembershipOutput {
     done: &'static str,
     #[serde(flatten)]
     changed: MembersChanged,
@@ -39,19 +39,19 @@ pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
         MembersCommand::Add(arguments) => (arguments.target.admin.json, add(arguments).await),
         MembersCommand::Promote(arguments) => {
             let change = MemberChange::Promote { replica: arguments.replica };
-            (arguments.target.admin.json, one("promoted", arguments, change).await)
+            (arguments.target.admin.json, change_member("promoted", arguments, change).await)
         }
         MembersCommand::Demote(arguments) => {
             let change = MemberChange::Demote { replica: arguments.replica };
-            (arguments.target.admin.json, one("demoted", arguments, change).await)
+            (arguments.target.admin.json, change_member("demoted", arguments, change).await)
         }
         MembersCommand::Remove(arguments) => {
             let change = MemberChange::Remove { replica: arguments.replica };
-            (arguments.target.admin.json, one("removed", arguments, change).await)
+            (arguments.target.admin.json, change_member("removed", arguments, change).await)
         }
         MembersCommand::Move(arguments) => {
             let change = MemberChange::Move { replica: arguments.member.replica, address: arguments.address.clone() };
-            (arguments.member.target.admin.json, one("moved", &arguments.member, change).await)
+            (arguments.member.target.admin.json, change_member("moved", &arguments.member, change).await)
         }
         MembersCommand::Replace(arguments) => (arguments.target.admin.json, replace(arguments).await),
         MembersCommand::Heal(arguments) => (arguments.target.admin.json, heal(arguments).await),
@@ -64,7 +64,7 @@ pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
     exit(json, printed)
 }
 
-fn print(done: &Done, json: bool) {
+fn print(done: &MembershipOutput, json: bool) {
     for warning in &done.changed.warnings {
         eprintln!("warning: {warning}");
     }
@@ -83,47 +83,53 @@ fn print(done: &Done, json: bool) {
     println!("replica {replica} (Raft id {raft_id}) is {already}{}; voters: {}", done.done, voters.join(", "));
 }
 
-async fn add(arguments: &AddArgs) -> Result<Done, Refusal> {
-    let AddArgs { replica, newcomer, target } = arguments;
-    let changed = settle(target, &newcomer.order(*replica)?).await?;
+async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
+    let AddMemberArgs { replica, newcomer, target } = arguments;
+    let changed = send_with_retries(target, &newcomer.add_request(*replica)?).await?;
     if !target.admin.json {
         eprintln!("start replica {replica}, if it does not run; when it has caught up: ollin cluster promote {replica}");
     }
-    Ok(Done { done: if changed.already { "a member" } else { "added as a learner" }, changed })
+    Ok(MembershipOutput { done: if changed.already { "a member" } else { "added as a learner" }, changed })
 }
 
-async fn one(done: &'static str, arguments: &OneArgs, change: MemberChange) -> Result<Done, Refusal> {
-    Ok(Done { done, changed: settle(&arguments.target, &change).await? })
+async fn change_member(done: &'static str, arguments: &MemberArgs, change: MemberChange) -> Result<MembershipOutput, CliError> {
+    Ok(MembershipOutput { done, changed: send_with_retries(&arguments.target, &change).await? })
 }
 
-async fn replace(arguments: &ReplaceArgs) -> Result<Done, Refusal> {
+async fn replace(arguments: &ReplaceArgs) -> Result<MembershipOutput, CliError> {
     let ReplaceArgs { old, new, newcomer, target } = arguments;
     let status = status(target).await?;
     if !status.members.iter().any(|member| member.id == *new) {
-        let changed = settle(target, &newcomer.order(*new)?).await?;
-        say(target, &format!("replica {new} is a learner under Raft id {}: start it, if it does not run", changed.raft_id));
+        let changed = send_with_retries(target, &newcomer.add_request(*new)?).await?;
+        print_progress(
+            target,
+            &format!("replica {new} is a learner under Raft id {}: start it, if it does not run", changed.raft_id),
+        );
     }
-    let changed = settle(target, &MemberChange::Replace { old: *old, new: *new }).await?;
-    Ok(Done { done: "in its place", changed })
+    let changed = send_with_retries(target, &MemberChange::Replace { old: *old, new: *new }).await?;
+    Ok(MembershipOutput { done: "in its place", changed })
 }
 
-async fn heal(arguments: &OneArgs) -> Result<Done, Refusal> {
-    let OneArgs { replica, target } = arguments;
+async fn heal(arguments: &MemberArgs) -> Result<MembershipOutput, CliError> {
+    let MemberArgs { replica, target } = arguments;
     let before = status(target).await?;
-    let renewed = match settle(target, &MemberChange::Renew { replica: *replica }).await {
+    let renewed = match send_with_retries(target, &MemberChange::Renew { replica: *replica }).await {
         // An earlier, interrupted `heal` has already reserved the new Raft id, which the replica's store has not taken yet.
         Err(refused) if refused.code == "renewed" => None,
         outcome => Some(outcome?),
     };
     if let Some(changed) = &renewed {
-        say(target, &format!("replica {replica} comes back under Raft id {}: start it, if it does not run", changed.raft_id));
+        print_progress(
+            target,
+            &format!("replica {replica} comes back under Raft id {}: start it, if it does not run", changed.raft_id),
+        );
     }
     let had_vote = before.members.iter().any(|member| member.id == *replica && member.voter);
     match renewed {
-        Some(changed) if !had_vote => Ok(Done { done: "a learner again", changed }),
+        Some(changed) if !had_vote => Ok(MembershipOutput { done: "a learner again", changed }),
         Some(_) | None => {
-            let changed = settle(target, &MemberChange::Promote { replica: *replica }).await?;
-            Ok(Done { done: "a voter again", changed })
+            let changed = send_with_retries(target, &MemberChange::Promote { replica: *replica }).await?;
+            Ok(MembershipOutput { done: "a voter again", changed })
         }
     }
 }
@@ -132,11 +138,11 @@ async fn heal(arguments: &OneArgs) -> Result<Done, Refusal> {
 ///
 /// A request with an unknown outcome is retried too. That is safe, because repeating a change that was already applied changes
 /// nothing and reports success.
-async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged, Refusal> {
+async fn send_with_retries(target: &MembershipOptions, change: &MemberChange) -> Result<MembersChanged, CliError> {
     let mut said = String::new();
     let mut in_the_way = (String::new(), Instant::now());
     loop {
-        let refused = match order(target, change).await {
+        let refused = match send_change(target, change).await {
             Err(refused) => refused,
             outcome => return outcome,
         };
@@ -149,7 +155,7 @@ async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged
         let patience = match refused.code.as_str() {
             "lags" => Duration::from_secs(target.timeout),
             "recent" | "not_there" | "under_way" | "not_leader" | "busy" | "unknown" => {
-                SETTLING.min(Duration::from_secs(target.timeout))
+                TEMPORARY_REFUSAL_TIMEOUT.min(Duration::from_secs(target.timeout))
             }
             _ => return Err(refused),
         };
@@ -160,34 +166,34 @@ async fn settle(target: &Target, change: &MemberChange) -> Result<MembersChanged
                 return Err(refused);
             }
             let waited_s = waited.as_secs();
-            return Err(Refusal::too_long(format!("not done within {waited_s} s: {}", refused.message)));
+            return Err(CliError::timed_out(format!("not done within {waited_s} s: {}", refused.message)));
         }
         if said != refused.message {
-            say(target, &format!("waiting: {}", refused.message));
+            print_progress(target, &format!("waiting: {}", refused.message));
             said = refused.message;
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-fn say(target: &Target, text: &str) {
+fn print_progress(target: &MembershipOptions, text: &str) {
     if !target.admin.json {
         eprintln!("{text}");
     }
 }
 
-async fn order(target: &Target, change: &MemberChange) -> Result<MembersChanged, Refusal> {
-    http::give(&target.admin, "/cluster/members", change, "refused").await
+async fn send_change(target: &MembershipOptions, change: &MemberChange) -> Result<MembersChanged, CliError> {
+    http::post_admin_request(&target.admin, "/cluster/members", change, "refused").await
 }
 
-async fn status(target: &Target) -> anyhow::Result<ClusterStatus> {
+async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
     let url = target.admin.admin_url.join("/cluster/status").context("the admin URL of the replica")?;
     http::fetch_status(&url, target.admin.api_key_file.as_deref()).await
 }
 
-impl Newcomer {
-    fn order(&self, replica: ReplicaId) -> Result<MemberChange, Refusal> {
-        let refused = |message: String| Refusal::of("cluster_file", message);
+impl NewReplicaArgs {
+    fn add_request(&self, replica: ReplicaId) -> Result<MemberChange, CliError> {
+        let refused = |message: String| CliError::new("cluster_file", message);
         let path = self.cluster_file.as_deref().ok_or_else(|| {
             refused(format!(
                 "replica {replica} is not a member: pass its cluster.json (--cluster-file), which has its address and certificate"

@@ -10,12 +10,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ollin_consensus::audit::file::AuditCheck;
-use ollin_consensus::{Confirmed, ConsensusConfig, Recovered, default_anchor_directory, recover_from_survivor};
+use ollin_consensus::{ConsensusConfig, OperatorConfirmation, RecoveredCluster, default_anchor_directory, recover_from_survivor};
 use serde_json::json;
 
 use crate::cli::RecoverArgs;
-use crate::duties::verify::audit_of;
-use crate::refusal::{Refusal, exit, require_access};
+use crate::duties::verify::read_audit;
+use crate::refusal::{CliError, exit, require_access};
 
 /// Turns the surviving replica into a new single-member cluster, and prints the operator's next steps.
 pub(crate) async fn run(arguments: &RecoverArgs) -> ExitCode {
@@ -23,14 +23,14 @@ pub(crate) async fn run(arguments: &RecoverArgs) -> ExitCode {
         if arguments.json {
             println!("{}", as_json(&recovered));
         } else {
-            print!("{}", in_words(&recovered, arguments));
+            print!("{}", as_text(&recovered, arguments));
         }
         ExitCode::SUCCESS
     });
     exit(arguments.json, recovered)
 }
 
-async fn recover(arguments: &RecoverArgs) -> Result<Recovered, Refusal> {
+async fn recover(arguments: &RecoverArgs) -> Result<RecoveredCluster, CliError> {
     let RecoverArgs { from_survivor, replica, data_directory, cluster_directory, confirm_lost, .. } = arguments;
     debug_assert!(*from_survivor, "there is no other way, and the command line requires it");
     // The configuration needs a listen address, but recovery opens no port, so this is a placeholder.
@@ -40,14 +40,15 @@ async fn recover(arguments: &RecoverArgs) -> Result<Recovered, Refusal> {
     let mut config = ConsensusConfig::new(store, cluster_directory.clone(), *replica, nowhere);
     config.anchor_directory = arguments.anchor_directory.clone().or_else(default_anchor_directory);
     let audit = audit(arguments)?;
-    let confirmed = Confirmed { lost: confirm_lost.iter().copied().collect(), audit_ahead: arguments.accept_audit_ahead };
+    let confirmed =
+        OperatorConfirmation { lost: confirm_lost.iter().copied().collect(), audit_ahead: arguments.accept_audit_ahead };
     let recovered = recover_from_survivor(&config, &confirmed, audit.as_ref()).await;
-    recovered.map_err(|error| Refusal::of(error.code(), format!("{:#}", anyhow::Error::new(error))))
+    recovered.map_err(|error| CliError::new(error.code(), format!("{:#}", anyhow::Error::new(error))))
 }
 
 /// Refuses to continue unless the current user owns the store. The replica's anchor, which proves that its disk was not rolled
 /// back, is kept per user. The store's files must also keep their owner.
-fn require_owner(store: &Path) -> Result<(), Refusal> {
+fn require_owner(store: &Path) -> Result<(), CliError> {
     require_access(store, "cluster recover")?;
     // A missing store is reported later, by the recovery itself.
     let Ok(metadata) = fs::metadata(store) else { return Ok(()) };
@@ -60,21 +61,21 @@ fn require_owner(store: &Path) -> Result<(), Refusal> {
         "{} belongs to {name}: run the command as that user, `sudo -u {name} ollin cluster recover ...`",
         store.display()
     );
-    Err(Refusal::of("other_user", what))
+    Err(CliError::new("other_user", what))
 }
 
 /// Reads and verifies the audit files in the data directory. Returns `None` if there are none.
-fn audit(arguments: &RecoverArgs) -> Result<Option<AuditCheck>, Refusal> {
+fn audit(arguments: &RecoverArgs) -> Result<Option<AuditCheck>, CliError> {
     let directory = arguments.data_directory.join("audit");
-    audit_of(&directory)?.map_err(|fault| {
+    read_audit(&directory)?.map_err(|fault| {
         let what = format!("the audit in {} is not valid: {fault}. Recover from another replica", directory.display());
-        Refusal::of("audit", what)
+        CliError::new("audit", what)
     })
 }
 
-fn as_json(recovered: &Recovered) -> serde_json::Value {
-    let Recovered { replica, raft_id, cluster_id, retired, lost, last_log, uncommitted, attesters, .. } = recovered;
-    let Recovered { highest_slot, audit, already, .. } = recovered;
+fn as_json(recovered: &RecoveredCluster) -> serde_json::Value {
+    let RecoveredCluster { replica, raft_id, cluster_id, retired, lost, last_log, uncommitted, attesters, .. } = recovered;
+    let RecoveredCluster { highest_slot, audit, already, .. } = recovered;
     let attesters: Vec<_> = attesters
         .iter()
         .map(|(attester, standing)| json!({ "attester": attester, "released": standing.released, "frozen": standing.frozen.is_some() }))
@@ -86,8 +87,8 @@ fn as_json(recovered: &Recovered) -> serde_json::Value {
     })
 }
 
-fn in_words(recovered: &Recovered, arguments: &RecoverArgs) -> String {
-    let Recovered { replica, raft_id, cluster_id, retired, uncommitted, attesters, audit, already, .. } = recovered;
+fn as_text(recovered: &RecoveredCluster, arguments: &RecoverArgs) -> String {
+    let RecoveredCluster { replica, raft_id, cluster_id, retired, uncommitted, attesters, audit, already, .. } = recovered;
     let file = arguments.cluster_directory.join("cluster.json").display().to_string();
     let mut text =
         format!("cluster {retired} is retired; replica {replica} ({raft_id}) is the only member of cluster {cluster_id}\n");

@@ -12,18 +12,18 @@ use std::process::ExitCode;
 use serde::Serialize;
 
 /// The exit code of a command that failed, or whose outcome is unknown.
-pub const FAILED: u8 = 1;
+pub const EXIT_FAILED: u8 = 1;
 /// The exit code of a command that was refused and changed nothing.
-pub const REFUSED: u8 = 3;
+pub const EXIT_REFUSED: u8 = 3;
 /// The exit code of a command that timed out while waiting. Completed steps stay in effect, and the command can be run again.
-pub const TOO_LONG: u8 = 4;
+pub const EXIT_TIMED_OUT: u8 = 4;
 
 /// The error codes from a replica that leave it unknown whether the request took effect.
-const UNKNOWN: [&str; 5] = ["unknown", "halted", "stopping", "not_elected", "raft"];
+const UNKNOWN_OUTCOME_CODES: [&str; 5] = ["unknown", "halted", "stopping", "not_elected", "raft"];
 
 /// The error of a command that failed, was refused or timed out. It determines the exit code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Refusal {
+pub struct CliError {
     /// The machine-readable error code.
     pub code: String,
     /// The human-readable description of what is wrong and what to do about it.
@@ -33,26 +33,26 @@ pub struct Refusal {
 }
 
 #[derive(Serialize)]
-struct Envelope<'a> {
-    error: &'a Refusal,
+struct JsonErrorOutput<'a> {
+    error: &'a CliError,
 }
 
-impl Refusal {
-    /// Creates an error from a code and a message. The exit code is `REFUSED`, or `FAILED` if the code means that the outcome is
+impl CliError {
+    /// Creates an error from a code and a message. The exit code is `EXIT_REFUSED`, or `EXIT_FAILED` if the code means that the outcome is
     /// unknown.
-    pub fn of(code: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
         let code = code.into();
-        let exit = if UNKNOWN.contains(&code.as_str()) { FAILED } else { REFUSED };
+        let exit = if UNKNOWN_OUTCOME_CODES.contains(&code.as_str()) { EXIT_FAILED } else { EXIT_REFUSED };
         Self { code, message: message.into(), exit }
     }
 
     /// Creates the error for a wait that timed out.
-    pub fn too_long(message: impl Into<String>) -> Self {
-        Self { code: "too_long".to_owned(), message: message.into(), exit: TOO_LONG }
+    pub fn timed_out(message: impl Into<String>) -> Self {
+        Self { code: "too_long".to_owned(), message: message.into(), exit: EXIT_TIMED_OUT }
     }
 
     /// Appends a sentence to the message.
-    pub(crate) fn and(self, sentence: &str) -> Self {
+    pub(crate) fn with_advice(self, sentence: &str) -> Self {
         Self { message: format!("{}. {sentence}", self.message), ..self }
     }
 
@@ -63,7 +63,7 @@ impl Refusal {
             "failed" => eprintln!("ollin: {}", error.message),
             code => eprintln!("ollin: {} ({code})", error.message),
         }
-        if json && let Ok(text) = serde_json::to_string(&Envelope { error }) {
+        if json && let Ok(text) = serde_json::to_string(&JsonErrorOutput { error }) {
             // A failed write to standard output is ignored, because the message is already on standard error.
             let _ = writeln!(std::io::stdout(), "{text}");
         }
@@ -71,16 +71,16 @@ impl Refusal {
     }
 }
 
-impl From<anyhow::Error> for Refusal {
+impl From<anyhow::Error> for CliError {
     /// Converts a general failure, such as an unreachable replica or an unreadable file, into an error with the code `failed`.
     fn from(error: anyhow::Error) -> Self {
-        Self { code: "failed".to_owned(), message: format!("{error:#}"), exit: FAILED }
+        Self { code: "failed".to_owned(), message: format!("{error:#}"), exit: EXIT_FAILED }
     }
 }
 
 /// Refuses to continue if the current user lacks permission to check whether `directory` exists. The directory would otherwise be
 /// mistaken for missing. `command` is the subcommand that the error message suggests running with `sudo`.
-pub fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
+pub fn require_access(directory: &Path, command: &str) -> Result<(), CliError> {
     if !matches!(fs::metadata(directory), Err(error) if error.kind() == ErrorKind::PermissionDenied) {
         return Ok(());
     }
@@ -91,11 +91,11 @@ pub fn require_access(directory: &Path, command: &str) -> Result<(), Refusal> {
         "this user may not access {}: run the command as the user that the replica runs as, `sudo -u {name} ollin {command} ...`",
         directory.display()
     );
-    Err(Refusal::of("other_user", what))
+    Err(CliError::new("other_user", what))
 }
 
 /// Returns the exit code for a command's result, and prints the error if there is one.
-pub fn exit(json: bool, outcome: Result<ExitCode, Refusal>) -> ExitCode {
+pub fn exit(json: bool, outcome: Result<ExitCode, CliError>) -> ExitCode {
     outcome.unwrap_or_else(|refusal| refusal.report(json))
 }
 
@@ -105,11 +105,15 @@ mod tests {
 
     #[test]
     fn what_may_have_been_done_is_no_refusal() {
-        for (code, exit) in
-            [("unknown", FAILED), ("not_elected", FAILED), ("raft", FAILED), ("exists", REFUSED), ("unreachable", REFUSED)]
-        {
-            assert_eq!(Refusal::of(code, "").exit, exit, "{code}");
+        for (code, exit) in [
+            ("unknown", EXIT_FAILED),
+            ("not_elected", EXIT_FAILED),
+            ("raft", EXIT_FAILED),
+            ("exists", EXIT_REFUSED),
+            ("unreachable", EXIT_REFUSED),
+        ] {
+            assert_eq!(CliError::new(code, "").exit, exit, "{code}");
         }
-        assert_eq!((Refusal::too_long("").exit, Refusal::from(anyhow::anyhow!("x")).exit), (TOO_LONG, FAILED));
+        assert_eq!((CliError::timed_out("").exit, CliError::from(anyhow::anyhow!("x")).exit), (EXIT_TIMED_OUT, EXIT_FAILED));
     }
 }

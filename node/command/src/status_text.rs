@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use ollin_schema::view::{
-    AttestationTally, ClusterStatus, DutyState, DutyWord, L2Tips, LeaderChange, LeadershipSection, Member, OfficialNodesSection,
-    P2pSection, ProtectionWord, ReleasedSlot, RoleWord, TransactionsSection,
+    AttestationTally, ClusterStatus, DutyName, DutyState, L2Tips, LeaderChange, LeadershipSection, MemberStatus,
+    OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName, TransactionsSection,
 };
-use ollin_stake::words::date;
+use ollin_stake::display::date;
 
-use crate::health::Health;
+use crate::health::ClusterHealth;
 
 /// The number of wei in one ether.
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
@@ -19,7 +19,7 @@ const SLOTS_SHOWN: usize = 8;
 
 /// The choice between plain and coloured output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ink {
+pub(crate) enum ColourMode {
     /// The output has no colour codes, as suits a file or a pipe.
     Plain,
     /// The output uses ANSI colours, for a terminal.
@@ -27,10 +27,10 @@ pub(crate) enum Ink {
 }
 
 /// Renders the status as text, starting with the cluster's health.
-pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> String {
-    let mut text = Text::default();
-    let (word, colour) = health.word();
-    text.heading("health", word, (ink == Ink::Colour).then_some(colour));
+pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: ColourMode) -> String {
+    let mut text = StatusTextBuilder::default();
+    let (word, colour) = health.label_and_colour();
+    text.heading("health", word, (ink == ColourMode::Colour).then_some(colour));
     for reason in health.reasons() {
         text.line("", reason);
     }
@@ -95,14 +95,14 @@ pub(crate) fn render(status: &ClusterStatus, health: &Health, ink: Ink) -> Strin
     text.0
 }
 
-fn tips(text: &mut Text, tips: &L2Tips) {
+fn tips(text: &mut StatusTextBuilder, tips: &L2Tips) {
     text.line("L2 proposed", &format!("block {}", tips.proposed.number));
     for (name, tip) in [("checkpointed", &tips.checkpointed), ("proven", &tips.proven), ("finalized", &tips.finalized)] {
         text.line(&format!("L2 {name}"), &format!("block {}, checkpoint {}", tip.block.number, tip.checkpoint.number));
     }
 }
 
-fn official_nodes(text: &mut Text, section: &OfficialNodesSection) {
+fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) {
     let OfficialNodesSection { database, attesters, releases, .. } = section;
     let releases = releases.as_ref().map(|releases| format!(", releases {releases}")).unwrap_or_default();
     text.line("official nodes", &format!("{} attesters, database {database}{releases}", attesters.len()));
@@ -119,7 +119,7 @@ fn official_nodes(text: &mut Text, section: &OfficialNodesSection) {
     text.table("refused here", &["reason", "times", "last", "message"], &refusals.collect::<Vec<_>>());
 }
 
-fn transactions(text: &mut Text, section: &TransactionsSection) {
+fn transactions(text: &mut StatusTextBuilder, section: &TransactionsSection) {
     let pool = section.pool;
     let waiting = pool.oldest_ms.map(|oldest| format!(", {} KiB, the oldest for {} s", pool.bytes / 1024, oldest / 1000));
     text.line("pool", &format!("{} pending{}", pool.pending, waiting.unwrap_or_default()));
@@ -146,7 +146,7 @@ fn transactions(text: &mut Text, section: &TransactionsSection) {
     );
 }
 
-fn p2p(text: &mut Text, section: &P2pSection) {
+fn p2p(text: &mut StatusTextBuilder, section: &P2pSection) {
     if !section.in_use {
         let reason = section.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         text.line("p2p", &format!("not in use{reason}"));
@@ -174,11 +174,11 @@ fn time_of_day(unix_ms: u64) -> String {
     format!("{:02}:{:02}:{:02}", second / 3600, second / 60 % 60, second % 60)
 }
 
-fn leadership(text: &mut Text, leadership: &LeadershipSection) {
+fn leadership(text: &mut StatusTextBuilder, leadership: &LeadershipSection) {
     let rows = leadership.replicas.iter().map(|replica| {
         vec![
             replica.id.to_string(),
-            replica.class.map_or("unknown", |class| class.word()).to_owned(),
+            replica.class.map_or("unknown", |class| class.as_str()).to_owned(),
             replica.round_trip_us.map_or("-".to_owned(), milliseconds),
             replica.reasons.join("; "),
         ]
@@ -206,7 +206,7 @@ fn milliseconds(micros: u64) -> String {
     format!("{}.{} ms", micros / 1000, micros % 1000 / 100)
 }
 
-fn member_row(member: &Member, status: &ClusterStatus) -> Vec<String> {
+fn member_row(member: &MemberStatus, status: &ClusterStatus) -> Vec<String> {
     let role = match (member.voter, status.leader == Some(member.id)) {
         (_, true) => "leader",
         (true, false) => "follower",
@@ -228,22 +228,22 @@ fn member_row(member: &Member, status: &ClusterStatus) -> Vec<String> {
 }
 
 fn released_row(released: &ReleasedSlot) -> Vec<String> {
-    let kinds: Vec<_> = released.kinds.iter().map(|kind| duty_word(*kind)).collect();
+    let kinds: Vec<_> = released.kinds.iter().map(|kind| duty_label(*kind)).collect();
     let leaders: Vec<_> = released.led_by.iter().map(ToString::to_string).collect();
     let landed = number(released.landed_l1_block.map(|block| block.get()));
     let protection = match released.protection {
-        Some(ProtectionWord::Ready) => "ready",
-        Some(ProtectionWord::Unprotected) => "NONE",
+        Some(ProtectionName::Ready) => "ready",
+        Some(ProtectionName::Unprotected) => "NONE",
         None => "-",
     };
     vec![released.slot.to_string(), landed, leaders.join(", then "), protection.to_owned(), kinds.join(", ")]
 }
 
-fn role(role: RoleWord) -> &'static str {
+fn role(role: RoleName) -> &'static str {
     match role {
-        RoleWord::Leader => "leader",
-        RoleWord::Follower => "follower",
-        RoleWord::Learner => "learner",
+        RoleName::Leader => "leader",
+        RoleName::Follower => "follower",
+        RoleName::Learner => "learner",
     }
 }
 
@@ -256,14 +256,14 @@ fn duty_state(state: DutyState) -> &'static str {
 }
 
 /// Returns the human-readable name of a kind of duty.
-pub(crate) fn duty_word(kind: DutyWord) -> &'static str {
+pub(crate) fn duty_label(kind: DutyName) -> &'static str {
     match kind {
-        DutyWord::BlockProposal => "block",
-        DutyWord::CheckpointProposal => "checkpoint",
-        DutyWord::Attestation => "attestation",
-        DutyWord::AttestationsAndSigners => "bundle",
-        DutyWord::GovernanceVote => "governance vote",
-        DutyWord::SlashingVote => "slashing vote",
+        DutyName::BlockProposal => "block",
+        DutyName::CheckpointProposal => "checkpoint",
+        DutyName::Attestation => "attestation",
+        DutyName::AttestationsAndSigners => "bundle",
+        DutyName::GovernanceVote => "governance vote",
+        DutyName::SlashingVote => "slashing vote",
     }
 }
 
@@ -283,9 +283,9 @@ fn ether(wei: u128) -> String {
 /// A builder for the status text. It replaces control characters in values, because they come from the network and a hostile
 /// server could otherwise send escape sequences to the terminal.
 #[derive(Default)]
-struct Text(String);
+struct StatusTextBuilder(String);
 
-impl Text {
+impl StatusTextBuilder {
     const LABEL_WIDTH: usize = 16;
 
     /// Appends a line whose value may be coloured. The value is not sanitized, because it is a constant and does not come from
@@ -334,7 +334,7 @@ fn printable(text: &str) -> String {
 mod tests {
     use alloy_primitives::Address;
     use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-    use ollin_schema::view::{OfficialNode, PublisherBalance, Warning};
+    use ollin_schema::view::{OfficialNode, PublisherBalance, StatusWarning};
 
     use super::*;
 
@@ -345,7 +345,7 @@ mod tests {
         for (id, reachable) in [(1, Some(true)), (2, None), (13, Some(false))] {
             let (id, raft_id) = (ReplicaId::new(id), id);
             let (voter, lag) = (raft_id < 3, Some(raft_id));
-            status.members.push(Member {
+            status.members.push(MemberStatus {
                 id,
                 raft_id,
                 address: None,
@@ -361,10 +361,10 @@ mod tests {
         status.released = (0..12)
             .map(|slot| ReleasedSlot {
                 slot: Slot::new(slot),
-                kinds: vec![DutyWord::BlockProposal, DutyWord::AttestationsAndSigners],
+                kinds: vec![DutyName::BlockProposal, DutyName::AttestationsAndSigners],
                 landed_l1_block: Some(L1BlockNumber::new(100)),
                 led_by: vec![ReplicaId::new(1), ReplicaId::new(2)],
-                protection: Some(if slot < 11 { ProtectionWord::Ready } else { ProtectionWord::Unprotected }),
+                protection: Some(if slot < 11 { ProtectionName::Ready } else { ProtectionName::Unprotected }),
             })
             .collect();
         let (from, to) = (ReplicaId::new(1), ReplicaId::new(2));
@@ -374,14 +374,14 @@ mod tests {
 
     #[test]
     fn the_last_failover_and_who_led_each_slot_are_shown() {
-        let text = render(&status(), &Health::Healthy, Ink::Plain);
+        let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         assert!(text.contains("last failover   replica 1 to replica 2, term 6, at 12:34:56 UTC, seen within 512 ms\n"), "{text}");
         assert!(text.contains("1, then 2  ready ") && text.contains("1, then 2  NONE "), "{text}");
     }
 
     #[test]
     fn columns_are_aligned_and_the_leader_is_named() {
-        let text = render(&status(), &Health::Healthy, Ink::Plain);
+        let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         let rows: Vec<_> = text.lines().skip_while(|line| *line != "members").skip(1).take(4).collect();
         let at = |row: &str, word: &str| row.find(word).unwrap_or_else(|| panic!("{word} not in {row}"));
         assert_eq!(at(rows[0], "role"), at(rows[1], "follower"));
@@ -394,15 +394,15 @@ mod tests {
 
     #[test]
     fn the_first_lines_say_how_the_cluster_is_and_why() {
-        let degraded = Health::Degraded(vec!["replica 3 does not answer".to_owned()]);
-        let text = render(&status(), &degraded, Ink::Plain);
+        let degraded = ClusterHealth::Degraded(vec!["replica 3 does not answer".to_owned()]);
+        let text = render(&status(), &degraded, ColourMode::Plain);
         assert!(text.starts_with("health          degraded\n                replica 3 does not answer\n"), "{text}");
-        assert!(render(&status(), &degraded, Ink::Colour).contains("\u{1b}[33mdegraded\u{1b}[0m"));
+        assert!(render(&status(), &degraded, ColourMode::Colour).contains("\u{1b}[33mdegraded\u{1b}[0m"));
     }
 
     #[test]
     fn only_the_newest_slots_are_shown() {
-        let text = render(&status(), &Health::Healthy, Ink::Plain);
+        let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         assert!(!text.contains("\n  3 ") && text.contains("\n  4 ") && text.contains("\n  11 "), "{text}");
         assert!(text.contains("block, bundle"));
     }
@@ -410,14 +410,14 @@ mod tests {
     #[test]
     fn a_hostile_document_writes_no_control_characters() {
         let mut hostile = status();
-        hostile.warnings.push(Warning { code: "x\u{1b}[2J".into(), message: "a\nb".into() });
-        let text = render(&hostile, &Health::of(&hostile), Ink::Plain);
+        hostile.warnings.push(StatusWarning { code: "x\u{1b}[2J".into(), message: "a\nb".into() });
+        let text = render(&hostile, &ClusterHealth::from_status(&hostile), ColourMode::Plain);
         assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
     }
 
     /// Renders a status with this p2p section, and returns only the lines of that section.
     fn p2p_lines(p2p: P2pSection) -> Vec<String> {
-        let text = render(&ClusterStatus { p2p, ..status() }, &Health::Healthy, Ink::Plain);
+        let text = render(&ClusterStatus { p2p, ..status() }, &ClusterHealth::Healthy, ColourMode::Plain);
         let lines = text.lines().skip_while(|line| !line.starts_with("p2p"));
         lines.take_while(|line| !line.starts_with("version")).map(str::to_owned).collect()
     }
@@ -458,7 +458,7 @@ mod tests {
 
     #[test]
     fn an_empty_document_renders() {
-        assert!(render(&ClusterStatus::default(), &Health::Healthy, Ink::Plain).contains("not created"));
+        assert!(render(&ClusterStatus::default(), &ClusterHealth::Healthy, ColourMode::Plain).contains("not created"));
     }
 
     #[test]
@@ -467,7 +467,7 @@ mod tests {
         let mut status =
             ClusterStatus { official_nodes: Some(OfficialNodesSection { nodes, ..OfficialNodesSection::default() }), ..status() };
         status.replica.signs_only = true;
-        let text = render(&status, &Health::Healthy, Ink::Plain);
+        let text = render(&status, &ClusterHealth::Healthy, ColourMode::Plain);
         assert!(
             text.contains("node-1  1970-01-01T12:34:56Z") && text.contains("foreign signatures are not looked for"),
             "{text}"

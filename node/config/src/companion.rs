@@ -5,23 +5,23 @@ use std::path::PathBuf;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use ollin_drop_in::{CompanionConfig, ReplicaHost};
 
-use crate::fault::{ConfigError, Expected};
-use crate::layer::Layers;
-use crate::reader::Reader;
+use crate::fault::{ConfigError, ExpectedValue};
+use crate::layer::MergedSettings;
+use crate::reader::SettingsReader;
 use crate::request::Environment;
 use crate::section::LogConfig;
-use crate::setting::{Setting, SettingFlags, Table, text};
+use crate::setting::{SettingFlags, SettingSpec, SettingsTable, text};
 use crate::{parse, print};
 
 /// The maximum number of replica hosts that a companion accepts.
-const HOSTS_MAX: usize = 16;
+const MAX_REPLICA_HOSTS: usize = 16;
 const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
 /// The `OLLIN_` variables that are not companion settings but cause no warning. They name the configuration file, the build
 /// cache, and a directory that Ollin's container image sets.
-const OTHER_OWN: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
+const NON_SETTING_VARIABLES: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
 
 /// All settings of a companion, in the order in which they are printed and their errors are reported.
-static SETTINGS: Table = &[
+static SETTINGS: SettingsTable = &[
     setting("log.level", "LOG_LEVEL", "Default level, then filters").default("info"),
     setting("log.json", "LOG_JSON", "Log one JSON object a line").switch().default("false"),
     setting("companion.replica_hosts", "OLLIN_REPLICA_HOSTS", "The replicas' own hosts, separated by commas")
@@ -53,7 +53,7 @@ static SETTINGS: Table = &[
 
 /// Declares a companion setting whose invalid values are shown with port secrets hidden. The official node's secret is kept in or
 /// next to the same `.env` file, so it could be pasted into any setting by mistake.
-const fn setting(key: &'static str, env: &'static str, help: &'static str) -> Setting {
+const fn setting(key: &'static str, env: &'static str, help: &'static str) -> SettingSpec {
     text(key, env, help).hiding_port_secrets()
 }
 
@@ -91,8 +91,8 @@ impl CompanionSettings {
     pub fn load(request: &CompanionRequest, environment: &Environment) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let (mut faults, mut notes) = (Vec::new(), unknown_variables(environment));
-        let layers = Layers::gather(SETTINGS, (&request.flags.0, request.config.as_deref()), environment, &mut faults);
-        let mut reader = Reader::new(&layers, &mut faults);
+        let layers = MergedSettings::merge(SETTINGS, (&request.flags.0, request.config.as_deref()), environment, &mut faults);
+        let mut reader = SettingsReader::new(&layers, &mut faults);
         let (log, companion) = (LogConfig::read(&mut reader, &mut notes), read(&mut reader));
         let Some((log, companion)) = log.zip(companion).filter(|_| faults.is_empty()) else { return Err(ConfigError { faults }) };
         if !companion.listen.is_loopback() {
@@ -110,12 +110,12 @@ impl CompanionSettings {
     }
 }
 
-fn read(reader: &mut Reader<'_>) -> Option<CompanionConfig> {
+fn read(reader: &mut SettingsReader<'_>) -> Option<CompanionConfig> {
     let replica_hosts = reader.required("companion.replica_hosts", hosts);
     let replica_database_port = reader.required("companion.replica_database_port", parse::port);
     let replica_signer_port = reader.optional(REPLICA_SIGNER_PORT, parse::port);
     if replica_signer_port.is_some() && replica_signer_port == replica_database_port {
-        reader.refuse(REPLICA_SIGNER_PORT, Expected::rule("another port than companion.replica_database_port"));
+        reader.refuse(REPLICA_SIGNER_PORT, ExpectedValue::rule("another port than companion.replica_database_port"));
     }
     let database_name = reader.required("companion.database_name", database_name);
     let authority = reader.optional("ports.authority", |text| existing_file(text, "copy the cluster's ca.pem there"));
@@ -138,19 +138,19 @@ fn read(reader: &mut Reader<'_>) -> Option<CompanionConfig> {
     })
 }
 
-fn distinct_ports(reader: &mut Reader<'_>, keys: [&str; 3]) -> [Option<u16>; 3] {
+fn distinct_ports(reader: &mut SettingsReader<'_>, keys: [&str; 3]) -> [Option<u16>; 3] {
     let ports = keys.map(|key| reader.required(key, parse::port));
     for (index, port) in ports.iter().enumerate().filter(|(_, port)| port.is_some()) {
         if let Some(earlier) = ports[..index].iter().position(|other| other == port) {
-            reader.refuse(keys[index], Expected::rule(format!("another port than {}", keys[earlier])));
+            reader.refuse(keys[index], ExpectedValue::rule(format!("another port than {}", keys[earlier])));
         }
     }
     ports
 }
 
-fn hosts(text: &str) -> Result<Vec<ReplicaHost>, Expected> {
+fn hosts(text: &str) -> Result<Vec<ReplicaHost>, ExpectedValue> {
     let rule = || {
-        Expected::rule("host names or IP addresses, separated by commas")
+        ExpectedValue::rule("host names or IP addresses, separated by commas")
             .remedy("leave scheme and port out, the ports are OLLIN_REPLICA_DATABASE_PORT and OLLIN_REPLICA_SIGNER_PORT")
     };
     let hosts = text.split(',').map(str::trim).filter(|host| !host.is_empty()).map(str::parse);
@@ -158,26 +158,28 @@ fn hosts(text: &str) -> Result<Vec<ReplicaHost>, Expected> {
     let has_duplicate = hosts.iter().enumerate().any(|(index, host)| hosts[..index].contains(host));
     match hosts.len() {
         0 => Err(rule()),
-        1..=HOSTS_MAX if has_duplicate => Err(Expected::rule("each host once").remedy("name every replica by its own host")),
-        1..=HOSTS_MAX => Ok(hosts),
-        _ => Err(Expected::rule(format!("at most {HOSTS_MAX} hosts"))),
+        1..=MAX_REPLICA_HOSTS if has_duplicate => {
+            Err(ExpectedValue::rule("each host once").remedy("name every replica by its own host"))
+        }
+        1..=MAX_REPLICA_HOSTS => Ok(hosts),
+        _ => Err(ExpectedValue::rule(format!("at most {MAX_REPLICA_HOSTS} hosts"))),
     }
 }
 
-fn database_name(text: &str) -> Result<String, Expected> {
+fn database_name(text: &str) -> Result<String, ExpectedValue> {
     let is_id = |id: &str| id.len() == 8 && id.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if text.strip_prefix("ollin-").is_some_and(is_id) {
         return Ok(text.to_owned());
     }
-    Err(Expected::rule("`ollin-` and 8 hex digits").remedy("`ollin status` at a replica shows the name of its database"))
+    Err(ExpectedValue::rule("`ollin-` and 8 hex digits").remedy("`ollin status` at a replica shows the name of its database"))
 }
 
 /// Parses a path and rejects it if no such file exists. The value could be a secret pasted by mistake, and a later error from
 /// opening the file would print it.
-fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, Expected> {
+fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, ExpectedValue> {
     let path = if ollin_text::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
     match path.try_exists() {
-        Ok(false) => Err(Expected::rule("a file that exists").remedy(remedy)),
+        Ok(false) => Err(ExpectedValue::rule("a file that exists").remedy(remedy)),
         Ok(true) | Err(_) => Ok(path),
     }
 }
@@ -185,7 +187,7 @@ fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, Expected> {
 /// Returns a warning for each `OLLIN_` variable that a companion does not read. Other variables are ignored, because the official
 /// node may share the same environment file.
 fn unknown_variables(environment: &Environment) -> Vec<String> {
-    let is_read = |name: &str| OTHER_OWN.contains(&name) || SETTINGS.iter().any(|setting| setting.env == name);
+    let is_read = |name: &str| NON_SETTING_VARIABLES.contains(&name) || SETTINGS.iter().any(|setting| setting.env == name);
     let unknown =
         environment.iter().filter(|(name, value)| name.starts_with("OLLIN_") && !is_read(name) && !value.trim().is_empty());
     unknown.map(|(name, _)| format!("{name} is set, but a companion has no such setting")).collect()
@@ -209,7 +211,7 @@ impl FromArgMatches for CompanionFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.0.take_from(SETTINGS, matches);
+        self.0.read_matches(SETTINGS, matches);
         Ok(())
     }
 }

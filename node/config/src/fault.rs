@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use crate::origin::Origin;
+use crate::origin::SettingOrigin;
 
 /// An error that lists all problems found in a configuration.
 #[derive(Debug, thiserror::Error)]
 pub struct ConfigError {
     /// The problems, in the order of the settings. The list is never empty.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<ConfigFault>,
 }
 
 impl fmt::Display for ConfigError {
@@ -21,21 +21,21 @@ impl fmt::Display for ConfigError {
 
 /// One problem in the configuration, as a message for the operator. The message contains no secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault(String);
+pub struct ConfigFault(String);
 
-impl Fault {
+impl ConfigFault {
     /// Creates a problem from a free-form message, hiding anything in it that looks like a key.
     pub(crate) fn plain(message: impl Into<String>) -> Self {
         Self(ollin_text::secret::hide(&message.into()))
     }
 
     /// Creates a problem for an invalid value, in the form `key (origin) is value, expected rule`.
-    pub(crate) fn of_value(key: &str, origin: &Origin, shown: &str, expected: &Expected) -> Self {
+    pub(crate) fn invalid_value(key: &str, origin: &SettingOrigin, shown: &str, expected: &ExpectedValue) -> Self {
         Self::plain(format!("{key} ({origin}) is {shown}, expected {expected}"))
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for ConfigFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -43,12 +43,12 @@ impl fmt::Display for Fault {
 
 /// The error from parsing a setting's value. It describes what was expected and, optionally, how to fix the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Expected {
+pub(crate) struct ExpectedValue {
     rule: String,
     remedy: Option<String>,
 }
 
-impl Expected {
+impl ExpectedValue {
     pub(crate) fn rule(rule: impl Into<String>) -> Self {
         Self { rule: rule.into(), remedy: None }
     }
@@ -58,7 +58,7 @@ impl Expected {
     }
 }
 
-impl fmt::Display for Expected {
+impl fmt::Display for ExpectedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.rule)?;
         self.remedy.iter().try_for_each(|remedy| write!(f, ": {remedy}"))

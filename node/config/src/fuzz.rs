@@ -4,7 +4,7 @@ use ollin_fuzz::Fuzz;
 
 use crate::layer::fuzz::read_text;
 use crate::setting::SETTINGS;
-use crate::tests::{guide, request};
+use crate::tests::{guide_environment, request};
 use crate::{Environment, NodeConfig};
 
 /// The API key inside the endpoint URL of the test environment, `guide()`.
@@ -21,7 +21,7 @@ fn file() -> String {
 #[test]
 fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
     let seeds = [file(), "[rpc]\nport = 80\n[log]\nlevel = 'info'\n".to_owned()].map(String::into_bytes);
-    Fuzz::new("config-file").seeds(seeds).words(&["[[", "\"\"\"", "= [\"a\",\"b\"]", "1979-05-27", "= 0x1f", "= nan"]).run(
+    Fuzz::new("config-file").seeds(seeds).dictionary(&["[[", "\"\"\"", "= [\"a\",\"b\"]", "1979-05-27", "= 0x1f", "= nan"]).run(
         |bytes| {
             let (values, _) = read_text(&String::from_utf8_lossy(bytes));
             assert!(values.keys().all(|key| SETTINGS.iter().any(|setting| setting.key == *key)));
@@ -37,25 +37,27 @@ fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets
     let names: Vec<String> = SETTINGS.iter().map(|setting| format!("{}=", setting.env)).collect();
     let words: Vec<&str> =
         names.iter().map(String::as_str).chain(["true", "-1", "::1", "https://", "99999999999", "\n"]).collect();
-    Fuzz::new("environment").seeds([text(&guide()).into_bytes()]).words(&words).longest(4096).run(|bytes| {
-        let text = String::from_utf8_lossy(bytes);
-        let pairs = text.lines().filter_map(|line| line.split_once('='));
-        let environment: Environment = pairs
-            // Drop `OLLIN_CONFIG`, because it would make the test read an arbitrary file.
-            .filter(|(name, _)| *name != "OLLIN_CONFIG")
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect();
-        let shown = match NodeConfig::load(&request(), &environment) {
-            Ok(config) => config.print().to_owned(),
-            Err(error) => {
-                assert!(!error.faults.is_empty());
-                error.faults.iter().map(ToString::to_string).collect()
-            }
-        };
-        // The secret must be hidden only if it appears solely inside a URL in `ETHEREUM_HOSTS`. In another setting, such as a
-        // port, it is shown like any other text.
-        let hosts = environment.get("ETHEREUM_HOSTS").is_some_and(|hosts| hosts.contains(URL));
-        let in_its_place = hosts && text.matches(SECRET).count() == 1;
-        assert!(!in_its_place || !shown.contains(SECRET), "a secret in {shown}");
-    });
+    Fuzz::new("environment").seeds([text(&guide_environment()).into_bytes()]).dictionary(&words).max_input_bytes(4096).run(
+        |bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            let pairs = text.lines().filter_map(|line| line.split_once('='));
+            let environment: Environment = pairs
+                // Drop `OLLIN_CONFIG`, because it would make the test read an arbitrary file.
+                .filter(|(name, _)| *name != "OLLIN_CONFIG")
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect();
+            let shown = match NodeConfig::load(&request(), &environment) {
+                Ok(config) => config.print().to_owned(),
+                Err(error) => {
+                    assert!(!error.faults.is_empty());
+                    error.faults.iter().map(ToString::to_string).collect()
+                }
+            };
+            // The secret must be hidden only if it appears solely inside a URL in `ETHEREUM_HOSTS`. In another setting, such as a
+            // port, it is shown like any other text.
+            let hosts = environment.get("ETHEREUM_HOSTS").is_some_and(|hosts| hosts.contains(URL));
+            let in_its_place = hosts && text.matches(SECRET).count() == 1;
+            assert!(!in_its_place || !shown.contains(SECRET), "a secret in {shown}");
+        },
+    );
 }

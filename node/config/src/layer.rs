@@ -4,52 +4,52 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::fault::Fault;
-use crate::origin::Origin;
+use crate::fault::ConfigFault;
+use crate::origin::SettingOrigin;
 use crate::request::Environment;
-use crate::setting::{Setting, SettingFlags, Table};
+use crate::setting::{SettingFlags, SettingSpec, SettingsTable};
 
 /// The maximum size of a configuration file. A larger file is assumed to be the wrong file.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 /// The unparsed value of a setting, with its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Sourced {
+pub(crate) struct SourcedValue {
     pub(crate) text: String,
-    pub(crate) origin: Origin,
+    pub(crate) origin: SettingOrigin,
 }
 
 /// The effective value of each setting that has a value, after merging all sources by precedence.
 #[derive(Debug)]
-pub(crate) struct Layers {
-    pub(crate) table: Table,
+pub(crate) struct MergedSettings {
+    pub(crate) table: SettingsTable,
     values: Values,
 }
 
 /// A map from a setting's key to its value.
-type Values = BTreeMap<&'static str, Sourced>;
+type Values = BTreeMap<&'static str, SourcedValue>;
 
-impl Layers {
+impl MergedSettings {
     /// Merges the sources in order of precedence: flags, environment, file, defaults. An empty environment variable counts as
     /// unset, because `NAME=${NAME}` in a Compose file yields an empty value for a missing variable.
-    pub(crate) fn gather(
-        table: Table,
+    pub(crate) fn merge(
+        table: SettingsTable,
         (flags, file): (&SettingFlags, Option<&Path>),
         environment: &Environment,
-        faults: &mut Vec<Fault>,
+        faults: &mut Vec<ConfigFault>,
     ) -> Self {
         let named = environment.get("OLLIN_CONFIG").filter(|path| !path.is_empty()).map(Path::new);
         let from_file = file.or(named).map(|path| read_file(table, path, faults)).unwrap_or_default();
-        let strongest = |setting: &'static Setting| {
+        let strongest = |setting: &'static SettingSpec| {
             let flag = setting.flag.and_then(|flag| {
                 let text = ollin_text::unquoted(flags.get(setting.key)?);
-                Some(Sourced { text, origin: Origin::Flag(flag) })
+                Some(SourcedValue { text, origin: SettingOrigin::Flag(flag) })
             });
             let environment = || {
                 let text = environment.get(setting.env).filter(|text| !text.trim().is_empty())?.trim().to_owned();
-                Some(Sourced { text, origin: Origin::Environment(setting.env) })
+                Some(SourcedValue { text, origin: SettingOrigin::Environment(setting.env) })
             };
-            let default = || Some(Sourced { text: setting.default?.to_owned(), origin: Origin::Default });
+            let default = || Some(SourcedValue { text: setting.default?.to_owned(), origin: SettingOrigin::Default });
             let value = flag.or_else(environment).or_else(|| from_file.get(setting.key).cloned()).or_else(default)?;
             Some((setting.key, value))
         };
@@ -57,12 +57,12 @@ impl Layers {
     }
 
     /// Returns the effective value of the setting with this key.
-    pub(crate) fn get(&self, key: &str) -> Option<&Sourced> {
+    pub(crate) fn get(&self, key: &str) -> Option<&SourcedValue> {
         self.values.get(key)
     }
 }
 
-fn read_file(settings: Table, path: &Path, faults: &mut Vec<Fault>) -> Values {
+fn read_file(settings: SettingsTable, path: &Path, faults: &mut Vec<ConfigFault>) -> Values {
     let mut values = BTreeMap::new();
     match load(path) {
         Ok(table) => flatten((settings, path), "", &table, &mut values, faults),
@@ -71,44 +71,50 @@ fn read_file(settings: Table, path: &Path, faults: &mut Vec<Fault>) -> Values {
     values
 }
 
-fn load(path: &Path) -> Result<toml::Table, Fault> {
+fn load(path: &Path) -> Result<toml::Table, ConfigFault> {
     let failed =
-        |error: std::io::Error| Fault::plain(format!("the configuration file {} cannot be read: {error}", path.display()));
+        |error: std::io::Error| ConfigFault::plain(format!("the configuration file {} cannot be read: {error}", path.display()));
     let length = fs::metadata(path).map_err(failed)?.len();
-    if length > FILE_BYTES_MAX {
-        return Err(Fault::plain(format!(
-            "the configuration file {} has {length} bytes, expected at most {FILE_BYTES_MAX}",
+    if length > MAX_FILE_BYTES {
+        return Err(ConfigFault::plain(format!(
+            "the configuration file {} has {length} bytes, expected at most {MAX_FILE_BYTES}",
             path.display()
         )));
     }
     parse(path, &ollin_text::read(path).map_err(failed)?)
 }
 
-fn parse(path: &Path, text: &str) -> Result<toml::Table, Fault> {
+fn parse(path: &Path, text: &str) -> Result<toml::Table, ConfigFault> {
     toml::from_str(text).map_err(|error| {
         // Report only the line number and the short message. The parser's full error quotes the line, which may contain a secret.
         let line = error.span().map_or(0, |span| 1 + text[..span.start.min(text.len())].matches('\n').count());
-        Fault::plain(format!("the configuration file {} is not TOML at line {line}: {}", path.display(), error.message()))
+        ConfigFault::plain(format!("the configuration file {} is not TOML at line {line}: {}", path.display(), error.message()))
     })
 }
 
 /// Flattens nested TOML tables into dotted keys and adds them to `values`. An unknown key is reported in `faults`.
-fn flatten((settings, path): (Table, &Path), prefix: &str, table: &toml::Table, values: &mut Values, faults: &mut Vec<Fault>) {
+fn flatten(
+    (settings, path): (SettingsTable, &Path),
+    prefix: &str,
+    table: &toml::Table,
+    values: &mut Values,
+    faults: &mut Vec<ConfigFault>,
+) {
     for (name, value) in table {
         let key = if prefix.is_empty() { name.clone() } else { format!("{prefix}.{name}") };
         if let (toml::Value::Table(inner), true) = (value, is_section(settings, &key)) {
             flatten((settings, path), &key, inner, values, faults);
             continue;
         }
-        let Some(setting) = Setting::of(settings, &key) else {
-            faults.push(Fault::plain(format!("{}: {key} is not a setting{}", path.display(), suggestion(settings, &key))));
+        let Some(setting) = SettingSpec::find(settings, &key) else {
+            faults.push(ConfigFault::plain(format!("{}: {key} is not a setting{}", path.display(), suggestion(settings, &key))));
             continue;
         };
         match as_text(value) {
             Some(text) => {
-                values.insert(setting.key, Sourced { text, origin: Origin::File(path.display().to_string()) });
+                values.insert(setting.key, SourcedValue { text, origin: SettingOrigin::File(path.display().to_string()) });
             }
-            None => faults.push(Fault::plain(format!(
+            None => faults.push(ConfigFault::plain(format!(
                 "{}: {key} is a {}, expected a string, a whole number, a boolean or an array of strings",
                 path.display(),
                 value.type_str()
@@ -117,7 +123,7 @@ fn flatten((settings, path): (Table, &Path), prefix: &str, table: &toml::Table, 
     }
 }
 
-fn is_section(settings: Table, key: &str) -> bool {
+fn is_section(settings: SettingsTable, key: &str) -> bool {
     settings.iter().any(|setting| setting.key.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')))
 }
 
@@ -136,7 +142,7 @@ fn as_text(value: &toml::Value) -> Option<String> {
 
 /// Returns a hint that names the setting that an unknown key probably meant. It matches a key in the wrong section, or the name
 /// of an environment variable used as a key.
-fn suggestion(settings: Table, key: &str) -> String {
+fn suggestion(settings: SettingsTable, key: &str) -> String {
     let last = key.rsplit('.').next().unwrap_or(key);
     let near = settings.iter().find(|setting| setting.key.rsplit('.').next() == Some(last) || setting.env == last);
     near.map(|setting| format!(": write {}", setting.key)).unwrap_or_default()
@@ -147,7 +153,7 @@ pub(crate) mod fuzz {
     use super::*;
 
     /// Parses `text` as a configuration file, and returns the values that it sets and its errors.
-    pub(crate) fn read_text(text: &str) -> (BTreeMap<&'static str, Sourced>, Vec<Fault>) {
+    pub(crate) fn read_text(text: &str) -> (BTreeMap<&'static str, SourcedValue>, Vec<ConfigFault>) {
         let (path, mut values, mut faults) = (Path::new("ollin.toml"), BTreeMap::new(), Vec::new());
         match parse(path, text) {
             Ok(table) => flatten((crate::setting::SETTINGS, path), "", &table, &mut values, &mut faults),

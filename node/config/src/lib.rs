@@ -7,9 +7,9 @@
 //! For `ollin start`, [`NodeConfig::load`] takes these steps:
 //!
 //! 1. It receives the parsed command line as a [`StartRequest`], and the environment variables as an [`Environment`].
-//! 2. `Layers` picks the value with the highest precedence for each entry of the `SETTINGS` table, and remembers its origin.
+//! 2. `MergedSettings` picks the value with the highest precedence for each entry of the `SETTINGS` table, and remembers its origin.
 //! 3. The `unused` module reports variables that are set but would have no effect.
-//! 4. Each section, such as [`L1Config`] or [`ClusterConfig`], parses its values through a `Reader` and checks the rules between
+//! 4. Each section, such as [`L1Config`] or [`ClusterConfig`], parses its values through a `SettingsReader` and checks the rules between
 //!    them.
 //! 5. The result is a [`NodeConfig`], or a [`ConfigError`] that lists every invalid setting.
 //!
@@ -30,23 +30,23 @@ mod redaction;
 mod request;
 mod section;
 mod setting;
-mod slip;
 mod unused;
+mod value_check;
 
 use std::path::PathBuf;
 
 pub use companion::{CompanionRequest, CompanionSettings};
-use fault::Expected;
-pub use fault::{ConfigError, Fault};
+use fault::ExpectedValue;
+pub use fault::{ConfigError, ConfigFault};
 pub use network::is_public_chain;
 pub use p2p::P2pConfig;
 pub use request::{Environment, Modules, StartRequest};
 pub use section::{ClusterConfig, L1Config, LogConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub use setting::SettingFlags;
-pub use slip::environment;
+pub use value_check::environment;
 
-use layer::Layers;
-use reader::Reader;
+use layer::MergedSettings;
+use reader::SettingsReader;
 
 /// The complete, validated configuration of a replica.
 #[derive(Debug)]
@@ -90,7 +90,7 @@ pub struct NodeConfig {
     /// The planted fault to activate, which breaks a safety rule on purpose. It can be set only in a test build.
     pub planted: Option<ollin_planted::Fault>,
     /// The rules versions that this replica supports. Only a test build can support more versions than the release does.
-    pub rules: ollin_consensus::Supported,
+    pub rules: ollin_consensus::SupportedRules,
     /// Warnings about these settings, which are logged once at startup.
     pub notes: Vec<String>,
     printed: String,
@@ -105,13 +105,14 @@ impl NodeConfig {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
-        let layers = Layers::gather(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults);
+        let layers =
+            MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults);
         let mut notes = unused::check(environment, &mut faults);
-        let mut reader = Reader::new(&layers, &mut faults);
+        let mut reader = SettingsReader::new(&layers, &mut faults);
 
         let modules = request.modules;
         let data_directory = reader.required("data_directory", parse::path);
-        if let Some(slip) = data_directory.as_ref().and_then(|path| slip::of_path(path.to_str()?)) {
+        if let Some(slip) = data_directory.as_ref().and_then(|path| value_check::path_mistake(path.to_str()?)) {
             notes.push(format!("DATA_DIRECTORY is used as it is written, since a folder of that very name exists, but {slip}: is it on your volume?"));
         }
         let log = LogConfig::read(&mut reader, &mut notes);
@@ -132,7 +133,7 @@ impl NodeConfig {
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let keystore_path = if is_witness {
             if reader.is_set("keystore.path") {
-                reader.refuse("keystore.path", Expected::rule("no value on a witness (OLLIN_WITNESS), which holds no keys"));
+                reader.refuse("keystore.path", ExpectedValue::rule("no value on a witness (OLLIN_WITNESS), which holds no keys"));
             }
             Some(None)
         } else if modules.sequencer {

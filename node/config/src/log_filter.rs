@@ -2,7 +2,7 @@
 //!
 //! Source: npm @aztec/foundation 4.1.2, `src/log/log-filters.ts`.
 
-use crate::fault::Expected;
+use crate::fault::ExpectedValue;
 
 /// The libraries that are too noisy at `debug` and `trace`. They stay at `info` unless `LOG_LEVEL` names them.
 const LIBRARIES: [&str; 11] =
@@ -30,7 +30,7 @@ const MODULES: [(&str, &[&str]); 16] = [
 
 /// The result of parsing `LOG_LEVEL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LogFilter {
+pub(crate) struct LogLevelDirectives {
     /// Directives for `EnvFilter`.
     pub(crate) directives: String,
     /// The module names in `LOG_LEVEL` that have no equivalent in Ollin.
@@ -38,9 +38,9 @@ pub(crate) struct LogFilter {
 }
 
 /// Parses a value of the form `level;level:module,module;...`. A later filter overrides an earlier filter for the same module.
-pub(crate) fn parse(text: &str) -> Result<LogFilter, Expected> {
+pub(crate) fn parse(text: &str) -> Result<LogLevelDirectives, ExpectedValue> {
     let rule = || {
-        Expected::rule("a level, then filters, such as info;debug:sequencer,archiver")
+        ExpectedValue::rule("a level, then filters, such as info;debug:sequencer,archiver")
             .remedy("levels are silent, fatal, error, warn, info, verbose, debug, trace")
     };
     let mut parts = text.split(';').map(str::trim);
@@ -61,7 +61,7 @@ pub(crate) fn parse(text: &str) -> Result<LogFilter, Expected> {
             directives.extend(targets.iter().map(|target| format!("{target}={word}")));
         }
     }
-    Ok(LogFilter { directives: directives.join(","), unknown_modules })
+    Ok(LogLevelDirectives { directives: directives.join(","), unknown_modules })
 }
 
 /// Maps one of the official node's eight log levels to one of the six levels of `tracing`.

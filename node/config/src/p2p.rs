@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use ollin_p2p::{DiscoveryConfig, MeshConfig, NetworkConfig, NodeRecord, PeerKey};
 
-use crate::fault::Expected;
+use crate::fault::ExpectedValue;
 use crate::parse;
-use crate::reader::Reader;
+use crate::reader::SettingsReader;
 
 /// The name of the peer key's file in the data directory.
 const KEY_FILE: &str = "p2p-private-key";
@@ -31,7 +31,7 @@ impl P2pConfig {
     /// Reads the p2p settings. Returns `None` if p2p is off or a required value is invalid. P2p is also off unless `builds` is
     /// true, which means that the replica runs the sequencer and is not a witness.
     pub(crate) fn read(
-        reader: &mut Reader<'_>,
+        reader: &mut SettingsReader<'_>,
         notes: &mut Vec<String>,
         (data_directory, ip): (Option<&Path>, Option<IpAddr>),
         builds: bool,
@@ -57,7 +57,7 @@ impl P2pConfig {
         let key_path = reader.optional("p2p.private_key_path", parse::path).or_else(|| Some(data_directory?.join(KEY_FILE)));
         if learns_ip == Some(true) && ip.is_none() && discovery.is_none() {
             let remedy = "the address is learned through discovery: unset P2P_DISCOVERY_DISABLED, or set P2P_IP";
-            reader.refuse("p2p.query_for_ip", Expected::rule("false").remedy(remedy));
+            reader.refuse("p2p.query_for_ip", ExpectedValue::rule("false").remedy(remedy));
         }
         let network = NetworkConfig {
             listen: SocketAddrV4::new(listen_ip?, port?),
@@ -76,7 +76,7 @@ impl P2pConfig {
 }
 
 /// Returns a warning that names the p2p settings that are set but have no effect, for a replica that runs without p2p.
-fn unused_note(reader: &Reader<'_>, is_enabled: bool) -> Option<String> {
+fn unused_note(reader: &SettingsReader<'_>, is_enabled: bool) -> Option<String> {
     if is_enabled {
         return Some("P2P_ENABLED is set and ignored: only a replica with --sequencer that is not a witness uses p2p".to_owned());
     }
@@ -87,14 +87,14 @@ fn unused_note(reader: &Reader<'_>, is_enabled: bool) -> Option<String> {
         .then(|| format!("{}: not in use, because p2p is off. Set P2P_ENABLED=true to turn it on", given.join(", ")))
 }
 
-fn refuse_validators_only(reader: &mut Reader<'_>) {
+fn refuse_validators_only(reader: &mut SettingsReader<'_>) {
     if reader.optional("p2p.allow_only_validators", parse::switch) == Some(true) {
         let remedy = "Ollin does not ask its peers to authenticate: unset it, and limit the peers with a firewall";
-        reader.refuse("p2p.allow_only_validators", Expected::rule("false").remedy(remedy));
+        reader.refuse("p2p.allow_only_validators", ExpectedValue::rule("false").remedy(remedy));
     }
 }
 
-fn discovery(reader: &mut Reader<'_>, external_ip: Option<Ipv4Addr>) -> Option<DiscoveryConfig> {
+fn discovery(reader: &mut SettingsReader<'_>, external_ip: Option<Ipv4Addr>) -> Option<DiscoveryConfig> {
     let is_disabled = reader.required("p2p.discovery_disabled", parse::switch);
     let bootnodes = reader.optional("p2p.bootstrap_nodes", bootnodes).unwrap_or_default();
     let dials_bootnodes = reader.required("p2p.bootstrap_nodes_as_full_peers", parse::switch);
@@ -113,20 +113,20 @@ fn discovery(reader: &mut Reader<'_>, external_ip: Option<Ipv4Addr>) -> Option<D
     (!is_disabled?).then_some(config)
 }
 
-fn mesh(reader: &mut Reader<'_>) -> Option<MeshConfig> {
+fn mesh(reader: &mut SettingsReader<'_>) -> Option<MeshConfig> {
     let [target, low, high, lazy] = ["p2p.gossipsub_d", "p2p.gossipsub_dlo", "p2p.gossipsub_dhi", "p2p.gossipsub_dlazy"]
         .map(|key| reader.required(key, small_number(1, MAX_PEERS)));
     let heartbeat = reader.required("p2p.gossipsub_interval_ms", parse::milliseconds(100, 10_000));
     let mesh = MeshConfig { target: target?, low: low?, high: high?, lazy: lazy?, heartbeat: heartbeat? };
     if !(mesh.low..=mesh.high).contains(&mesh.target) {
         let rule = format!("a number from P2P_GOSSIPSUB_DLO ({}) to P2P_GOSSIPSUB_DHI ({})", mesh.low, mesh.high);
-        reader.refuse("p2p.gossipsub_d", Expected::rule(rule));
+        reader.refuse("p2p.gossipsub_d", ExpectedValue::rule(rule));
     }
     Some(mesh)
 }
 
 /// Returns warnings about p2p settings that are valid but probably not what the operator intended.
-fn advice(network: &NetworkConfig, reader: &Reader<'_>) -> Vec<String> {
+fn advice(network: &NetworkConfig, reader: &SettingsReader<'_>) -> Vec<String> {
     let has_bootnodes = network.discovery.as_ref().is_some_and(|discovery| !discovery.bootnodes.is_empty());
     let has_unused_bootnodes = network.discovery.is_none() && reader.is_set("p2p.bootstrap_nodes");
     let knows_nobody = !has_bootnodes && network.listed.is_empty() && network.preferred.is_empty();
@@ -146,23 +146,23 @@ fn advice(network: &NetworkConfig, reader: &Reader<'_>) -> Vec<String> {
     notes.into_iter().flatten().collect()
 }
 
-fn ipv4(address: IpAddr) -> Result<Ipv4Addr, Expected> {
+fn ipv4(address: IpAddr) -> Result<Ipv4Addr, ExpectedValue> {
     let IpAddr::V4(address) = address else {
-        return Err(Expected::rule("an IPv4 address").remedy("official nodes dial nothing else"));
+        return Err(ExpectedValue::rule("an IPv4 address").remedy("official nodes dial nothing else"));
     };
     Ok(address)
 }
 
-fn small_number(min: u64, max: u64) -> impl Fn(&str) -> Result<usize, Expected> {
+fn small_number(min: u64, max: u64) -> impl Fn(&str) -> Result<usize, ExpectedValue> {
     move |text| parse::number(min, max)(text).map(|number| usize::try_from(number).unwrap_or(usize::MAX))
 }
 
-fn key_rule() -> Expected {
-    Expected::rule("08021220 followed by 64 hexadecimal digits").remedy("unset it, and the replica makes a key of its own")
+fn key_rule() -> ExpectedValue {
+    ExpectedValue::rule("08021220 followed by 64 hexadecimal digits").remedy("unset it, and the replica makes a key of its own")
 }
 
-fn records(text: &str) -> Result<Vec<NodeRecord>, Expected> {
-    let rule = || Expected::rule(format!("up to {MAX_PEERS} node records (enr:...), separated by commas"));
+fn records(text: &str) -> Result<Vec<NodeRecord>, ExpectedValue> {
+    let rule = || ExpectedValue::rule(format!("up to {MAX_PEERS} node records (enr:...), separated by commas"));
     let read = |(place, entry): (u64, &str)| match entry.parse() {
         Ok(_) if place > MAX_PEERS => Err(rule()),
         Ok(record) => Ok(record),
@@ -171,11 +171,12 @@ fn records(text: &str) -> Result<Vec<NodeRecord>, Expected> {
     (1..).zip(text.split(',').map(str::trim).filter(|entry| !entry.is_empty())).map(read).collect()
 }
 
-fn bootnodes(text: &str) -> Result<Vec<NodeRecord>, Expected> {
+fn bootnodes(text: &str) -> Result<Vec<NodeRecord>, ExpectedValue> {
     let bootnodes = records(text)?;
     match bootnodes.iter().position(|bootnode| bootnode.udp_address().is_none()) {
         Some(index) => {
-            Err(Expected::rule("records with an IPv4 address and a UDP port").remedy(format!("entry {} names none", index + 1)))
+            Err(ExpectedValue::rule("records with an IPv4 address and a UDP port")
+                .remedy(format!("entry {} names none", index + 1)))
         }
         None => Ok(bootnodes),
     }

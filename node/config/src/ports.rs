@@ -3,9 +3,9 @@
 
 use ollin_drop_in::PortsConfig;
 
-use crate::fault::Expected;
+use crate::fault::ExpectedValue;
 use crate::parse;
-use crate::reader::Reader;
+use crate::reader::SettingsReader;
 use crate::section::{ClusterConfig, RpcConfig};
 
 const DATABASE: &str = "ports.database_port";
@@ -13,7 +13,11 @@ const SIGNER: &str = "ports.signer_port";
 const FILES: [&str; 3] = ["ports.secret_file", "ports.certificate", "ports.key"];
 
 /// Reads the settings of the database port and the signer port. Returns `None` if both ports are off.
-pub(crate) fn read(reader: &mut Reader<'_>, rpc: Option<&RpcConfig>, cluster: Option<&ClusterConfig>) -> Option<PortsConfig> {
+pub(crate) fn read(
+    reader: &mut SettingsReader<'_>,
+    rpc: Option<&RpcConfig>,
+    cluster: Option<&ClusterConfig>,
+) -> Option<PortsConfig> {
     let listen = reader.required("ports.listen_address", parse::ip);
     let [database_port, signer_port] = [DATABASE, SIGNER].map(|key| reader.optional(key, parse::port));
     let [secret_file, certificate, key] = FILES.map(|key| reader.optional(key, parse::path));
@@ -22,13 +26,13 @@ pub(crate) fn read(reader: &mut Reader<'_>, rpc: Option<&RpcConfig>, cluster: Op
     for (setting, port) in [(DATABASE, database_port), (SIGNER, signer_port)] {
         let Some(port) = port else { continue };
         if cluster.is_some_and(|cluster| cluster.witness) {
-            reader.refuse(setting, Expected::rule("no value on a witness (OLLIN_WITNESS), which serves no official node"));
+            reader.refuse(setting, ExpectedValue::rule("no value on a witness (OLLIN_WITNESS), which serves no official node"));
         } else if let Some((other, _)) = taken.iter().find(|(_, taken)| *taken == port) {
-            reader.refuse(setting, Expected::rule(format!("another port than {other}")));
+            reader.refuse(setting, ExpectedValue::rule(format!("another port than {other}")));
         } else if setting == SIGNER && !reader.is_set("keystore.path") {
             reader.refuse(
                 setting,
-                Expected::rule("no value without keys").remedy("set KEY_STORE_DIRECTORY, or leave the keys on the nodes"),
+                ExpectedValue::rule("no value without keys").remedy("set KEY_STORE_DIRECTORY, or leave the keys on the nodes"),
             );
         }
         taken.push((setting, port));

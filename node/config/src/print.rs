@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 
-use crate::layer::{Layers, Sourced};
+use crate::layer::{MergedSettings, SourcedValue};
 use crate::redaction;
-use crate::setting::{Form, Setting};
+use crate::setting::{SettingSpec, ValueKind};
 
 /// Renders one line per setting, grouped by section, with the value's origin in a trailing comment.
-pub(crate) fn render(layers: &Layers) -> String {
+pub(crate) fn render(layers: &MergedSettings) -> String {
     let mut text = String::from("# Settings in force. Hidden parts are marked <hidden>; the file cannot be used with them.\n");
     let mut section = "";
     for setting in layers.table {
@@ -24,17 +24,17 @@ pub(crate) fn render(layers: &Layers) -> String {
     text
 }
 
-fn literal(setting: &Setting, value: &Sourced) -> String {
+fn literal(setting: &SettingSpec, value: &SourcedValue) -> String {
     let shown = redaction::show(setting.secrecy, &value.text);
     match setting.form {
-        Form::Number if value.text.parse::<u64>().is_ok() => shown,
-        Form::Switch if matches!(value.text.as_str(), "1" | "true" | "TRUE") => "true".into(),
-        Form::Switch => "false".into(),
-        Form::List => {
+        ValueKind::Number if value.text.parse::<u64>().is_ok() => shown,
+        ValueKind::Switch if matches!(value.text.as_str(), "1" | "true" | "TRUE") => "true".into(),
+        ValueKind::Switch => "false".into(),
+        ValueKind::List => {
             let items: Vec<_> = shown.split(',').map(|item| toml::Value::from(item).to_string()).collect();
             format!("[{}]", items.join(", "))
         }
-        Form::Text | Form::Number => toml::Value::from(shown).to_string(),
+        ValueKind::Text | ValueKind::Number => toml::Value::from(shown).to_string(),
     }
 }
 

@@ -1,40 +1,40 @@
 //! Parses the merged settings into typed values and collects all errors.
 
-use crate::fault::{Expected, Fault};
-use crate::layer::Layers;
-use crate::setting::{Secrecy, Setting};
-use crate::{redaction, slip};
+use crate::fault::{ConfigFault, ExpectedValue};
+use crate::layer::MergedSettings;
+use crate::setting::{Secrecy, SettingSpec};
+use crate::{redaction, value_check};
 
 /// A reader that parses settings one at a time. It records each error and continues, so that all errors are reported together.
-pub(crate) struct Reader<'a> {
-    layers: &'a Layers,
-    faults: &'a mut Vec<Fault>,
+pub(crate) struct SettingsReader<'a> {
+    layers: &'a MergedSettings,
+    faults: &'a mut Vec<ConfigFault>,
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(layers: &'a Layers, faults: &'a mut Vec<Fault>) -> Self {
+impl<'a> SettingsReader<'a> {
+    pub(crate) fn new(layers: &'a MergedSettings, faults: &'a mut Vec<ConfigFault>) -> Self {
         Self { layers, faults }
     }
 
     /// Parses a setting that must be set or have a default. Records an error and returns `None` if the value is missing or
     /// invalid.
-    pub(crate) fn required<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
+    pub(crate) fn required<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, ExpectedValue>) -> Option<T> {
         if self.layers.get(key).is_none() {
-            let names = Setting::of(self.layers.table, key).map(|setting| match setting.flag {
+            let names = SettingSpec::find(self.layers.table, key).map(|setting| match setting.flag {
                 Some(flag) => format!("{}, --{flag} or {key} in the file", setting.env),
                 None => format!("{} or {key} in the file", setting.env),
             });
             let names = names.unwrap_or_else(|| key.to_owned());
-            self.faults.push(Fault::plain(format!("{key} is not set, expected a value: set {names}")));
+            self.faults.push(ConfigFault::plain(format!("{key} is not set, expected a value: set {names}")));
             return None;
         }
         self.optional(key, parse)
     }
 
     /// Parses a setting that may be absent. An invalid value is recorded as an error and returned as `None`.
-    pub(crate) fn optional<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, Expected>) -> Option<T> {
+    pub(crate) fn optional<T>(&mut self, key: &str, parse: impl Fn(&str) -> Result<T, ExpectedValue>) -> Option<T> {
         let value = self.layers.get(key)?;
-        match slip::check(&value.text).and_then(|()| parse(&value.text)) {
+        match value_check::check(&value.text).and_then(|()| parse(&value.text)) {
             Ok(parsed) => Some(parsed),
             Err(expected) => {
                 self.refuse(key, expected);
@@ -49,15 +49,15 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks whether the operator has set a value that differs from the setting's default.
-    pub(crate) fn is_changed(&self, setting: &Setting) -> bool {
+    pub(crate) fn is_changed(&self, setting: &SettingSpec) -> bool {
         self.layers.get(setting.key).is_some_and(|value| Some(value.text.as_str()) != setting.default)
     }
 
     /// Records an error for a setting, showing its origin and its redacted value. Callers use this for a value that parses but
     /// conflicts with another setting.
-    pub(crate) fn refuse(&mut self, key: &str, expected: Expected) {
+    pub(crate) fn refuse(&mut self, key: &str, expected: ExpectedValue) {
         let Some(value) = self.layers.get(key) else {
-            self.faults.push(Fault::plain(format!("{key} is not set, expected {expected}")));
+            self.faults.push(ConfigFault::plain(format!("{key} is not set, expected {expected}")));
             return;
         };
         let is_placeholder = value.text.starts_with('[') && value.text.ends_with(']');
@@ -65,8 +65,8 @@ impl<'a> Reader<'a> {
             true => expected.remedy("this is the guide's placeholder, put your own value in its place"),
             false => expected,
         };
-        let secrecy = Setting::of(self.layers.table, key).map_or(Secrecy::Hidden, |setting| setting.secrecy);
+        let secrecy = SettingSpec::find(self.layers.table, key).map_or(Secrecy::Hidden, |setting| setting.secrecy);
         let shown = redaction::show_refused(secrecy, &value.text);
-        self.faults.push(Fault::of_value(key, &value.origin, &shown, &expected));
+        self.faults.push(ConfigFault::invalid_value(key, &value.origin, &shown, &expected));
     }
 }

@@ -5,13 +5,13 @@ use reqwest::Url;
 use crate::setting::Secrecy;
 
 /// The maximum number of characters shown of a value. Longer values are truncated.
-const SHOWN_CHARACTERS_MAX: usize = 80;
-const PORT_SECRET_CHARACTERS_MIN: usize = 32;
+const MAX_SHOWN_CHARS: usize = 80;
+const MIN_PORT_SECRET_CHARS: usize = 32;
 
 /// Returns a setting's value for display, with any secret parts hidden.
 pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
-        Secrecy::Open | Secrecy::NoPortSecret => cut(text),
+        Secrecy::Open | Secrecy::NoPortSecret => truncate(text),
         Secrecy::Urls => text.split(',').map(|part| url(part.trim())).collect::<Vec<_>>().join(","),
         Secrecy::Hidden => length(text),
     }
@@ -21,8 +21,8 @@ pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
 /// setting.
 pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
-        Secrecy::Open => cut(&ollin_text::secret::hide(text)),
-        Secrecy::NoPortSecret => cut(&without_port_secrets(&ollin_text::secret::hide(text))),
+        Secrecy::Open => truncate(&ollin_text::secret::hide(text)),
+        Secrecy::NoPortSecret => truncate(&without_port_secrets(&ollin_text::secret::hide(text))),
         Secrecy::Urls | Secrecy::Hidden => show(secrecy, text),
     }
 }
@@ -30,16 +30,14 @@ pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
 /// Hides every word that has the form of a secret in `OLLIN_PORTS_SECRET_FILE`.
 fn without_port_secrets(text: &str) -> String {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '-'));
-    words
-        .filter(|word| word.len() >= PORT_SECRET_CHARACTERS_MIN)
-        .fold(text.to_owned(), |text, word| text.replace(word, "<hidden>"))
+    words.filter(|word| word.len() >= MIN_PORT_SECRET_CHARS).fold(text.to_owned(), |text, word| text.replace(word, "<hidden>"))
 }
 
 /// Returns the scheme, host and port of a URL for display. Any other part is replaced with `<hidden>`.
 pub(crate) fn url(text: &str) -> String {
     // A `[placeholder]` copied from Aztec's operator guide is not secret, and showing it helps the operator find the mistake.
     if (text.starts_with('[') || text.ends_with(']')) && !text.contains("//") && !text.contains('@') {
-        return cut(text);
+        return truncate(text);
     }
     let Ok(parsed) = Url::parse(text) else { return length(text) };
     let Some(host) = parsed.host_str() else { return length(text) };
@@ -54,8 +52,8 @@ fn length(text: &str) -> String {
     format!("<{} characters>", text.chars().count())
 }
 
-fn cut(text: &str) -> String {
-    match text.char_indices().nth(SHOWN_CHARACTERS_MAX) {
+fn truncate(text: &str) -> String {
+    match text.char_indices().nth(MAX_SHOWN_CHARS) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None if text.is_empty() => "empty".into(),
         None => text.to_owned(),

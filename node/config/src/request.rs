@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::fault::Fault;
+use crate::fault::ConfigFault;
 use crate::setting::SettingFlags;
 
 /// The environment variables. They are passed in as a value, so that loading the configuration does not depend on the process's
@@ -36,13 +36,13 @@ impl Modules {
     /// Returns an error if `--node` is missing, without which no replica can start. The messages follow the official node's.
     ///
     /// Source: npm @aztec/aztec 4.1.2, `src/cli/aztec_start_action.ts`.
-    pub(crate) fn check(self) -> Option<Fault> {
+    pub(crate) fn check(self) -> Option<ConfigFault> {
         let message = match self {
             Self { node: true, .. } => return None,
             Self { node: false, sequencer: true, .. } => "Cannot run a standalone sequencer without a node: add --node",
             Self { archiver: true, .. } => "--archiver is given alone, expected --node --archiver --sequencer",
             Self { .. } => "No module specified to start: add --node --archiver --sequencer",
         };
-        Some(Fault::plain(message))
+        Some(ConfigFault::plain(message))
     }
 }

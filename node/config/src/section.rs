@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use anyhow::Context;
-use ollin_consensus::Timers;
+use ollin_consensus::RaftTimers;
 use ollin_l1::BeaconEndpoint;
 use ollin_lead::TimerProfile;
 use ollin_mempool::{MAX_PENDING, PoolConfig, ValidatorLimits};
@@ -19,8 +19,8 @@ use ollin_rpc::{AdminKeySource, KeyHash, Limits};
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::fault::Expected;
-use crate::reader::Reader;
+use crate::fault::ExpectedValue;
+use crate::reader::SettingsReader;
 use crate::request::Modules;
 use crate::{log_filter, network, parse};
 
@@ -33,7 +33,7 @@ const DAY_S: u64 = 86_400;
 
 /// The minimum default time before a pending L1 transaction counts as stalled. On an L1 with one-second blocks, one or two blocks
 /// may be produced while the transaction is still propagating.
-const SHORTEST_STALL: Duration = Duration::from_secs(3);
+const MIN_DEFAULT_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
-    pub(crate) fn read(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>, notes: &mut Vec<String>) -> Option<Self> {
         let filter = reader.required("log.level", log_filter::parse);
         let json = reader.required("log.json", parse::switch);
         let filter = filter?;
@@ -69,17 +69,17 @@ pub struct RpcConfig {
 }
 
 impl RpcConfig {
-    pub(crate) fn read(reader: &mut Reader<'_>, data_directory: Option<&Path>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>, data_directory: Option<&Path>) -> Option<Self> {
         let ip = reader.required("rpc.listen_address", parse::ip);
         let port = reader.required("rpc.port", parse::port);
         let admin_port = reader.required("rpc.admin_port", parse::port);
         if port.is_some() && port == admin_port {
-            reader.refuse("rpc.admin_port", Expected::rule("another port than rpc.port"));
+            reader.refuse("rpc.admin_port", ExpectedValue::rule("another port than rpc.port"));
         }
         let batch_size = reader.required("rpc.max_batch_size", parse::number(1, 10_000));
         let body_bytes = reader.required("rpc.max_body_size", parse::byte_size);
         let hash = reader.optional("rpc.admin_api_key_hash", |text| {
-            KeyHash::from_hex(text).ok_or_else(|| Expected::rule("64 lower-case hex digits, the SHA-256 of the key"))
+            KeyHash::from_hex(text).ok_or_else(|| ExpectedValue::rule("64 lower-case hex digits, the SHA-256 of the key"))
         });
         let disabled = reader.required("rpc.disable_admin_api_key", parse::switch);
         let reset = reader.required("rpc.reset_admin_api_key", parse::switch);
@@ -126,8 +126,8 @@ pub struct L1Config {
 
 impl L1Config {
     /// Converts these settings into the configuration type of the L1 client.
-    pub fn client(&self) -> ollin_l1::L1Config {
-        ollin_l1::L1Config {
+    pub fn client(&self) -> ollin_l1::L1ClientConfig {
+        ollin_l1::L1ClientConfig {
             rpc_urls: self.rpc_urls.clone(),
             trace_urls: self.trace_urls.clone(),
             consensus_urls: self.consensus_urls.clone(),
@@ -142,20 +142,20 @@ impl L1Config {
 
     /// Checks whether the operator has set any execution endpoint, blob source or registry address. These L1 settings have no
     /// default.
-    pub(crate) fn is_set(reader: &Reader<'_>) -> bool {
+    pub(crate) fn is_set(reader: &SettingsReader<'_>) -> bool {
         ["l1.rpc_urls", "l1.consensus_urls", "l1.blob_file_store_urls", "l1.registry_address"]
             .iter()
             .any(|key| reader.is_set(key))
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>, modules: Modules) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>, modules: Modules) -> Option<Self> {
         let rpc_urls = reader.required("l1.rpc_urls", parse::urls);
         let trace_urls = reader.optional("l1.trace_urls", parse::urls).unwrap_or_default();
         let consensus_urls = beacon_endpoints(reader);
         let blob_file_store_urls = reader.optional("l1.blob_file_store_urls", parse::urls);
         if modules.sequencer && !reader.is_set("l1.consensus_urls") && !reader.is_set("l1.blob_file_store_urls") {
             let remedy = "set L1_CONSENSUS_HOST_URLS or BLOB_FILE_STORE_URLS, checkpoints cannot be read without their blobs";
-            reader.refuse("l1.consensus_urls", Expected::rule("at least one source of blobs").remedy(remedy));
+            reader.refuse("l1.consensus_urls", ExpectedValue::rule("at least one source of blobs").remedy(remedy));
         }
         let request_timeout = reader.required("l1.request_timeout_ms", parse::milliseconds(100, 60_000));
         let chain_id = reader.required("l1.chain_id", parse::number(1, u64::MAX));
@@ -165,7 +165,7 @@ impl L1Config {
         let rollup_address = if modules.sequencer { None } else { reader.optional("l1.rollup_address", parse::address) };
         if rollup_address.is_some() && rollup_version.flatten().is_some() {
             let remedy = "ROLLUP_CONTRACT_ADDRESS names the rollup already, unset one of the two";
-            reader.refuse("l1.rollup_version", Expected::rule("canonical").remedy(remedy));
+            reader.refuse("l1.rollup_version", ExpectedValue::rule("canonical").remedy(remedy));
         }
         let slot_duration_s = reader.required("l1.slot_duration_s", parse::number(1, DAY_S));
         let test_accounts = reader.required("genesis.test_accounts", parse::switch);
@@ -191,10 +191,10 @@ impl L1Config {
 /// parameter `key`.
 ///
 /// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.
-fn beacon_endpoints(reader: &mut Reader<'_>) -> Vec<BeaconEndpoint> {
+fn beacon_endpoints(reader: &mut SettingsReader<'_>) -> Vec<BeaconEndpoint> {
     let urls = reader.optional("l1.consensus_urls", parse::urls).unwrap_or_default();
-    let mut keys = reader.optional("l1.consensus_api_keys", parse::places::<HeaderValue>).into_iter().flatten();
-    let mut names = reader.optional("l1.consensus_api_key_headers", parse::places::<HeaderName>).into_iter().flatten();
+    let mut keys = reader.optional("l1.consensus_api_keys", parse::per_endpoint_list::<HeaderValue>).into_iter().flatten();
+    let mut names = reader.optional("l1.consensus_api_key_headers", parse::per_endpoint_list::<HeaderName>).into_iter().flatten();
     let endpoint = |mut url: Url| {
         let mut headers = HeaderMap::new();
         match (keys.next().flatten(), names.next().flatten()) {
@@ -234,7 +234,7 @@ pub struct SequencerConfig {
 }
 
 impl SequencerConfig {
-    pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let build_checkpoint_if_empty = reader.required("sequencer.build_checkpoint_if_empty", parse::switch);
         let min_txs_per_block = reader.required("sequencer.min_txs_per_block", parse::number(0, u64::from(u32::MAX)));
         let [max_txs_per_block, max_txs_per_checkpoint] =
@@ -277,7 +277,7 @@ impl SequencerConfig {
 }
 
 /// Reads the transaction pool's settings.
-pub(crate) fn pool(reader: &mut Reader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
+pub(crate) fn pool(reader: &mut SettingsReader<'_>, notes: &mut Vec<String>) -> Option<PoolConfig> {
     let disabled = reader.required("pool.disabled", parse::switch);
     let asked = reader.required("pool.max_pending", parse::count);
     let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
@@ -304,7 +304,7 @@ pub struct PublishingConfig {
     pub caps: FeeCaps,
     /// The time, by L1's clock, that an attempt may stay unincluded before its fees are raised. It is rounded up to whole
     /// seconds.
-    pub stall: Duration,
+    pub stall_timeout: Duration,
     /// The maximum number of fee increases in one slot.
     pub max_raises: usize,
 }
@@ -313,16 +313,18 @@ impl PublishingConfig {
     /// Reads the publishing settings. The stall time defaults to one L1 slot, but at least three seconds.
     ///
     /// Source of the defaults: npm @aztec/ethereum 4.1.2, `src/l1_tx_utils/config.ts`.
-    pub(crate) fn read(reader: &mut Reader<'_>, l1: Option<&L1Config>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let max_fee = reader.required("publisher.gas_price_max_gwei", parse::gwei);
         let max_blob_fee = reader.required("publisher.blob_fee_max_gwei", parse::gwei);
         let transaction = reader.required("publisher.transaction_fee_cap_ether", parse::ether);
         let stall = reader.optional("publisher.stall_ms", parse::milliseconds(1_000, 3_600_000));
         let max_raises = reader.required("publisher.max_raises", parse::number(0, 10));
-        let l1_slot = Duration::from_secs(l1.map_or(0, |l1| l1.slot_duration_s)).max(SHORTEST_STALL);
+        let l1_slot = Duration::from_secs(l1.map_or(0, |l1| l1.slot_duration_s)).max(MIN_DEFAULT_STALL_TIMEOUT);
         Some(Self {
             caps: FeeCaps { max_fee_wei: max_fee?, max_blob_fee_wei: max_blob_fee?, transaction_wei: transaction? },
-            stall: Duration::from_secs(stall.unwrap_or(l1_slot).as_millis().div_ceil(1_000).try_into().unwrap_or(u64::MAX)),
+            stall_timeout: Duration::from_secs(
+                stall.unwrap_or(l1_slot).as_millis().div_ceil(1_000).try_into().unwrap_or(u64::MAX),
+            ),
             max_raises: usize::try_from(max_raises?).unwrap_or(usize::MAX),
         })
     }
@@ -343,9 +345,9 @@ pub struct ClusterConfig {
     /// The timer profile that supplies the defaults for `timers`.
     pub profile: TimerProfile,
     /// The Raft timers, taken from the profile unless a setting overrides them.
-    pub timers: Timers,
+    pub timers: RaftTimers,
     /// The maximum time that a leadership hand-over waits for a point in the slot at which no step is half done.
-    pub hand_over_patience: Duration,
+    pub hand_over_timeout: Duration,
     /// The memory-backed directory for the anchor, which proves after a restart that the store was not rolled back. `None`
     /// selects the default under `/dev/shm`.
     pub anchor_directory: Option<PathBuf>,
@@ -354,7 +356,7 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut SettingsReader<'_>) -> Option<Self> {
         let replica = reader.required("cluster.replica_id", parse::number(1, u64::MAX));
         let witness = reader.required("cluster.witness", parse::switch);
         let directory = reader.required("cluster.directory", parse::path);
@@ -371,7 +373,7 @@ impl ClusterConfig {
             listen,
             profile: profile?,
             timers: timers?,
-            hand_over_patience: patience?,
+            hand_over_timeout: patience?,
             anchor_directory,
             snapshot_every: snapshot_every?,
         })
@@ -379,7 +381,7 @@ impl ClusterConfig {
 }
 
 /// Applies the operator's overrides to the profile's timers, and checks that the election timeout spans enough heartbeats.
-fn timers(reader: &mut Reader<'_>, mut timers: Timers) -> Timers {
+fn timers(reader: &mut SettingsReader<'_>, mut timers: RaftTimers) -> RaftTimers {
     if let Some(heartbeat) = reader.optional("cluster.heartbeat_interval_ms", parse::milliseconds(20, 1000)) {
         timers.heartbeat = heartbeat;
     }
@@ -389,7 +391,7 @@ fn timers(reader: &mut Reader<'_>, mut timers: Timers) -> Timers {
     let shortest = timers.heartbeat * HEARTBEATS_PER_ELECTION_MIN;
     if timers.election_timeout_min < shortest {
         let rule = format!("at least {} ({HEARTBEATS_PER_ELECTION_MIN} heartbeats)", shortest.as_millis());
-        reader.refuse("cluster.election_timeout_ms", Expected::rule(rule));
+        reader.refuse("cluster.election_timeout_ms", ExpectedValue::rule(rule));
     }
     timers
 }

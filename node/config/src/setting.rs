@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 /// The list of settings that one command accepts.
-pub(crate) type Table = &'static [Setting];
+pub(crate) type SettingsTable = &'static [SettingSpec];
 
 /// The definition of one setting.
 #[derive(Debug)]
-pub(crate) struct Setting {
+pub(crate) struct SettingSpec {
     /// The key in the TOML file, in the form `section.name`.
     pub(crate) key: &'static str,
     /// The name of the environment variable.
@@ -17,7 +17,7 @@ pub(crate) struct Setting {
     /// The command-line flag, without the leading dashes.
     pub(crate) flag: Option<&'static str>,
     /// The kind of value, which determines how it is written in the TOML file.
-    pub(crate) form: Form,
+    pub(crate) form: ValueKind,
     /// The rule for hiding secrets when the value is displayed.
     pub(crate) secrecy: Secrecy,
     /// The default value. `None` if a default would mask a missing setting, or if it depends on another setting.
@@ -28,7 +28,7 @@ pub(crate) struct Setting {
 
 /// The kind of a setting's value, which determines how it is written in the TOML file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum ValueKind {
     Text,
     Number,
     Switch,
@@ -49,11 +49,11 @@ pub(crate) enum Secrecy {
     Hidden,
 }
 
-pub(crate) const fn text(key: &'static str, env: &'static str, help: &'static str) -> Setting {
-    Setting { key, env, flag: None, form: Form::Text, secrecy: Secrecy::Open, default: None, help }
+pub(crate) const fn text(key: &'static str, env: &'static str, help: &'static str) -> SettingSpec {
+    SettingSpec { key, env, flag: None, form: ValueKind::Text, secrecy: Secrecy::Open, default: None, help }
 }
 
-impl Setting {
+impl SettingSpec {
     pub(crate) const fn flag(self, flag: &'static str) -> Self {
         Self { flag: Some(flag), ..self }
     }
@@ -63,19 +63,19 @@ impl Setting {
     }
 
     pub(crate) const fn number(self) -> Self {
-        Self { form: Form::Number, ..self }
+        Self { form: ValueKind::Number, ..self }
     }
 
     pub(crate) const fn switch(self) -> Self {
-        Self { form: Form::Switch, ..self }
+        Self { form: ValueKind::Switch, ..self }
     }
 
     pub(crate) const fn list(self) -> Self {
-        Self { form: Form::List, ..self }
+        Self { form: ValueKind::List, ..self }
     }
 
     const fn urls(self) -> Self {
-        Self { form: Form::List, secrecy: Secrecy::Urls, ..self }
+        Self { form: ValueKind::List, secrecy: Secrecy::Urls, ..self }
     }
 
     const fn hidden(self) -> Self {
@@ -87,13 +87,13 @@ impl Setting {
     }
 
     /// Returns the setting with this key in `table`.
-    pub(crate) fn of(table: Table, key: &str) -> Option<&'static Self> {
+    pub(crate) fn find(table: SettingsTable, key: &str) -> Option<&'static Self> {
         table.iter().find(|setting| setting.key == key)
     }
 }
 
 /// All settings of a replica, in the order in which they are printed and their errors are reported.
-pub(crate) static SETTINGS: Table = &[
+pub(crate) static SETTINGS: SettingsTable = &[
     text("network", "NETWORK", "Network to join; with --sequencer only `local`").flag("network").default("local"),
     text("data_directory", "DATA_DIRECTORY", "Where this replica keeps its stores").flag("data-directory"),
     text(
@@ -361,20 +361,20 @@ impl SettingFlags {
     }
 
     /// Adds a flag to `command` for each setting in `table` that has a flag, and lists the remaining settings in the help text.
-    pub(crate) fn declare(table: Table, command: Command) -> Command {
+    pub(crate) fn declare(table: SettingsTable, command: Command) -> Command {
         let flagged = table.iter().filter_map(|setting| setting.flag.map(|flag| (setting, flag)));
-        flagged.fold(command.after_help(without_flag(table)), |command, (setting, flag)| {
+        flagged.fold(command.after_help(help_for_flagless_settings(table)), |command, (setting, flag)| {
             let arg = Arg::new(setting.key).long(flag).help(format!("{} [env: {}]", setting.help, setting.env));
             command.arg(match setting.form {
                 // `--flag` alone means true, as in the official command line.
-                Form::Switch => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
-                Form::Text | Form::Number | Form::List => arg.action(ArgAction::Set).value_name("VALUE"),
+                ValueKind::Switch => arg.num_args(0..=1).require_equals(true).default_missing_value("true").value_name("BOOL"),
+                ValueKind::Text | ValueKind::Number | ValueKind::List => arg.action(ArgAction::Set).value_name("VALUE"),
             })
         })
     }
 
     /// Copies the values of the table's flags from the parsed command line.
-    pub(crate) fn take_from(&mut self, table: Table, matches: &ArgMatches) {
+    pub(crate) fn read_matches(&mut self, table: SettingsTable, matches: &ArgMatches) {
         for setting in table.iter().filter(|setting| setting.flag.is_some()) {
             if let Some(value) = matches.get_one::<String>(setting.key) {
                 self.0.insert(setting.key, value.clone());
@@ -391,7 +391,7 @@ impl FromIterator<(&'static str, String)> for SettingFlags {
 }
 
 /// Returns the `--help` section that lists the settings without a flag, which can be set only in the environment or the file.
-fn without_flag(table: Table) -> String {
+fn help_for_flagless_settings(table: SettingsTable) -> String {
     let rest = table.iter().filter(|setting| setting.flag.is_none() && !setting.help.ends_with("test build"));
     let lines = rest.map(|setting| {
         let default = setting.default.map_or_else(String::new, |default| format!(" [default: {default}]"));
@@ -418,7 +418,7 @@ impl FromArgMatches for SettingFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.take_from(SETTINGS, matches);
+        self.read_matches(SETTINGS, matches);
         Ok(())
     }
 }

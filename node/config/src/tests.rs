@@ -14,7 +14,7 @@ use crate::setting::SETTINGS;
 const REGISTRY: &str = "0x5fbdb2315678afecb367f032d93f642f64180aa3";
 
 /// Returns the `.env` from Aztec's operator guide with its placeholders filled in, plus the settings that a cluster needs.
-pub(crate) fn guide() -> Environment {
+pub(crate) fn guide_environment() -> Environment {
     let pairs = [
         ("DATA_DIRECTORY", "./data"),
         ("KEY_STORE_DIRECTORY", "./keys"),
@@ -37,7 +37,7 @@ pub(crate) fn request() -> StartRequest {
 }
 
 fn with(changes: &[(&str, &str)]) -> Environment {
-    let mut environment = guide();
+    let mut environment = guide_environment();
     for (name, value) in changes {
         environment.insert((*name).to_owned(), (*value).to_owned());
     }
@@ -47,7 +47,7 @@ fn with(changes: &[(&str, &str)]) -> Environment {
 fn faults(environment: &Environment) -> Vec<String> {
     match NodeConfig::load(&request(), environment) {
         Ok(_) => Vec::new(),
-        Err(error) => error.faults.iter().map(Fault::to_string).collect(),
+        Err(error) => error.faults.iter().map(ConfigFault::to_string).collect(),
     }
 }
 
@@ -58,7 +58,7 @@ fn a_witness_holds_no_keys_and_any_other_replica_does() {
     assert!(refused.len() == 1 && refused[0].contains("KEY_STORE_DIRECTORY") && refused[0].contains("no keys"), "{refused:?}");
     witness.remove("KEY_STORE_DIRECTORY");
     assert_eq!(NodeConfig::load(&request(), &witness).unwrap().keystore_path, None);
-    let mut full = guide();
+    let mut full = guide_environment();
     full.remove("KEY_STORE_DIRECTORY");
     assert!(faults(&full).iter().any(|fault| fault.contains("KEY_STORE_DIRECTORY")));
 }
@@ -76,7 +76,7 @@ fn a_witness_needs_no_l1_and_any_other_replica_does() {
     assert_eq!(NodeConfig::load(&request(), &witness).unwrap().l1, None);
     witness.insert("ETHEREUM_HOSTS".to_owned(), "http://127.0.0.1:8545".to_owned());
     assert!(faults(&witness).iter().any(|fault| fault.contains("REGISTRY_CONTRACT_ADDRESS")), "half of them is a slip");
-    let mut full = guide();
+    let mut full = guide_environment();
     for name in l1 {
         full.remove(name);
     }
@@ -103,7 +103,7 @@ fn only_fault(changes: &[(&str, &str)]) -> String {
 
 #[test]
 fn the_guides_environment_works_as_it_is() {
-    let config = NodeConfig::load(&request(), &guide()).unwrap();
+    let config = NodeConfig::load(&request(), &guide_environment()).unwrap();
     assert_eq!(config.rpc.public, "0.0.0.0:8080".parse().unwrap());
     assert_eq!(config.rpc.admin, "0.0.0.0:8880".parse().unwrap());
     assert_eq!(config.rpc.admin_key, AdminKeySource::Stored { data_directory: "./data".into(), reset: false });
@@ -114,7 +114,7 @@ fn the_guides_environment_works_as_it_is() {
     assert_eq!(l1.rollup_version, None);
     assert_eq!(config.cluster.replica, ReplicaId::new(2));
     assert_eq!((config.cluster.profile, config.cluster.timers), (TimerProfile::OneRegion, TimerProfile::OneRegion.timers()));
-    assert_eq!(config.cluster.hand_over_patience, Duration::from_secs(10));
+    assert_eq!(config.cluster.hand_over_timeout, Duration::from_secs(10));
     assert!(config.sequencer.build_checkpoint_if_empty);
     assert_eq!(config.sequencer.l1_publishing_time, Duration::from_secs(1), "1 s on the development chain");
     assert_eq!(config.p2p, None);
@@ -132,9 +132,9 @@ fn a_public_l1_is_refused_in_a_version_without_proofs() {
 #[test]
 fn what_l1_transactions_may_cost_is_set_in_gwei_as_with_the_official_node() {
     let publishing = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().publishing;
-    let PublishingConfig { caps, stall, max_raises } = publishing(&[]);
+    let PublishingConfig { caps, stall_timeout: stall, max_raises } = publishing(&[]);
     assert_eq!((caps, stall, max_raises), (ollin_publisher::fees::FeeCaps::default(), Duration::from_secs(12), 3));
-    assert_eq!(publishing(&[("ETHEREUM_SLOT_DURATION", "1")]).stall, Duration::from_secs(3));
+    assert_eq!(publishing(&[("ETHEREUM_SLOT_DURATION", "1")]).stall_timeout, Duration::from_secs(3));
     let set = publishing(&[
         ("L1_GAS_PRICE_MAX", "50"),
         ("L1_BLOB_FEE_PER_GAS_MAX", "7"),
@@ -142,7 +142,7 @@ fn what_l1_transactions_may_cost_is_set_in_gwei_as_with_the_official_node() {
         ("L1_TX_MONITOR_MAX_ATTEMPTS", "0"),
     ]);
     assert_eq!((set.caps.max_fee_wei, set.caps.max_blob_fee_wei), (50_000_000_000, 7_000_000_000));
-    assert_eq!((set.stall, set.max_raises), (Duration::from_secs(25), 0));
+    assert_eq!((set.stall_timeout, set.max_raises), (Duration::from_secs(25), 0));
     let cap = |text| publishing(&[("L1_GAS_PRICE_MAX", text)]).caps.max_fee_wei;
     assert_eq!((cap("1.5"), cap("0.000000001"), cap("0")), (1_500_000_000, 1, u128::MAX));
     for text in ["-1", "1.", ".5", "1e9", "1,5", "0.0000000001"] {
@@ -223,7 +223,7 @@ fn other_networks_are_refused_by_name() {
 fn missing_modules_are_answered_as_the_official_command_line_does() {
     let message = |node, archiver, sequencer| {
         let modules = Modules { node, archiver, sequencer };
-        let refused = NodeConfig::load(&StartRequest { modules, ..request() }, &guide()).unwrap_err();
+        let refused = NodeConfig::load(&StartRequest { modules, ..request() }, &guide_environment()).unwrap_err();
         assert_eq!(refused.faults.len(), 1);
         refused.faults[0].to_string()
     };
@@ -238,7 +238,7 @@ fn a_key_that_no_setting_bears_is_a_fault_with_a_hint() {
     let file = directory.join("ollin.toml");
     fs::write(&file, "prot = 1\nport = 1\n[rpc]\nAZTEC_PORT = 1\nmax_batch_size = 1.5\n[rcp]\nport = 1\n").unwrap();
     let request = StartRequest { file: Some(file), ..request() };
-    let refused = NodeConfig::load(&request, &guide()).unwrap_err().to_string();
+    let refused = NodeConfig::load(&request, &guide_environment()).unwrap_err().to_string();
     for part in [
         "prot is not a setting\n",
         "port is not a setting: write rpc.port",
@@ -256,7 +256,9 @@ fn a_file_that_is_missing_or_not_toml_is_a_fault_that_quotes_nothing() {
     let directory = tempfile_directory("syntax");
     let file = directory.join("ollin.toml");
     let refused = |file: &std::path::Path| {
-        NodeConfig::load(&StartRequest { file: Some(file.to_owned()), ..request() }, &guide()).unwrap_err().to_string()
+        NodeConfig::load(&StartRequest { file: Some(file.to_owned()), ..request() }, &guide_environment())
+            .unwrap_err()
+            .to_string()
     };
     assert!(refused(&file).contains("cannot be read"));
     fs::write(&file, "[rpc]\nadmin_api_key_hash = SECRET\n").unwrap();

@@ -1,11 +1,11 @@
 //! Reports environment variables that are set but that this version does not use, so that none is silently ignored.
 
-use crate::fault::Fault;
+use crate::fault::ConfigFault;
 use crate::request::Environment;
 use crate::setting::SETTINGS;
 
-/// The prefixes of the official node's variables. Official variables without such a prefix are listed in [`NAMES`].
-const PREFIXES: [&str; 15] = [
+/// The prefixes of the official node's variables. Official variables without such a prefix are listed in [`OFFICIAL_NAMES`].
+const OFFICIAL_PREFIXES: [&str; 15] = [
     "SEQ_",
     "VALIDATOR_",
     "P2P_",
@@ -26,7 +26,7 @@ const PREFIXES: [&str; 15] = [
 /// The official node's variables that are recognized by their full name.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const NAMES: [&str; 13] = [
+const OFFICIAL_NAMES: [&str; 13] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
     "FEE_RECIPIENT",
@@ -44,7 +44,7 @@ const NAMES: [&str; 13] = [
 
 /// The official variables that must not be true, because a replica would do the opposite of what they request. Each is paired
 /// with the reason shown to the operator.
-const CONTRARY: [(&str, &str); 3] = [
+const CONFLICTING_VARIABLES: [(&str, &str); 3] = [
     (
         "VALIDATOR_HA_SIGNING_ENABLED",
         "the cluster's signing log takes its place, and keys in use elsewhere must not be used here",
@@ -60,7 +60,7 @@ const RENAMED: [(&str, &str); 2] =
     [("L1_FEE_PER_GAS_GWEI_MAX", "L1_GAS_PRICE_MAX"), ("L1_BLOB_FEE_PER_GAS_GWEI_MAX", "L1_BLOB_FEE_PER_GAS_MAX")];
 
 /// The official variables that supply keys. Ollin ignores them, as the official node does when it has a keystore file.
-const KEYS: [&str; 7] = [
+const KEY_VARIABLES: [&str; 7] = [
     "VALIDATOR_PRIVATE_KEY",
     "VALIDATOR_PRIVATE_KEYS",
     "VALIDATOR_ADDRESSES",
@@ -71,29 +71,29 @@ const KEYS: [&str; 7] = [
 ];
 
 /// The `OLLIN_` variables that are not settings and cause no warning. They name the build cache and the configuration file.
-const OTHER_OWN: [&str; 2] = ["OLLIN_CACHE", "OLLIN_CONFIG"];
+const NON_SETTING_VARIABLES: [&str; 2] = ["OLLIN_CACHE", "OLLIN_CONFIG"];
 
 /// Returns a warning for each variable that is set but has no effect. Variables that must not be ignored are added to `faults`
 /// instead.
-pub(crate) fn check(environment: &Environment, faults: &mut Vec<Fault>) -> Vec<String> {
+pub(crate) fn check(environment: &Environment, faults: &mut Vec<ConfigFault>) -> Vec<String> {
     let mut notes = Vec::new();
     for name in environment.iter().filter(|(_, value)| !value.trim().is_empty()).map(|(name, _)| name.as_str()) {
-        if SETTINGS.iter().any(|setting| setting.env == name) || OTHER_OWN.contains(&name) {
+        if SETTINGS.iter().any(|setting| setting.env == name) || NON_SETTING_VARIABLES.contains(&name) {
             continue;
         }
-        if let Some((_, reason)) = CONTRARY.iter().find(|(contrary, _)| *contrary == name) {
+        if let Some((_, reason)) = CONFLICTING_VARIABLES.iter().find(|(contrary, _)| *contrary == name) {
             if environment.get(name).is_some_and(|value| matches!(value.trim(), "1" | "true" | "TRUE")) {
-                faults.push(Fault::plain(format!("{name} is true, expected it unset or false: {reason}")));
+                faults.push(ConfigFault::plain(format!("{name} is true, expected it unset or false: {reason}")));
             }
         } else if let Some((_, present)) = RENAMED.iter().find(|(former, _)| *former == name) {
             if environment.get(*present).is_none_or(|value| value.trim().is_empty()) {
-                faults.push(Fault::plain(format!("{name} is set, expected {present} in its place")));
+                faults.push(ConfigFault::plain(format!("{name} is set, expected {present} in its place")));
             }
-        } else if KEYS.contains(&name) {
+        } else if KEY_VARIABLES.contains(&name) {
             notes.push(format!("{name} is set and ignored: keys come from KEY_STORE_DIRECTORY"));
         } else if name.starts_with("OLLIN_") {
             notes.push(format!("{name} is set, but there is no such setting"));
-        } else if NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        } else if OFFICIAL_NAMES.contains(&name) || OFFICIAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
             notes.push(format!("{name} is set, not yet in use"));
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::hex;
-use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, in_full};
+use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -13,12 +13,12 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::sign::CertifiedKey;
 use sha2::{Digest, Sha256};
 
-use crate::ailment::Ailment;
-use crate::report::Line;
-use crate::settings::Settings;
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
+use crate::settings::DoctorSettings;
 
 /// The non-secret contents of a cluster directory: the replicas in `cluster.json` and the certificate authority.
-pub(crate) struct Cluster {
+pub(crate) struct ClusterDirectoryContents {
     pub(crate) own: ReplicaAddress,
     pub(crate) others: Vec<ReplicaAddress>,
     pub(crate) authority: Arc<RootCertStore>,
@@ -26,16 +26,16 @@ pub(crate) struct Cluster {
 
 /// Checks the cluster directory and appends the results to `lines`. Returns its contents if they can be read and `cluster.json`
 /// lists this replica.
-pub(crate) fn examine(settings: &Settings, lines: &mut Vec<Line>) -> Option<Cluster> {
+pub(crate) fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResult>) -> Option<ClusterDirectoryContents> {
     let directory = &settings.cluster_directory;
     let cluster = cluster(settings).map_err(|line| lines.push(line)).ok()?;
-    lines.push(identity(directory, &cluster).unwrap_or_else(|line| line));
+    lines.push(check_identity(directory, &cluster).unwrap_or_else(|line| line));
     let (key, ca_key) = (directory.join("key.pem"), directory.join("ca-key.pem"));
     if key.metadata().is_ok_and(|metadata| metadata.mode() & 0o007 != 0) {
-        lines.push(Ailment::ClusterKeyExposed.found(format!("{} is open to every user", key.display())));
+        lines.push(Diagnosis::ClusterKeyExposed.with_message(format!("{} is open to every user", key.display())));
     }
     if ca_key.exists() {
-        lines.push(Ailment::ClusterKeyExposed.found(format!("{} is on this host", ca_key.display())));
+        lines.push(Diagnosis::ClusterKeyExposed.with_message(format!("{} is on this host", ca_key.display())));
     }
     Some(cluster)
 }
@@ -45,23 +45,29 @@ pub(crate) fn is_pinned(certificate: &CertificateDer<'_>, replica: &ReplicaAddre
     hex::encode(Sha256::digest(certificate)).eq_ignore_ascii_case(&replica.fingerprint)
 }
 
-fn cluster(settings: &Settings) -> Result<Cluster, Line> {
+fn cluster(settings: &DoctorSettings) -> Result<ClusterDirectoryContents, CheckResult> {
     let (path, id) = (settings.cluster_directory.join("cluster.json"), settings.replica);
-    let file = ClusterFile::load(&path).map_err(|error| Ailment::ClusterFiles.found(in_full(&error)))?;
+    let file = ClusterFile::load(&path).map_err(|error| Diagnosis::ClusterFiles.with_message(format_error_chain(&error)))?;
     let kind = if settings.witness { MemberKind::Witness } else { MemberKind::Full };
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
-    let own = own.ok_or_else(|| Ailment::NotListed.found(format!("{} has no {kind} replica {id}", path.display())))?;
+    let own = own.ok_or_else(|| Diagnosis::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
     let mut authority = RootCertStore::empty();
     authority.add(pem(&settings.cluster_directory, "ca.pem")?).map_err(invalid("ca.pem is no authority"))?;
-    Ok(Cluster { own, others: file.replicas.into_iter().filter(|other| other.id != id).collect(), authority: authority.into() })
+    Ok(ClusterDirectoryContents {
+        own,
+        others: file.replicas.into_iter().filter(|other| other.id != id).collect(),
+        authority: authority.into(),
+    })
 }
 
-fn identity(directory: &Path, Cluster { own, authority, .. }: &Cluster) -> Result<Line, Line> {
+fn check_identity(
+    directory: &Path,
+    ClusterDirectoryContents { own, authority, .. }: &ClusterDirectoryContents,
+) -> Result<CheckResult, CheckResult> {
     let certificate: CertificateDer<'static> = pem(directory, "cert.pem")?;
     if !is_pinned(&certificate, own) {
-        return Err(
-            Ailment::CertificateForeign.found(format!("cert.pem is not the one that cluster.json has for replica {}", own.id))
-        );
+        return Err(Diagnosis::CertificateForeign
+            .with_message(format!("cert.pem is not the one that cluster.json has for replica {}", own.id)));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(authority), Arc::clone(&provider)).build();
@@ -69,19 +75,19 @@ fn identity(directory: &Path, Cluster { own, authority, .. }: &Cluster) -> Resul
     verifier.verify_client_cert(&certificate, &[], UnixTime::now()).map_err(invalid("cert.pem is not valid under ca.pem"))?;
     CertifiedKey::from_der(vec![certificate], pem(directory, "key.pem")?, &provider)
         .map_err(invalid("key.pem does not fit cert.pem"))?;
-    Ok(Line::ok("certificates", format!("key, certificate and authority are those of replica {}", own.id)))
+    Ok(CheckResult::ok("certificates", format!("key, certificate and authority are those of replica {}", own.id)))
 }
 
-fn pem<T: PemObject>(directory: &Path, name: &str) -> Result<T, Line> {
+fn pem<T: PemObject>(directory: &Path, name: &str) -> Result<T, CheckResult> {
     let path = directory.join(name);
     T::from_pem_file(&path).map_err(|error| {
         // Show only I/O errors. The PEM parser's other errors quote the file, which may be a private key.
         let reason =
             if let rustls::pki_types::pem::Error::Io(error) = error { error.to_string() } else { "no usable PEM".to_owned() };
-        Ailment::ClusterFiles.found(format!("cannot read {}: {reason}", path.display()))
+        Diagnosis::ClusterFiles.with_message(format!("cannot read {}: {reason}", path.display()))
     })
 }
 
-fn invalid<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> Line {
-    move |error| Ailment::CertificateInvalid.found(format!("{what}: {error}"))
+fn invalid<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> CheckResult {
+    move |error| Diagnosis::CertificateInvalid.with_message(format!("{what}: {error}"))
 }

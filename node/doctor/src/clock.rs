@@ -3,21 +3,21 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use ollin_l1::L1Error;
-use ollin_l1::checkup::Execution;
+use ollin_l1::diagnostics::ExecutionEndpoint;
 
-use crate::ailment::Ailment;
-use crate::report::Line;
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
 
 /// The maximum normal age, in seconds, of a new L1 block on arrival. An Ethereum block may take four seconds to propagate, and
 /// timestamps are rounded to whole seconds.
-pub(crate) const LATE_S: i64 = 5;
+pub(crate) const MAX_BLOCK_AGE_S: i64 = 5;
 /// The minimum normal age, in seconds, of a new L1 block on arrival. Only rounding can make a block appear before its timestamp.
-const EARLY_S: i64 = -1;
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const MIN_BLOCK_AGE_S: i64 = -1;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A measurement of how promptly new L1 blocks arrive at one endpoint.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pulse {
+pub(crate) struct BlockArrival {
     /// The number of the endpoint's newest block.
     pub(crate) head: u64,
     /// The smallest observed age of the newest block, in seconds, by this host's clock.
@@ -26,30 +26,34 @@ pub(crate) struct Pulse {
     pub(crate) is_stalled: bool,
 }
 
-impl Pulse {
+impl BlockArrival {
     /// Polls the endpoint until it has a fresh block, for at most three L1 slots. A single old block is not conclusive, because
     /// L1 may have missed a slot.
-    pub(crate) async fn take(endpoint: &Execution, l1_slot_s: u64) -> Result<Self, L1Error> {
+    pub(crate) async fn measure(endpoint: &ExecutionEndpoint, l1_slot_s: u64) -> Result<Self, L1Error> {
         let deadline = Instant::now() + Duration::from_secs(l1_slot_s.min(12) * 3);
         let (mut first, mut delay_s) = (None, i64::MAX);
         loop {
             let (head, timestamp) = endpoint.head().await?;
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
             delay_s = delay_s.min(i64::try_from(now).unwrap_or(i64::MAX).saturating_sub_unsigned(timestamp));
-            if delay_s <= LATE_S || (first.is_some() && Instant::now() >= deadline) {
-                return Ok(Self { head, delay_s, is_stalled: delay_s > LATE_S && first == Some(head) });
+            if delay_s <= MAX_BLOCK_AGE_S || (first.is_some() && Instant::now() >= deadline) {
+                return Ok(Self { head, delay_s, is_stalled: delay_s > MAX_BLOCK_AGE_S && first == Some(head) });
             }
             first.get_or_insert(head);
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// Returns the report line for this host's clock. `delay_s` is the age of new blocks at the endpoint that receives them soonest.
-pub(crate) fn judge(delay_s: i64) -> Line {
+pub(crate) fn check_offset(delay_s: i64) -> CheckResult {
     match delay_s {
-        ..EARLY_S => Ailment::ClockBehind.found(format!("it is at least {} s behind L1", delay_s.unsigned_abs())),
-        EARLY_S..=LATE_S => Line::ok("clock", format!("agrees with L1's newest block to {} s", delay_s.unsigned_abs().max(1))),
-        _ => Ailment::ClockAhead.found(format!("new L1 blocks are {delay_s} s old by this host's clock")),
+        ..MIN_BLOCK_AGE_S => {
+            Diagnosis::ClockBehind.with_message(format!("it is at least {} s behind L1", delay_s.unsigned_abs()))
+        }
+        MIN_BLOCK_AGE_S..=MAX_BLOCK_AGE_S => {
+            CheckResult::ok("clock", format!("agrees with L1's newest block to {} s", delay_s.unsigned_abs().max(1)))
+        }
+        _ => Diagnosis::ClockAhead.with_message(format!("new L1 blocks are {delay_s} s old by this host's clock")),
     }
 }

@@ -7,27 +7,31 @@ use std::time::{Duration, Instant};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use nix::sys::statvfs::statvfs;
 
-use crate::ailment::Ailment;
-use crate::report::Line;
-use crate::settings::DiskNeeds;
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
+use crate::settings::DiskRequirements;
 
-const SYNCS: usize = 9;
+const SYNC_SAMPLES: usize = 9;
 /// The timeout for the disk check. It is needed because a system call on a hung disk never returns.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DISK_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(crate) fn examine(directory: &Path, needs: &DiskNeeds) -> Vec<Line> {
+pub(crate) fn examine(directory: &Path, needs: &DiskRequirements) -> Vec<CheckResult> {
     let (send, receive) = std::sync::mpsc::sync_channel(1);
     let (path, needs) = (directory.to_owned(), *needs);
     // The thread is never joined, because it may block forever on a hung disk.
     std::thread::spawn(move || send.send(measure(&path, &needs)));
-    match receive.recv_timeout(PATIENCE) {
+    match receive.recv_timeout(DISK_CHECK_TIMEOUT) {
         Ok(Ok(lines)) => lines,
-        Ok(Err(error)) => vec![Ailment::DiskUnwritable.found(format!("{} cannot be written: {error}", directory.display()))],
-        Err(_) => vec![Ailment::DiskSlow.found(format!("{} does not answer within {PATIENCE:?}", directory.display()))],
+        Ok(Err(error)) => {
+            vec![Diagnosis::DiskUnwritable.with_message(format!("{} cannot be written: {error}", directory.display()))]
+        }
+        Err(_) => vec![
+            Diagnosis::DiskSlow.with_message(format!("{} does not answer within {DISK_CHECK_TIMEOUT:?}", directory.display())),
+        ],
     }
 }
 
-fn measure(directory: &Path, needs: &DiskNeeds) -> io::Result<Vec<Line>> {
+fn measure(directory: &Path, needs: &DiskRequirements) -> io::Result<Vec<CheckResult>> {
     // The data directory may not exist yet, because the replica creates it at its first start. Check its nearest existing
     // ancestor.
     let directory = std::path::absolute(directory)?;
@@ -35,23 +39,27 @@ fn measure(directory: &Path, needs: &DiskNeeds) -> io::Result<Vec<Line>> {
     let nearest = directory.ancestors().find(|path| !is_missing(path)).unwrap_or(&directory);
     let room = statvfs(nearest)?;
     let free = room.blocks_available().saturating_mul(room.fragment_size());
-    let space = format!("{} MiB free in {}, {} MiB needed", free >> 20, directory.display(), needs.ample_bytes >> 20);
-    if free < needs.least_bytes {
-        return Ok(vec![Ailment::DiskFull.found(space)]);
+    let space = format!("{} MiB free in {}, {} MiB needed", free >> 20, directory.display(), needs.recommended_free_bytes >> 20);
+    if free < needs.min_free_bytes {
+        return Ok(vec![Diagnosis::DiskFull.with_message(space)]);
     }
-    let space = if free < needs.ample_bytes { Ailment::DiskLow.found(space) } else { Line::ok("disk", space) };
+    let space =
+        if free < needs.recommended_free_bytes { Diagnosis::DiskLow.with_message(space) } else { CheckResult::ok("disk", space) };
     let took = median_sync(nearest)?;
     if statfs(nearest)?.filesystem_type() == TMPFS_MAGIC {
-        return Ok(vec![space, Ailment::DiskVolatile.found(format!("{} is in memory", directory.display()))]);
+        return Ok(vec![space, Diagnosis::DiskVolatile.with_message(format!("{} is in memory", directory.display()))]);
     }
-    let sync = format!("a sync takes {took:.1?}, the timers allow {:?}", needs.sync);
-    Ok(vec![space, if took > needs.sync { Ailment::DiskSlow.found(sync) } else { Line::ok("disk", sync) }])
+    let sync = format!("a sync takes {took:.1?}, the timers allow {:?}", needs.max_sync_time);
+    Ok(vec![
+        space,
+        if took > needs.max_sync_time { Diagnosis::DiskSlow.with_message(sync) } else { CheckResult::ok("disk", sync) },
+    ])
 }
 
 /// Measures the median time to sync a small append, which is how the signing log writes. The temporary file has no name, so
 /// nothing is left behind even if this process is killed.
 fn median_sync(directory: &Path) -> io::Result<Duration> {
-    let (mut file, mut times) = (tempfile::tempfile_in(directory)?, [Duration::ZERO; SYNCS]);
+    let (mut file, mut times) = (tempfile::tempfile_in(directory)?, [Duration::ZERO; SYNC_SAMPLES]);
     for time in &mut times {
         file.write_all(&[1; 4096])?;
         let start = Instant::now();
@@ -59,5 +67,5 @@ fn median_sync(directory: &Path) -> io::Result<Duration> {
         *time = start.elapsed();
     }
     times.sort_unstable();
-    Ok(times[SYNCS / 2])
+    Ok(times[SYNC_SAMPLES / 2])
 }

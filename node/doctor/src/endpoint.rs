@@ -1,65 +1,66 @@
 //! Checks that each L1 execution endpoint responds, serves the expected chain and is up to date.
 
 use futures::future::{join_all, try_join_all};
-use ollin_l1::checkup::Execution;
-use ollin_l1::{L1Config, L1Error};
+use ollin_l1::diagnostics::ExecutionEndpoint;
+use ollin_l1::{L1ClientConfig, L1Error};
 use reqwest::Url;
 
-use crate::ailment::Ailment;
-use crate::clock::{self, LATE_S, Pulse};
-use crate::report::Line;
+use crate::clock::{self, BlockArrival, MAX_BLOCK_AGE_S};
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
 
 /// The number of concurrent requests used to detect rate limiting. A starting replica sends about this many at once.
-const BURST: usize = 16;
+const BURST_REQUESTS: usize = 16;
 
 /// An execution endpoint that responds, serves the expected chain, and is neither syncing nor stalled.
-pub(crate) struct Endpoint {
+pub(crate) struct ProbedEndpoint {
     pub(crate) url: Url,
-    pub(crate) client: Execution,
-    pub(crate) pulse: Pulse,
+    pub(crate) client: ExecutionEndpoint,
+    pub(crate) arrival: BlockArrival,
 }
 
 /// Checks every execution endpoint, and returns the endpoints that are up to date. Also checks this host's clock against their
 /// block timestamps.
-pub(crate) async fn examine(config: &L1Config, lines: &mut Vec<Line>) -> Vec<Endpoint> {
-    let reached = join_all(config.rpc_urls.iter().map(|url| reach(url, config))).await;
-    let best = reached.iter().flatten().map(|endpoint| endpoint.pulse.delay_s).min();
-    lines.extend(best.map(clock::judge));
+pub(crate) async fn examine(config: &L1ClientConfig, lines: &mut Vec<CheckResult>) -> Vec<ProbedEndpoint> {
+    let reached = join_all(config.rpc_urls.iter().map(|url| probe(url, config))).await;
+    let best = reached.iter().flatten().map(|endpoint| endpoint.arrival.delay_s).min();
+    lines.extend(best.map(clock::check_offset));
     let mut in_step = Vec::new();
     for endpoint in reached {
         let Ok(endpoint) = endpoint.map_err(|line| lines.push(line)) else { continue };
-        let (name, Pulse { head, delay_s, .. }) = (&endpoint.client.name, endpoint.pulse);
-        if let Some(lag_s) = best.map(|best| delay_s.saturating_sub(best)).filter(|lag_s| delay_s.min(*lag_s) > LATE_S) {
-            lines.push(Ailment::L1Behind.found(format!("{name} is {lag_s} s behind another endpoint")));
+        let (name, BlockArrival { head, delay_s, .. }) = (&endpoint.client.name, endpoint.arrival);
+        if let Some(lag_s) = best.map(|best| delay_s.saturating_sub(best)).filter(|lag_s| delay_s.min(*lag_s) > MAX_BLOCK_AGE_S) {
+            lines.push(Diagnosis::L1Behind.with_message(format!("{name} is {lag_s} s behind another endpoint")));
             continue;
         }
-        lines.push(match try_join_all((0..BURST).map(|_| endpoint.client.chain_id())).await {
-            Ok(_) => Line::ok("L1", format!("{name} is synced, at block {head}")),
-            Err(error) => Ailment::L1Throttled.found(format!("{name} fails at {BURST} requests at once: {}", reason(&error))),
+        lines.push(match try_join_all((0..BURST_REQUESTS).map(|_| endpoint.client.chain_id())).await {
+            Ok(_) => CheckResult::ok("L1", format!("{name} is synced, at block {head}")),
+            Err(error) => Diagnosis::L1Throttled
+                .with_message(format!("{name} fails at {BURST_REQUESTS} requests at once: {}", reason(&error))),
         });
         in_step.push(endpoint);
     }
     in_step
 }
 
-async fn reach(url: &Url, config: &L1Config) -> Result<Endpoint, Line> {
-    let client = Execution::new(url, config.request_timeout).map_err(|error| Ailment::L1Unreachable.found(error))?;
+async fn probe(url: &Url, config: &L1ClientConfig) -> Result<ProbedEndpoint, CheckResult> {
+    let client =
+        ExecutionEndpoint::new(url, config.request_timeout).map_err(|error| Diagnosis::L1Unreachable.with_message(error))?;
     let name = &client.name;
-    let silent = |error| Ailment::L1Unreachable.found(format!("{name} does not answer: {}", reason(&error)));
+    let silent = |error| Diagnosis::L1Unreachable.with_message(format!("{name} does not answer: {}", reason(&error)));
     let chain_id = client.chain_id().await.map_err(silent)?;
     if let Some(expected) = config.expected_chain_id.filter(|expected| *expected != chain_id) {
-        return Err(Ailment::L1WrongChain.found(format!("{name} serves chain {chain_id}, expected {expected}")));
+        return Err(Diagnosis::L1WrongChain.with_message(format!("{name} serves chain {chain_id}, expected {expected}")));
     }
     if client.is_syncing().await {
-        return Err(Ailment::L1Syncing.found(format!("{name} is still syncing")));
+        return Err(Diagnosis::L1Syncing.with_message(format!("{name} is still syncing")));
     }
-    let pulse = Pulse::take(&client, config.ethereum_slot_duration).await.map_err(silent)?;
+    let pulse = BlockArrival::measure(&client, config.ethereum_slot_duration).await.map_err(silent)?;
     if pulse.is_stalled {
-        return Err(
-            Ailment::L1Stalled.found(format!("{name} is stuck at block {}, which is {} s old", pulse.head, pulse.delay_s))
-        );
+        return Err(Diagnosis::L1Stalled
+            .with_message(format!("{name} is stuck at block {}, which is {} s old", pulse.head, pulse.delay_s)));
     }
-    Ok(Endpoint { url: url.clone(), client, pulse })
+    Ok(ProbedEndpoint { url: url.clone(), client, arrival: pulse })
 }
 
 /// Returns the message for an error from a single endpoint. It omits the wrapper text that describes a failure of several

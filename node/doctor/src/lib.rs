@@ -3,10 +3,10 @@
 //!
 //! One run takes these steps:
 //!
-//! 1. [`run`] receives the replica's [`Settings`]. If they are invalid, it reports only those errors.
+//! 1. [`run`] receives the replica's [`DoctorSettings`]. If they are invalid, it reports only those errors.
 //! 2. [`examine`] checks the disk, the keystore, the L1 endpoints, the clock, the rollup, the blob sources and the stake. It then
 //!    checks the certificates, the ports, p2p and the running replica's own status.
-//! 3. Each check adds a [`Line`] to the [`Report`]. A line that reports a problem carries an [`Ailment`], which determines its
+//! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries an [`FitnessFault`], which determines its
 //!    severity and its fix.
 //! 4. [`run`] prints the report, and derives the exit code from the most severe line.
 //!
@@ -18,10 +18,10 @@
 //! - No line contains a key, or the path or query of an endpoint's URL.
 //! - Something that could not be checked is never reported as ok.
 
-mod ailment;
 mod blob;
 mod certificate;
 mod clock;
+mod diagnosis;
 mod disk;
 mod endpoint;
 mod keystore;
@@ -36,9 +36,9 @@ mod stake;
 use std::io::{IsTerminal, Write, stdout};
 use std::process::ExitCode;
 
-pub use ailment::{Ailment, Verdict};
-pub use report::{Line, Report};
-pub use settings::{DiskNeeds, ListedPeer, P2p, Rollup, Settings};
+pub use diagnosis::{Diagnosis, Severity};
+pub use report::{CheckResult, DoctorReport};
+pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
 
 /// The arguments that select the report's output format.
 #[derive(Debug, clap::Args)]
@@ -53,10 +53,10 @@ pub struct OutputArgs {
 ///
 /// The exit code is 0 if there is no warning or failure, 1 for warnings, and 2 if something keeps this replica from performing
 /// its duties.
-pub async fn run(settings: Result<Settings, Vec<String>>, output: &OutputArgs, redact: fn(&str) -> String) -> ExitCode {
+pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs, redact: fn(&str) -> String) -> ExitCode {
     let report = match settings {
         Ok(settings) => examine(&settings).await,
-        Err(faults) => Report { lines: faults.into_iter().map(|fault| Ailment::Setting.found(fault)).collect() },
+        Err(faults) => DoctorReport { lines: faults.into_iter().map(|fault| Diagnosis::Setting.with_message(fault)).collect() },
     };
     let text = if output.json {
         format!("{:#}\n", serde_json::json!({"verdict": report.verdict(), "checks": report.lines}))
@@ -68,43 +68,43 @@ pub async fn run(settings: Result<Settings, Vec<String>>, output: &OutputArgs, r
     // A failed write, such as to a closed pipe, is ignored. The exit code still reports the result.
     let _ = stdout().write_all(redact(&text).as_bytes());
     ExitCode::from(match report.verdict() {
-        Verdict::Ok | Verdict::Note => 0,
-        Verdict::Warn => 1,
-        Verdict::Fail => 2,
+        Severity::Ok | Severity::Note => 0,
+        Severity::Warn => 1,
+        Severity::Fail => 2,
     })
 }
 
 /// Runs all checks and returns the report. A check is skipped if an earlier check that it depends on has failed.
-pub async fn examine(settings: &Settings) -> Report {
-    let mut lines = vec![Line::ok("settings", format!("those of replica {} are valid", settings.replica))];
+pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
+    let mut lines = vec![CheckResult::ok("settings", format!("those of replica {} are valid", settings.replica))];
     lines.extend(disk::examine(&settings.data_directory, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
     let mut tips = None;
     if let Some(rollup) = settings.rollup.as_ref().filter(|_| settings.signs_only) {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
-        lines.push(rollup::in_outline(rollup, &endpoints).await);
-        lines.push(Ailment::StakeUntold.found("registration and funds are not examined on a replica that only signs"));
+        lines.push(rollup::examine_for_signing_only(rollup, &endpoints).await);
+        lines.push(Diagnosis::StakeUntold.with_message("registration and funds are not examined on a replica that only signs"));
     } else if let Some(rollup) = &settings.rollup {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;
-        lines.extend(blob::beacons(&rollup.l1).await);
+        lines.extend(blob::check_beacons(&rollup.l1).await);
         if let Some(l1) = rollup::examine(rollup, &endpoints, &mut lines).await {
-            let blobs = blob::sources(&l1, &endpoints, &mut lines).await;
+            let blobs = blob::check_sources(&l1, &endpoints, &mut lines).await;
             let stake = stake::examine(&l1, &attesters, &mut lines).await;
             let read = rollup::tips(&l1).await.map(|read| tips = Some(read));
-            lines.extend(blobs.and(stake).and(read).err().map(|error| Ailment::L1Unread.found(error)));
+            lines.extend(blobs.and(stake).and(read).err().map(|error| Diagnosis::L1Unread.with_message(error)));
         }
     }
-    lines.extend(settings.ports.as_ref().map(port::official));
-    let status = replica::ask(port::local(settings.public), settings.replica).await;
+    lines.extend(settings.ports.as_ref().map(port::check_official_ports));
+    let status = replica::fetch_status(port::local(settings.public), settings.replica).await;
     if let Some(cluster) = certificate::examine(settings, &mut lines) {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);
     }
     if let Some(p2p) = &settings.p2p {
-        lines.extend(p2p::examine(p2p, status.as_ref().map(replica::Status::p2p)).await);
+        lines.extend(p2p::examine(p2p, status.as_ref().map(replica::RawClusterStatus::p2p)).await);
     }
     lines.extend(match &status {
         Some(status) => replica::examine(settings, status, tips),
-        None => vec![Ailment::NotRunning.found(format!("it does not answer at {}", port::local(settings.public)))],
+        None => vec![Diagnosis::NotRunning.with_message(format!("it does not answer at {}", port::local(settings.public)))],
     });
-    Report { lines }
+    DoctorReport { lines }
 }

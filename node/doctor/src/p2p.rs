@@ -6,10 +6,10 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use futures::{StreamExt, stream};
 use serde_json::Value;
 
-use crate::ailment::Ailment;
+use crate::diagnosis::Diagnosis;
 use crate::port::{connect, local};
-use crate::report::Line;
-use crate::settings::{ListedPeer, P2p};
+use crate::report::CheckResult;
+use crate::settings::{ListedPeer, P2pCheckSettings};
 
 const SUBJECT: &str = "p2p";
 /// Maximum number of listed peers that are dialled at once. Each takes a file descriptor.
@@ -17,7 +17,7 @@ const MAX_DIALS: usize = 64;
 
 /// The replica's p2p state, which determines what the p2p checks expect to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Participation {
+enum P2pState {
     /// The replica is not running, or is running without p2p.
     Absent,
     /// The replica is running with p2p enabled.
@@ -25,16 +25,16 @@ enum Participation {
 }
 
 /// Checks the key, the ports and the peers. `section` is the p2p section of the replica's status, if the replica runs.
-pub(crate) async fn examine(settings: &P2p, section: Option<&Value>) -> Vec<Line> {
-    let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| Ailment::PeerKeyUnusable.found(fault)));
+pub(crate) async fn examine(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<CheckResult> {
+    let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| Diagnosis::PeerKeyUnusable.with_message(fault)));
     let participation = match section {
-        Some(section) if section["in_use"] == true => Participation::Joined { peers: section["peers"].as_u64().unwrap_or(0) },
+        Some(section) if section["in_use"] == true => P2pState::Joined { peers: section["peers"].as_u64().unwrap_or(0) },
         Some(section) => {
             let reason = section["reason"].as_str().unwrap_or("it gives no reason");
-            lines.push(Ailment::P2pNotServed.found(format!("the replica runs without p2p: {reason}")));
-            Participation::Absent
+            lines.push(Diagnosis::P2pNotServed.with_message(format!("the replica runs without p2p: {reason}")));
+            P2pState::Absent
         }
-        None => Participation::Absent,
+        None => P2pState::Absent,
     };
     lines.extend(ports(settings, participation).await);
     lines.extend(stream::iter(&settings.listed).map(listed_peer).buffered(MAX_DIALS).collect::<Vec<_>>().await);
@@ -43,16 +43,16 @@ pub(crate) async fn examine(settings: &P2p, section: Option<&Value>) -> Vec<Line
 }
 
 /// Checks the p2p ports without binding them. Binding could take a port away from a replica that is just starting.
-async fn ports(settings: &P2p, participation: Participation) -> Vec<Line> {
+async fn ports(settings: &P2pCheckSettings, participation: P2pState) -> Vec<CheckResult> {
     let mut lines = vec![match settings.tcp {
         Some(address) => port(&format!("TCP {address}"), Ok(connect(local(address.into())).await.is_ok()), participation),
-        None => Line::ok(SUBJECT, "no TCP port is needed: without P2P_IP or P2P_QUERY_FOR_IP this replica only dials out"),
+        None => CheckResult::ok(SUBJECT, "no TCP port is needed: without P2P_IP or P2P_QUERY_FOR_IP this replica only dials out"),
     }];
     lines.extend(settings.udp.map(|address| port(&format!("UDP {address}"), is_udp_bound(address), participation)));
-    if let Some(address) = settings.external.filter(|_| participation != Participation::Absent) {
+    if let Some(address) = settings.external.filter(|_| participation != P2pState::Absent) {
         lines.push(match connect(address).await {
-            Ok(_) => Line::ok(SUBJECT, format!("the announced address {address} accepts TCP connections from this host")),
-            Err(error) => Ailment::P2pPortUntold.found(format!(
+            Ok(_) => CheckResult::ok(SUBJECT, format!("the announced address {address} accepts TCP connections from this host")),
+            Err(error) => Diagnosis::P2pPortUntold.with_message(format!(
                 "the announced address {address} does not lead back here: {error}; many routers allow no such loop"
             )),
         });
@@ -60,17 +60,17 @@ async fn ports(settings: &P2p, participation: Participation) -> Vec<Line> {
     lines
 }
 
-fn port(name: &str, is_bound: io::Result<bool>, participation: Participation) -> Line {
+fn port(name: &str, is_bound: io::Result<bool>, participation: P2pState) -> CheckResult {
     match (is_bound, participation) {
-        (Ok(false), Participation::Absent) => Line::ok(SUBJECT, format!("{name} is free")),
-        (Ok(true), Participation::Absent) => {
-            Ailment::P2pPortTaken.found(format!("{name} is in use, and this replica does not report that it serves p2p"))
+        (Ok(false), P2pState::Absent) => CheckResult::ok(SUBJECT, format!("{name} is free")),
+        (Ok(true), P2pState::Absent) => {
+            Diagnosis::P2pPortTaken.with_message(format!("{name} is in use, and this replica does not report that it serves p2p"))
         }
-        (Ok(true), Participation::Joined { .. }) => Line::ok(SUBJECT, format!("{name} is served")),
-        (Ok(false), Participation::Joined { .. }) => {
-            Ailment::P2pNotServed.found(format!("the replica runs with p2p, and nothing listens at {name}"))
+        (Ok(true), P2pState::Joined { .. }) => CheckResult::ok(SUBJECT, format!("{name} is served")),
+        (Ok(false), P2pState::Joined { .. }) => {
+            Diagnosis::P2pNotServed.with_message(format!("the replica runs with p2p, and nothing listens at {name}"))
         }
-        (Err(error), _) => Ailment::P2pPortUntold.found(format!("cannot determine whether {name} is in use: {error}")),
+        (Err(error), _) => Diagnosis::P2pPortUntold.with_message(format!("cannot determine whether {name} is in use: {error}")),
     }
 }
 
@@ -98,28 +98,29 @@ fn bound_address(row: &str) -> Option<SocketAddrV4> {
     Some(SocketAddrV4::new(ip, u16::from_str_radix(port, 16).ok()?))
 }
 
-async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> Line {
+async fn listed_peer(ListedPeer { id, address }: &ListedPeer) -> CheckResult {
     let Some(address) = address else {
-        return Ailment::ListedPeerUnreachable.found(format!("the record of the listed peer {id} names no TCP address"));
+        return Diagnosis::ListedPeerUnreachable.with_message(format!("the record of the listed peer {id} names no TCP address"));
     };
     match connect(address).await {
-        Ok(_) => Line::ok(SUBJECT, format!("the listed peer {id} at {address} accepts TCP connections")),
+        Ok(_) => CheckResult::ok(SUBJECT, format!("the listed peer {id} at {address} accepts TCP connections")),
         Err(error) => {
-            Ailment::ListedPeerUnreachable.found(format!("the listed peer {id} at {address} cannot be reached: {error}"))
+            Diagnosis::ListedPeerUnreachable.with_message(format!("the listed peer {id} at {address} cannot be reached: {error}"))
         }
     }
 }
 
-fn peers(settings: &P2p, participation: Participation) -> Vec<Line> {
+fn peers(settings: &P2pCheckSettings, participation: P2pState) -> Vec<CheckResult> {
     // A replica that has peers is fine even without a bootnode or a listed peer, because other nodes can dial it.
-    if let Participation::Joined { peers: peers @ 1.. } = participation {
-        return vec![Line::ok(SUBJECT, format!("this replica has {peers} peer(s)"))];
+    if let P2pState::Joined { peers: peers @ 1.. } = participation {
+        return vec![CheckResult::ok(SUBJECT, format!("this replica has {peers} peer(s)"))];
     }
     let knows_nobody = settings.bootnodes == 0 && settings.listed.iter().all(|peer| peer.address.is_none());
     let lines = [
-        knows_nobody.then(|| Ailment::NobodyToDial.found("this replica knows no bootnode and no peer to dial")),
-        (participation != Participation::Absent)
-            .then(|| Ailment::NoPeers.found("this replica has no peer, and receives gossip only through the other replicas")),
+        knows_nobody.then(|| Diagnosis::NobodyToDial.with_message("this replica knows no bootnode and no peer to dial")),
+        (participation != P2pState::Absent).then(|| {
+            Diagnosis::NoPeers.with_message("this replica has no peer, and receives gossip only through the other replicas")
+        }),
     ];
     lines.into_iter().flatten().collect()
 }
@@ -133,8 +134,8 @@ mod tests {
     use super::*;
 
     /// Returns the settings of a replica that knows one bootnode and opens no port.
-    fn settings() -> P2p {
-        P2p { tcp: None, udp: None, external: None, bootnodes: 1, listed: Vec::new(), key_fault: None }
+    fn settings() -> P2pCheckSettings {
+        P2pCheckSettings { tcp: None, udp: None, external: None, bootnodes: 1, listed: Vec::new(), key_fault: None }
     }
 
     /// Returns a fixed port on a loopback address that no other test uses, so that no other test can take the port while it is
@@ -144,22 +145,22 @@ mod tests {
         SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)
     }
 
-    async fn ailments(settings: &P2p, section: Option<&Value>) -> Vec<Ailment> {
+    async fn ailments(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<Diagnosis> {
         examine(settings, section).await.iter().filter_map(|line| line.code).collect()
     }
 
     #[tokio::test]
     async fn the_ports_must_be_free_before_the_start_and_served_after_it() {
         let (address, joined) = (address(201), json!({"in_use": true, "peers": 2}));
-        let settings = P2p { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
+        let settings = P2pCheckSettings { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
         assert_eq!(ailments(&settings, None).await, []);
         assert_eq!(
             ailments(&settings, Some(&joined)).await,
-            [Ailment::P2pNotServed, Ailment::P2pNotServed, Ailment::P2pPortUntold]
+            [Diagnosis::P2pNotServed, Diagnosis::P2pNotServed, Diagnosis::P2pPortUntold]
         );
 
         let _sockets = (TcpListener::bind(address).unwrap(), UdpSocket::bind(address).unwrap());
-        assert_eq!(ailments(&settings, None).await, [Ailment::P2pPortTaken; 2]);
+        assert_eq!(ailments(&settings, None).await, [Diagnosis::P2pPortTaken; 2]);
         assert_eq!(ailments(&settings, Some(&joined)).await, []);
     }
 
@@ -176,21 +177,22 @@ mod tests {
     async fn each_listed_peer_that_cannot_be_dialled_is_reported() {
         let _listener = TcpListener::bind(address(204)).unwrap();
         let listed = [Some(address(204)), Some(address(205)), None].map(|address| ListedPeer { id: "peer".to_owned(), address });
-        let settings = P2p { bootnodes: 0, listed: listed.into(), ..settings() };
-        assert_eq!(ailments(&settings, None).await, [Ailment::ListedPeerUnreachable; 2]);
+        let settings = P2pCheckSettings { bootnodes: 0, listed: listed.into(), ..settings() };
+        assert_eq!(ailments(&settings, None).await, [Diagnosis::ListedPeerUnreachable; 2]);
     }
 
     #[tokio::test]
     async fn knowing_nobody_is_a_warning_unless_the_replica_has_peers() {
-        let (settings, with) = (P2p { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
-        assert_eq!(ailments(&settings, None).await, [Ailment::NobodyToDial]);
-        assert_eq!(ailments(&settings, Some(&with(0))).await, [Ailment::NobodyToDial, Ailment::NoPeers]);
+        let (settings, with) =
+            (P2pCheckSettings { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
+        assert_eq!(ailments(&settings, None).await, [Diagnosis::NobodyToDial]);
+        assert_eq!(ailments(&settings, Some(&with(0))).await, [Diagnosis::NobodyToDial, Diagnosis::NoPeers]);
         assert_eq!(ailments(&settings, Some(&with(1))).await, []);
     }
 
     #[tokio::test]
     async fn a_replica_that_runs_without_p2p_is_reported_once() {
-        let settings = P2p { tcp: Some(address(206)), ..settings() };
-        assert_eq!(ailments(&settings, Some(&json!({"in_use": false}))).await, [Ailment::P2pNotServed]);
+        let settings = P2pCheckSettings { tcp: Some(address(206)), ..settings() };
+        assert_eq!(ailments(&settings, Some(&json!({"in_use": false}))).await, [Diagnosis::P2pNotServed]);
     }
 }

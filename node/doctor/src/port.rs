@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use ollin_consensus::{ReplicaAddress, in_full};
+use ollin_consensus::{ReplicaAddress, format_error_chain};
 use ollin_drop_in::PortsConfig;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -14,56 +14,62 @@ use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::ailment::{Ailment, Verdict};
-use crate::certificate::{Cluster, is_pinned};
-use crate::replica::{self, Status};
-use crate::report::Line;
-use crate::settings::Settings;
+use crate::certificate::{ClusterDirectoryContents, is_pinned};
+use crate::diagnosis::{Diagnosis, Severity};
+use crate::replica::{self, RawClusterStatus};
+use crate::report::CheckResult;
+use crate::settings::DoctorSettings;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of times to poll for an inbound connection. Replicas send each other several reports during that time.
-const INBOUND_LOOKS: u32 = 10;
-const INBOUND_LOOK_EVERY: Duration = Duration::from_millis(300);
+const INBOUND_POLLS: u32 = 10;
+const INBOUND_POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The code for `TCP_ESTABLISHED` in the kernel's socket table.
 const ESTABLISHED: &str = "01";
 
-pub(crate) async fn examine(settings: &Settings, cluster: &Cluster, status: Option<&Status>) -> Vec<Line> {
+pub(crate) async fn examine(
+    settings: &DoctorSettings,
+    cluster: &ClusterDirectoryContents,
+    status: Option<&RawClusterStatus>,
+) -> Vec<CheckResult> {
     let port = cluster.own.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     let Some(listen) = settings.cluster_listen.or(port.map(|port: u16| (Ipv4Addr::UNSPECIFIED, port).into())) else {
-        return vec![Ailment::ClusterFiles.found(format!("{} in cluster.json has no port", cluster.own.address))];
+        return vec![Diagnosis::ClusterFiles.with_message(format!("{} in cluster.json has no port", cluster.own.address))];
     };
     // Skip replicas that are no longer members, because `cluster.json` still lists them.
     let others = cluster.others.iter().filter(|other| status.is_none_or(|status| status.may_have_member(other.id)));
-    let mut lines = join_all(others.map(|other| outbound(other, cluster))).await;
+    let mut lines = join_all(others.map(|other| check_outbound(other, cluster))).await;
     if status.is_none() {
         let official = settings
             .ports
             .iter()
             .flat_map(|ports| [ports.database_port, ports.signer_port].map(|port| Some(SocketAddr::new(ports.listen, port?))));
-        lines
-            .extend(join_all([settings.public, settings.admin, listen].into_iter().chain(official.flatten()).map(vacancy)).await);
+        lines.extend(
+            join_all([settings.public, settings.admin, listen].into_iter().chain(official.flatten()).map(check_port_is_free))
+                .await,
+        );
         return lines;
     }
     if !lines.is_empty() {
-        let running = lines.iter().filter(|line| line.verdict == Verdict::Ok).count();
-        lines.push(inbound(listen.port(), &cluster.own, running).await);
+        let running = lines.iter().filter(|line| line.verdict == Severity::Ok).count();
+        lines.push(check_inbound(listen.port(), &cluster.own, running).await);
     }
     if let Some(ip) = settings.external_ip {
         let address = SocketAddr::new(ip, settings.public.port());
-        lines.push(match replica::ask(address, settings.replica).await {
-            Some(_) => Line::ok("ports", format!("{address} (P2P_IP) leads to this replica, seen from this host")),
-            None => Ailment::OutsideUntold
-                .found(format!("{address} (P2P_IP) does not lead back here; many routers allow no such loop")),
+        lines.push(match replica::fetch_status(address, settings.replica).await {
+            Some(_) => CheckResult::ok("ports", format!("{address} (P2P_IP) leads to this replica, seen from this host")),
+            None => Diagnosis::OutsideUntold
+                .with_message(format!("{address} (P2P_IP) does not lead back here; many routers allow no such loop")),
         });
     }
     lines
 }
 
 /// Validates the secrets and the certificate of the ports for official nodes, with the same checks as at startup.
-pub(crate) fn official(ports: &PortsConfig) -> Line {
+pub(crate) fn check_official_ports(ports: &PortsConfig) -> CheckResult {
     match ports.check() {
-        Ok(()) => Line::ok("ports", format!("the ports for official nodes may listen on {}", ports.listen)),
-        Err(error) => Ailment::PortsRefused.found(in_full(&error)),
+        Ok(()) => CheckResult::ok("ports", format!("the ports for official nodes may listen on {}", ports.listen)),
+        Err(error) => Diagnosis::PortsRefused.with_message(format_error_chain(&error)),
     }
 }
 
@@ -77,28 +83,28 @@ pub(crate) fn local(mut address: SocketAddr) -> SocketAddr {
 
 /// Checks that nothing listens at `address`, by trying to connect. Binding could take the port away from a replica that is just
 /// starting.
-async fn vacancy(address: SocketAddr) -> Line {
+async fn check_port_is_free(address: SocketAddr) -> CheckResult {
     match connect(local(address)).await {
-        Ok(_) => Ailment::PortTaken.found(format!("something listens at {address}, and this replica does not answer")),
-        Err(_) => Line::ok("ports", format!("nothing else listens at {address}")),
+        Ok(_) => Diagnosis::PortTaken.with_message(format!("something listens at {address}, and this replica does not answer")),
+        Err(_) => CheckResult::ok("ports", format!("nothing else listens at {address}")),
     }
 }
 
-async fn outbound(other: &ReplicaAddress, cluster: &Cluster) -> Line {
+async fn check_outbound(other: &ReplicaAddress, cluster: &ClusterDirectoryContents) -> CheckResult {
     let who = format!("replica {} at {}", other.id, other.address);
-    let shown = async { timeout(PATIENCE, recognise(connect(&other.address).await?, other, cluster)).await? };
+    let shown = async { timeout(CONNECT_TIMEOUT, verify_certificate(connect(&other.address).await?, other, cluster)).await? };
     match shown.await {
-        Ok(()) => Line::ok("ports", format!("{who} answers with its certificate")),
+        Ok(()) => CheckResult::ok("ports", format!("{who} answers with its certificate")),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Ailment::PeerForeign.found(format!("a different server answers in place of {who}: {error}"))
+            Diagnosis::PeerForeign.with_message(format!("a different server answers in place of {who}: {error}"))
         }
-        Err(error) => Ailment::PeerUnreachable.found(format!("{who} cannot be reached: {error}")),
+        Err(error) => Diagnosis::PeerUnreachable.with_message(format!("{who} cannot be reached: {error}")),
     }
 }
 
 /// Verifies that the server on `stream` presents the certificate that `cluster.json` lists for `other`. No client certificate is
 /// needed, because in TLS 1.3 the server authenticates before it learns that the client has none.
-async fn recognise(stream: TcpStream, other: &ReplicaAddress, cluster: &Cluster) -> io::Result<()> {
+async fn verify_certificate(stream: TcpStream, other: &ReplicaAddress, cluster: &ClusterDirectoryContents) -> io::Result<()> {
     let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     let config = config.with_protocol_versions(&[&rustls::version::TLS13]).map_err(io::Error::other)?;
     let config = config.with_root_certificates(Arc::clone(&cluster.authority)).with_no_client_auth();
@@ -114,19 +120,19 @@ async fn recognise(stream: TcpStream, other: &ReplicaAddress, cluster: &Cluster)
 ///
 /// Any such connection is assumed to come from a member, because members keep their connections open and other clients are
 /// disconnected within seconds. The source address cannot identify the member behind NAT.
-async fn inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> Line {
-    for _ in 0..INBOUND_LOOKS {
+async fn check_inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> CheckResult {
+    for _ in 0..INBOUND_POLLS {
         match connections_to(port) {
-            Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_LOOK_EVERY).await,
+            Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_POLL_INTERVAL).await,
             Ok(0) | Err(_) => {
-                return Ailment::InboundUntold
-                    .found(format!("cannot determine whether the other replicas reach {}", own.address));
+                return Diagnosis::InboundUntold
+                    .with_message(format!("cannot determine whether the other replicas reach {}", own.address));
             }
-            Ok(count) => return Line::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
+            Ok(count) => return CheckResult::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
         }
     }
-    Ailment::NoInbound
-        .found(format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address))
+    Diagnosis::NoInbound
+        .with_message(format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address))
 }
 
 fn connections_to(port: u16) -> io::Result<usize> {
@@ -139,5 +145,5 @@ fn connections_to(port: u16) -> io::Result<usize> {
 }
 
 pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
-    timeout(PATIENCE, TcpStream::connect(address)).await?
+    timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?
 }

@@ -8,21 +8,21 @@ use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
 use serde_json::Value;
 
-use crate::ailment::Ailment;
-use crate::report::Line;
-use crate::settings::Settings;
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
+use crate::settings::DoctorSettings;
 
-const PATIENCE: Duration = Duration::from_secs(5);
-const STATUS_BYTES_MAX: usize = 4 << 20;
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_STATUS_BYTES: usize = 4 << 20;
 /// The age, in milliseconds, of a member's last report at which the member counts as unreachable. `ollin status` uses the same
 /// value.
-const SILENT_MS: u64 = 3_000;
+const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
 /// doctor.
-pub(crate) struct Status(Value);
+pub(crate) struct RawClusterStatus(Value);
 
-impl Status {
+impl RawClusterStatus {
     /// Checks whether `id` may be a member. Returns true for every id if the status lists no members, as is the case before the
     /// cluster is created.
     pub(crate) fn may_have_member(&self, id: ReplicaId) -> bool {
@@ -40,73 +40,78 @@ impl Status {
 }
 
 /// Fetches the status from a public port. Returns `None` unless the replica with this `id` responds there.
-pub(crate) async fn ask(address: SocketAddr, id: ReplicaId) -> Option<Status> {
+pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<RawClusterStatus> {
     let client =
-        reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(PATIENCE).build().ok()?;
+        reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(STATUS_TIMEOUT).build().ok()?;
     let (mut response, mut body) = (client.get(format!("http://{address}/cluster/status")).send().await.ok()?, Vec::new());
-    while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= STATUS_BYTES_MAX)? {
+    while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= MAX_STATUS_BYTES)? {
         body.extend_from_slice(&chunk);
     }
-    serde_json::from_slice(&body).ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(Status)
+    serde_json::from_slice(&body).ok().filter(|status: &Value| status["replica"]["id"] == id.get()).map(RawClusterStatus)
 }
 
 /// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds
 /// the rollup's tips on L1, read before the status was fetched.
-pub(crate) fn examine(settings: &Settings, status: &Status, tips: Option<RollupStatus>) -> Vec<Line> {
-    let mut lines = vec![part(status)];
+pub(crate) fn examine(settings: &DoctorSettings, status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
+    let mut lines = vec![check_leadership(status)];
     // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
     let warnings = status.list("/warnings").iter().filter(|warning| settings.p2p.is_none() || warning["code"] != "no_peers");
     lines.extend(warnings.filter_map(warning));
-    lines.extend(status.list("/members").iter().filter_map(|member| silence(status, member)));
-    lines.extend(tips.and_then(|tips| sync(&status.0, &tips)));
+    lines.extend(status.list("/members").iter().filter_map(|member| check_reachable(status, member)));
+    lines.extend(tips.and_then(|tips| check_sync(&status.0, &tips)));
     lines.push(versions(status));
     lines
 }
 
-fn part(whole @ Status(status): &Status) -> Line {
+fn check_leadership(whole @ RawClusterStatus(status): &RawClusterStatus) -> CheckResult {
     let (own, leader) = (&status["replica"], &status["leader"]);
     // A follower that does not start elections keeps reporting a leader that is gone, so check that the leader is reachable.
-    let is_led = whole.list("/members").iter().any(|member| member["id"] == *leader && silence(whole, member).is_none());
+    let is_led = whole.list("/members").iter().any(|member| member["id"] == *leader && check_reachable(whole, member).is_none());
     if let Some(reason) = status["halted"].as_str() {
-        Ailment::Hindered.found(format!("halted: {reason}"))
+        Diagnosis::Hindered.with_message(format!("halted: {reason}"))
     } else if status["phase"] == "sealed" {
-        Ailment::NotCreated.found("it runs, and the cluster is not created")
+        Diagnosis::NotCreated.with_message("it runs, and the cluster is not created")
     } else if !is_led || (own["role"] == "leader" && own["duty_state"] == "standby") {
-        Ailment::NoQuorum.found("it knows no leader that a majority follows")
+        Diagnosis::NoQuorum.with_message("it knows no leader that a majority follows")
     } else {
-        Line::ok("replica", format!("it runs, and replica {leader} leads"))
+        CheckResult::ok("replica", format!("it runs, and replica {leader} leads"))
     }
 }
 
-fn warning(warning: &Value) -> Option<Line> {
+fn warning(warning: &Value) -> Option<CheckResult> {
     let (code, message) = (warning["code"].as_str()?, warning["message"].as_str()?);
     let ailment = match code {
         // Skip these warnings, because the doctor's own checks cover them.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
-        "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Ailment::Hindered,
-        _ => Ailment::ReplicaWarns,
+        "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Diagnosis::Hindered,
+        _ => Diagnosis::ReplicaWarns,
     };
-    Some(ailment.found(format!("{code}: {message}")))
+    Some(ailment.with_message(format!("{code}: {message}")))
 }
 
 /// Returns a warning line if the member is unreachable. The leader's status states reachability directly. On any other replica,
 /// it is inferred from the age of the member's last report.
-fn silence(status: &Status, member: &Value) -> Option<Line> {
+fn check_reachable(status: &RawClusterStatus, member: &Value) -> Option<CheckResult> {
     let report = status.list("/leadership/replicas").iter().find(|report| report["id"] == member["id"]);
-    let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < SILENT_MS));
+    let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < MEMBER_TIMEOUT_MS));
     let is_reached = member["reachable"].as_bool().unwrap_or(is_heard);
-    (!is_reached).then(|| Ailment::MemberSilent.found(format!("replica {} does not answer in the cluster", member["id"])))
+    (!is_reached)
+        .then(|| Diagnosis::MemberSilent.with_message(format!("replica {} does not answer in the cluster", member["id"])))
 }
 
-fn sync(status: &Value, l1: &RollupStatus) -> Option<Line> {
+fn check_sync(status: &Value, l1: &RollupStatus) -> Option<CheckResult> {
     let tip = |name: &str| status["l2_tips"][name]["checkpoint"]["number"].as_u64();
     let (own, proven) = (tip("checkpointed")?, tip("proven")?);
     let message = format!("it has checkpoint {own} ({proven} proven), L1 has {} ({} proven)", l1.pending, l1.proven);
     // Allow a lag of one checkpoint, because the newest checkpoint may have reached L1 only a moment ago.
-    Some(if own < l1.pending.get().saturating_sub(1) { Ailment::NotSynced.found(message) } else { Line::ok("replica", message) })
+    Some(if own < l1.pending.get().saturating_sub(1) {
+        Diagnosis::NotSynced.with_message(message)
+    } else {
+        CheckResult::ok("replica", message)
+    })
 }
 
-fn versions(status: &Status) -> Line {
+fn versions(status: &RawClusterStatus) -> CheckResult {
     const PROGRAM: &str = env!("CARGO_PKG_VERSION");
     let own = &status.0["replica"]["id"];
     let others = status.list("/members").iter().filter(|member| member["id"] != *own);
@@ -116,10 +121,10 @@ fn versions(status: &Status) -> Line {
     let message = format!("this program {PROGRAM}{}", each.collect::<String>());
     let versions: BTreeSet<_> = all.iter().map(|(_, version)| *version).collect();
     if versions.iter().flatten().any(|version| *version != PROGRAM) {
-        Ailment::VersionsDiffer.found(message)
+        Diagnosis::VersionsDiffer.with_message(message)
     } else if versions.contains(&None) {
-        Ailment::VersionsUntold.found(message)
+        Diagnosis::VersionsUntold.with_message(message)
     } else {
-        Line::ok("versions", message)
+        CheckResult::ok("versions", message)
     }
 }

@@ -1,61 +1,66 @@
 //! Checks the rollup contract, and that each L1 endpoint provides the logs needed to follow the rollup and the fee data needed to
 //! publish to it.
 
-use ollin_l1::{L1, L1Config, L1Error, Outline, RollupStatus};
+use ollin_l1::{L1, L1ClientConfig, L1Error, RollupBasics, RollupStatus};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::CheckpointNumber;
 
-use crate::ailment::Ailment;
-use crate::endpoint::{Endpoint, reason};
-use crate::report::Line;
-use crate::settings::Rollup;
+use crate::diagnosis::Diagnosis;
+use crate::endpoint::{ProbedEndpoint, reason};
+use crate::report::CheckResult;
+use crate::settings::RollupSettings;
 
 /// The sizes, in L1 blocks, of the log queries to try. The largest covers the hundred checkpoints that a replica reads at a time
 /// on mainnet.
-const RANGES: [u64; 4] = [600, 100, 10, 1];
+const LOG_RANGE_SIZES: [u64; 4] = [600, 100, 10, 1];
 
 /// Checks each endpoint's log and fee queries, and the rollup's compatibility. Returns an L1 client for the first usable
 /// endpoint.
-pub(crate) async fn examine(rollup: &Rollup, endpoints: &[Endpoint], lines: &mut Vec<Line>) -> Option<L1> {
+pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint], lines: &mut Vec<CheckResult>) -> Option<L1> {
     let mut usable = None;
     for endpoint in endpoints {
-        match L1::connect(L1Config { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }).await {
+        match L1::connect(L1ClientConfig { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }).await {
             Ok(l1) => {
-                let served = [logs(&l1, endpoint).await, fees(&l1, endpoint).await];
+                let served = [check_logs(&l1, endpoint).await, check_fees(&l1, endpoint).await];
                 usable = usable.or(served.iter().all(Result::is_ok).then_some(l1));
                 lines.extend(served.map(|(Ok(line) | Err(line))| line));
             }
             Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
-                lines.push(Ailment::RollupMissing.found(error));
+                lines.push(Diagnosis::RollupMissing.with_message(error));
                 return None;
             }
-            Err(error) => lines.push(Ailment::L1Unreachable.found(format!("{}: {}", endpoint.client.name, reason(&error)))),
+            Err(error) => {
+                lines.push(Diagnosis::L1Unreachable.with_message(format!("{}: {}", endpoint.client.name, reason(&error))))
+            }
         }
     }
     lines.push(match &usable {
         Some(l1) => compatibility(l1, rollup),
-        None => Ailment::L1Missing.found("no endpoint is usable, so rollup, blobs, registration and funds are not examined"),
+        None => {
+            Diagnosis::L1Missing.with_message("no endpoint is usable, so rollup, blobs, registration and funds are not examined")
+        }
     });
     usable
 }
 
 /// Checks the rollup for a replica that only signs. Such a replica needs only the rollup's address, slot schedule and release
 /// family.
-pub(crate) async fn in_outline(rollup: &Rollup, endpoints: &[Endpoint]) -> Line {
+pub(crate) async fn examine_for_signing_only(rollup: &RollupSettings, endpoints: &[ProbedEndpoint]) -> CheckResult {
     if endpoints.is_empty() {
-        return Ailment::L1Missing.found("no endpoint is usable, so the rollup is not examined");
+        return Diagnosis::L1Missing.with_message("no endpoint is usable, so the rollup is not examined");
     }
-    let config = L1Config { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
-    match Outline::connect_to(config, None, rollup.address).await {
-        Ok(l1) => misfit(&l1.schedule()).unwrap_or_else(|| {
+    let config =
+        L1ClientConfig { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
+    match RollupBasics::connect_to(config, None, rollup.address).await {
+        Ok(l1) => slot_duration_mismatch(&l1.schedule()).unwrap_or_else(|| {
             let family = l1.family().map_or("a release that --family has to name".to_owned(), |family| family.to_string());
-            Line::ok("rollup", format!("the settings name {}, for official nodes of {family}", l1.rollup().address))
+            CheckResult::ok("rollup", format!("the settings name {}, for official nodes of {family}", l1.rollup().address))
         }),
         Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
-            Ailment::RollupMissing.found(error)
+            Diagnosis::RollupMissing.with_message(error)
         }
-        Err(error) => Ailment::L1Unread.found(reason(&error)),
+        Err(error) => Diagnosis::L1Unread.with_message(reason(&error)),
     }
 }
 
@@ -66,10 +71,10 @@ pub(crate) async fn tips(l1: &L1) -> Result<RollupStatus, L1Error> {
 
 /// Checks that the endpoint serves the rollup's logs. Returns the report line as `Err` if the rollup cannot be followed through
 /// this endpoint.
-async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line, Line> {
+async fn check_logs(l1: &L1, ProbedEndpoint { client, arrival: pulse, .. }: &ProbedEndpoint) -> Result<CheckResult, CheckResult> {
     let (name, rollup, start) = (&client.name, l1.contracts().rollup, l1.constants().l1_start_block.get());
     let mut refusal = None;
-    for range in RANGES {
+    for range in LOG_RANGE_SIZES {
         if let Err(error) = client.count_logs(rollup, pulse.head.saturating_sub(range - 1)..=pulse.head).await {
             refusal = Some(reason(&error));
             continue;
@@ -78,43 +83,48 @@ async fn logs(l1: &L1, Endpoint { client, pulse, .. }: &Endpoint) -> Result<Line
         // logs.
         return Ok(match (client.count_logs(rollup, start..=start).await, refusal) {
             (Ok(0) | Err(_), _) => {
-                Ailment::L1NoHistory.found(format!("{name} shows no logs of the rollup's first block, {start}"))
+                Diagnosis::L1NoHistory.with_message(format!("{name} shows no logs of the rollup's first block, {start}"))
             }
             (Ok(_), Some(refusal)) => {
-                Ailment::L1ShortRanges.found(format!("{name} gives logs of {range} blocks at a time: {refusal}"))
+                Diagnosis::L1ShortRanges.with_message(format!("{name} gives logs of {range} blocks at a time: {refusal}"))
             }
-            (Ok(_), None) => Line::ok("L1", format!("{name} gives logs of {range} blocks at a time, back to the rollup's first")),
+            (Ok(_), None) => {
+                CheckResult::ok("L1", format!("{name} gives logs of {range} blocks at a time, back to the rollup's first"))
+            }
         });
     }
-    Err(Ailment::L1NoLogs.found(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
+    Err(Diagnosis::L1NoLogs.with_message(format!("{name} gives no logs: {}", refusal.unwrap_or_default())))
 }
 
 /// Checks that the endpoint serves the fee data for blob transactions. Returns the report line as `Err` if it does not, because
 /// no checkpoint can then be published through it.
-async fn fees(l1: &L1, endpoint: &Endpoint) -> Result<Line, Line> {
+async fn check_fees(l1: &L1, endpoint: &ProbedEndpoint) -> Result<CheckResult, CheckResult> {
     let name = &endpoint.client.name;
     match l1.market_fees().await {
-        Ok(_) => Ok(Line::ok("L1", format!("{name} prices blob transactions"))),
-        Err(error) => Err(Ailment::L1NoBlobFees.found(format!("{name} does not price blob transactions: {}", reason(&error)))),
+        Ok(_) => Ok(CheckResult::ok("L1", format!("{name} prices blob transactions"))),
+        Err(error) => {
+            Err(Diagnosis::L1NoBlobFees.with_message(format!("{name} does not price blob transactions: {}", reason(&error))))
+        }
     }
 }
 
-fn compatibility(l1: &L1, rollup: &Rollup) -> Line {
+fn compatibility(l1: &L1, rollup: &RollupSettings) -> CheckResult {
     let constants = l1.constants();
     // Prefer the genesis state that matches the rollup's genesis root over the configured genesis settings, as the replica does
     // at startup.
-    let deployed = Genesis::with_root(constants.genesis_archive_root, &rollup.genesis);
+    let deployed = Genesis::find_by_root(constants.genesis_archive_root, &rollup.genesis);
     let genesis = deployed.map_or_else(|| Genesis::new(&rollup.genesis), |(genesis, _)| Ok(genesis));
     match genesis.map(|genesis| l1.check_compatibility(&genesis)) {
-        Err(error) => Ailment::RollupIncompatible.found(format!("PREFUND_ADDRESSES: {error}")),
-        Ok(Err(error)) => Ailment::RollupIncompatible.found(error),
-        Ok(Ok(())) => misfit(&l1.schedule())
-            .unwrap_or_else(|| Line::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup))),
+        Err(error) => Diagnosis::RollupIncompatible.with_message(format!("PREFUND_ADDRESSES: {error}")),
+        Ok(Err(error)) => Diagnosis::RollupIncompatible.with_message(error),
+        Ok(Ok(())) => slot_duration_mismatch(&l1.schedule())
+            .unwrap_or_else(|| CheckResult::ok("rollup", format!("{} is one that this release serves", l1.contracts().rollup))),
     }
 }
 
-fn misfit(schedule: &Schedule) -> Option<Line> {
+fn slot_duration_mismatch(schedule: &Schedule) -> Option<CheckResult> {
     let (slot_s, l1_slot_s) = (schedule.slot_duration, schedule.ethereum_slot_duration);
-    let line = || Ailment::SlotDuration.found(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"));
+    let line =
+        || Diagnosis::SlotDuration.with_message(format!("its slot of {slot_s} s is no multiple of an L1 slot of {l1_slot_s} s"));
     (!slot_s.is_multiple_of(l1_slot_s)).then(line)
 }

@@ -4,21 +4,21 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ollin_consensus::Timers;
+use ollin_consensus::RaftTimers;
 use ollin_drop_in::PortsConfig;
-use ollin_l1::L1Config;
+use ollin_l1::L1ClientConfig;
 use ollin_protocol::genesis::GenesisSettings;
 use ollin_protocol::units::ReplicaId;
 
 /// The settings of `ollin start` that the doctor can check against the host, the network and L1.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct DoctorSettings {
     /// The replica's id in `cluster.json`.
     pub replica: ReplicaId,
     /// The directory that holds the replica's stores.
     pub data_directory: PathBuf,
     /// The requirements on the disk that holds the data directory.
-    pub disk: DiskNeeds,
+    pub disk: DiskRequirements,
     /// True if the replica is a witness (`OLLIN_WITNESS`).
     pub witness: bool,
     /// True if the replica only signs for official nodes and builds no blocks. Blobs, publisher funds and L2 tips are then not
@@ -29,7 +29,7 @@ pub struct Settings {
     /// The path of the keystore. `None` on a witness, or if the keys stay on the official nodes.
     pub keystore: Option<PathBuf>,
     /// The L1 and rollup settings. `None` on a witness that does not read L1.
-    pub rollup: Option<Rollup>,
+    pub rollup: Option<RollupSettings>,
     /// The directory that holds `cluster.json` and the certificates.
     pub cluster_directory: PathBuf,
     /// The listen address for connections from other replicas. `None` means the port in this replica's entry in `cluster.json`.
@@ -41,12 +41,12 @@ pub struct Settings {
     /// The IP address at which other hosts reach this host (`P2P_IP`).
     pub external_ip: Option<IpAddr>,
     /// The p2p settings. `None` if the replica does not use p2p.
-    pub p2p: Option<P2p>,
+    pub p2p: Option<P2pCheckSettings>,
 }
 
 /// The addresses and peers of a replica in the p2p network.
 #[derive(Clone, Debug)]
-pub struct P2p {
+pub struct P2pCheckSettings {
     /// The TCP listen address. `None` if the replica only makes outbound connections.
     pub tcp: Option<SocketAddrV4>,
     /// The UDP listen address. `None` if discovery is off.
@@ -72,9 +72,9 @@ pub struct ListedPeer {
 
 /// The settings that identify the rollup that a replica serves.
 #[derive(Clone, Debug)]
-pub struct Rollup {
+pub struct RollupSettings {
     /// The L1 endpoints and the registry address.
-    pub l1: L1Config,
+    pub l1: L1ClientConfig,
     /// The address of the rollup contract, if the settings specify it.
     pub address: Option<alloy_primitives::Address>,
     /// The accounts that were funded in the rollup's genesis state.
@@ -83,19 +83,19 @@ pub struct Rollup {
 
 /// A replica's requirements on its disk.
 #[derive(Clone, Copy, Debug)]
-pub struct DiskNeeds {
+pub struct DiskRequirements {
     /// The longest acceptable time for one fsync.
-    pub sync: Duration,
+    pub max_sync_time: Duration,
     /// The free space, in bytes, below which the replica leads only if no other replica can.
-    pub ample_bytes: u64,
+    pub recommended_free_bytes: u64,
     /// The free space, in bytes, below which the replica does not lead at all.
-    pub least_bytes: u64,
+    pub min_free_bytes: u64,
 }
 
-impl DiskNeeds {
+impl DiskRequirements {
     /// Derives the requirements from the Raft timers. Two fsyncs must fit into the election timeout. The free-space thresholds
     /// are the same as those that determine a replica's fitness to lead.
-    pub fn of(timers: Timers) -> Self {
-        Self { sync: timers.election_timeout_min / 2, ample_bytes: 1 << 30, least_bytes: 128 << 20 }
+    pub fn from_timers(timers: RaftTimers) -> Self {
+        Self { max_sync_time: timers.election_timeout_min / 2, recommended_free_bytes: 1 << 30, min_free_bytes: 128 << 20 }
     }
 }

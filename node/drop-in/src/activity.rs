@@ -10,27 +10,27 @@ use parking_lot::Mutex;
 
 /// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
 /// longest is dropped.
-const NODES: usize = 64;
+const MAX_TRACKED_NODES: usize = 64;
 /// The minimum time between two log lines for the same refusal reason.
-const LOG_PAUSE: Duration = Duration::from_secs(1);
+const MIN_LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// The time for which the status keeps reporting that a claim arrived too early. It is long because duties may be epochs apart.
-const EARLY_SHOWN: Duration = Duration::from_secs(3600);
+const EARLY_CLAIM_RETENTION: Duration = Duration::from_secs(3600);
 
 /// A shared record of the official nodes that sent requests to this process, and of the requests that it refused.
 ///
 /// Clones share the same data. The lock is held for one update at a time.
 #[derive(Clone, Default)]
-pub struct Activity(Arc<Mutex<Book>>);
+pub struct PortActivity(Arc<Mutex<ActivityTable>>);
 
-/// A point-in-time copy of the [`Activity`] at the database and signer ports.
+/// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ActivitySnapshot {
+pub struct PortActivitySnapshot {
     /// The reason why the ports are closed, or `None` while they accept connections.
     pub closed_because: Option<String>,
     /// The official nodes that have sent requests, sorted by name.
-    pub nodes: Vec<NodeHeard>,
+    pub nodes: Vec<NodeLastSeen>,
     /// The refused requests, grouped by reason.
-    pub refusals: Vec<Refusals>,
+    pub refusals: Vec<RefusalSummary>,
     /// The time by which a recent claim arrived before this leader's clock allowed claims for its slot. `None` if no claim was
     /// early in the last hour.
     pub asked_early: Option<Duration>,
@@ -38,7 +38,7 @@ pub struct ActivitySnapshot {
 
 /// An official node that has sent a request to this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeHeard {
+pub struct NodeLastSeen {
     /// The node's name, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: String,
     /// The time since the node's last request.
@@ -47,7 +47,7 @@ pub struct NodeHeard {
 
 /// A summary of all refusals that have the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusals {
+pub struct RefusalSummary {
     /// The machine-readable code of the reason, such as `login`.
     pub reason: &'static str,
     /// The number of such refusals since this process started.
@@ -58,37 +58,37 @@ pub struct Refusals {
     pub ago: Duration,
 }
 
-struct Book {
+struct ActivityTable {
     closed_because: Option<String>,
     nodes: BTreeMap<String, Instant>,
-    /// The nodes that have their own metric series. Only the first [`NODES`] nodes get one, because a series cannot be removed.
-    measured: BTreeSet<String>,
-    refusals: BTreeMap<&'static str, Tally>,
+    /// The nodes that have their own metric series. Only the first [`MAX_TRACKED_NODES`] nodes get one, because a series cannot be removed.
+    nodes_with_metrics: BTreeSet<String>,
+    refusals: BTreeMap<&'static str, RefusalCounter>,
     early: Option<(Duration, Instant)>,
 }
 
-struct Tally {
+struct RefusalCounter {
     count: u64,
     last: String,
     at: Instant,
-    next_line: Instant,
+    next_log_at: Instant,
 }
 
-impl Activity {
+impl PortActivity {
     /// Returns a copy of the current state.
-    pub fn snapshot(&self) -> ActivitySnapshot {
+    pub fn snapshot(&self) -> PortActivitySnapshot {
         let book = self.0.lock();
-        let refusals = |(&reason, tally): (_, &Tally)| Refusals {
+        let refusals = |(&reason, tally): (_, &RefusalCounter)| RefusalSummary {
             reason,
             count: tally.count,
             last: tally.last.clone(),
             ago: tally.at.elapsed(),
         };
-        ActivitySnapshot {
+        PortActivitySnapshot {
             closed_because: book.closed_because.clone(),
-            nodes: book.nodes.iter().map(|(node, at)| NodeHeard { node: node.clone(), ago: at.elapsed() }).collect(),
+            nodes: book.nodes.iter().map(|(node, at)| NodeLastSeen { node: node.clone(), ago: at.elapsed() }).collect(),
             refusals: book.refusals.iter().map(refusals).collect(),
-            asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_SHOWN).map(|(by, _)| by),
+            asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
         }
     }
 
@@ -102,28 +102,29 @@ impl Activity {
         }
     }
 
-    pub(crate) fn heard(&self, node: String, present: Option<Duration>) {
-        let Book { nodes, measured, .. } = &mut *self.0.lock();
-        if measured.len() < NODES {
+    pub(crate) fn record_request(&self, node: String, present: Option<Duration>) {
+        let ActivityTable { nodes, nodes_with_metrics: measured, .. } = &mut *self.0.lock();
+        if measured.len() < MAX_TRACKED_NODES {
             measured.insert(node.clone());
         }
         if let Some(present) = present.filter(|_| measured.contains(&node)) {
             metrics::gauge!("ollin_official_last_asked_seconds", "node" => node.clone()).set(present);
         }
         nodes.insert(node, Instant::now());
-        if nodes.len() > NODES {
+        if nodes.len() > MAX_TRACKED_NODES {
             let oldest = nodes.values().min().copied();
             nodes.retain(|_, at| Some(*at) != oldest);
         }
     }
 
-    pub(crate) fn refused(&self, reason: &'static str, what: &str) {
+    pub(crate) fn record_refusal(&self, reason: &'static str, what: &str) {
         metrics::counter!("ollin_official_refusals_total", "reason" => reason).increment(1);
         let (now, mut book) = (Instant::now(), self.0.lock());
-        let tally = book.refusals.entry(reason).or_insert(Tally { count: 0, last: String::new(), at: now, next_line: now });
+        let tally =
+            book.refusals.entry(reason).or_insert(RefusalCounter { count: 0, last: String::new(), at: now, next_log_at: now });
         (tally.count, tally.last, tally.at) = (tally.count + 1, what.to_owned(), now);
-        if now >= tally.next_line {
-            tally.next_line = now + LOG_PAUSE;
+        if now >= tally.next_log_at {
+            tally.next_log_at = now + MIN_LOG_INTERVAL;
             drop(book);
             tracing::warn!(reason, "refused: {what}");
         }
@@ -132,9 +133,9 @@ impl Activity {
     /// Records and logs that a claim arrived too early by the given time.
     ///
     /// A waiting node retries the claim, and each retry is less early. Only the first attempt is recorded.
-    pub(crate) fn asked_early(&self, by: Duration) {
+    pub(crate) fn record_early_claim(&self, by: Duration) {
         let mut book = self.0.lock();
-        if book.early.is_some_and(|(first, at)| by <= first && at.elapsed() <= first + LOG_PAUSE) {
+        if book.early.is_some_and(|(first, at)| by <= first && at.elapsed() <= first + MIN_LOG_INTERVAL) {
             return;
         }
         book.early = Some((by, Instant::now()));
@@ -143,10 +144,16 @@ impl Activity {
     }
 }
 
-impl Default for Book {
+impl Default for ActivityTable {
     fn default() -> Self {
         let closed_because = Some("this replica is starting".to_owned());
-        Self { closed_because, nodes: BTreeMap::new(), measured: BTreeSet::new(), refusals: BTreeMap::new(), early: None }
+        Self {
+            closed_because,
+            nodes: BTreeMap::new(),
+            nodes_with_metrics: BTreeSet::new(),
+            refusals: BTreeMap::new(),
+            early: None,
+        }
     }
 }
 

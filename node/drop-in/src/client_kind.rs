@@ -18,7 +18,7 @@ pub(crate) enum ClientKind {
 }
 
 impl ClientKind {
-    pub(crate) fn named(name: &[u8]) -> Self {
+    pub(crate) fn from_name(name: &[u8]) -> Self {
         if name == COMPANION_NAME.as_bytes() { Self::Companion } else { Self::Direct }
     }
 }

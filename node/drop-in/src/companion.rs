@@ -50,15 +50,15 @@ use tokio::task::JoinSet;
 use tokio::time::interval;
 use tokio_util::sync::CancellationToken;
 
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::config::PortsError;
 use crate::drain::{self, LastUse};
-use crate::listener::{Access, Listener};
+use crate::listener::{AccessControl, PortListener};
 use crate::secrets::Secrets;
-pub use config::{CompanionConfig, CompanionError, NoHost, ReplicaHost};
+pub use config::{CompanionConfig, CompanionError, InvalidReplicaHost, ReplicaHost};
 use database_connection::DatabaseConnection;
 use forwarder::Forwarder;
-use pool::Connection;
+use pool::ReplicaConnection;
 use signer_connection::SignerConnection;
 
 /// A function that renders the process's metrics in Prometheus' text format.
@@ -66,10 +66,10 @@ pub type RenderMetrics = Box<dyn Fn() -> String + Send + Sync>;
 
 /// A companion with validated settings and listening ports, ready to run.
 pub struct Companion {
-    database: Listener,
-    signer: Listener,
-    status: Listener,
-    shared: Arc<Shared>,
+    database: PortListener,
+    signer: PortListener,
+    status: PortListener,
+    shared: Arc<CompanionState>,
     /// The tasks that serve the node's connections.
     connections: JoinSet<()>,
     /// The tasks that serve `/status` and `/metrics`. Shutdown does not wait for them.
@@ -77,11 +77,11 @@ pub struct Companion {
 }
 
 /// The state shared by all connections of a companion.
-struct Shared {
-    access: Arc<Access>,
+struct CompanionState {
+    access: Arc<AccessControl>,
     database_name: String,
     forwarder: Forwarder,
-    activity: Activity,
+    activity: PortActivity,
     last_use: LastUse,
     render_metrics: RenderMetrics,
     stop: CancellationToken,
@@ -93,18 +93,18 @@ impl Companion {
     /// # Errors
     /// [`CompanionError`] names the setting that cannot be used.
     pub async fn open(config: &CompanionConfig, render_metrics: RenderMetrics) -> Result<Self, CompanionError> {
-        let shared = Shared {
-            access: Arc::new(Access { tls: None, secrets: Some(config.secrets()?) }),
+        let shared = CompanionState {
+            access: Arc::new(AccessControl { tls: None, secrets: Some(config.secrets()?) }),
             database_name: config.database_name.clone(),
             forwarder: Forwarder::new(config.replicas()?),
-            activity: Activity::default(),
+            activity: PortActivity::default(),
             last_use: LastUse::default(),
             render_metrics,
             stop: CancellationToken::new(),
         };
         let listen = async |setting, port: Option<u16>| {
-            let Some(address) = port.map(|port| SocketAddr::new(config.listen, port)) else { return Ok(Listener::new(None)) };
-            Listener::bound(address).await.map_err(|source| PortsError::Listen { setting, address, source })
+            let Some(address) = port.map(|port| SocketAddr::new(config.listen, port)) else { return Ok(PortListener::new(None)) };
+            PortListener::bound(address).await.map_err(|source| PortsError::Listen { setting, address, source })
         };
         Ok(Self {
             database: listen("OLLIN_DATABASE_PORT", Some(config.database_port)).await?,
@@ -117,7 +117,7 @@ impl Companion {
     }
 
     /// Serves requests until `stop` completes. It then keeps serving until the node has closed its connections, for at most
-    /// [`crate::DRAIN`].
+    /// [`crate::DRAIN_TIMEOUT`].
     pub async fn run(mut self, stop: impl Future<Output = ()>) {
         // Register the counters at zero. If a counter first appeared with the first error, an alert on its increase would miss
         // that error.
@@ -163,17 +163,17 @@ impl Companion {
         // Accept the connections in the kernel's backlog first. Closing the socket would reset them, and the node would not retry
         // its request.
         while self.accept().now_or_never().is_some() {}
-        [&mut self.database, &mut self.signer, &mut self.status].into_iter().for_each(Listener::close);
-        let mut ticks = interval(drain::TICK);
-        while !self.connections.is_empty() && !self.shared.last_use.ends_drain(stopped) {
+        [&mut self.database, &mut self.signer, &mut self.status].into_iter().for_each(PortListener::close);
+        let mut ticks = interval(drain::POLL_INTERVAL);
+        while !self.connections.is_empty() && !self.shared.last_use.is_drain_over(stopped) {
             ticks.tick().await;
             while self.connections.try_join_next().is_some() {}
         }
-        drain::sever(&mut self.connections).await;
+        drain::abort_connections(&mut self.connections).await;
     }
 }
 
-impl Shared {
+impl CompanionState {
     fn secrets(&self) -> &Secrets {
         self.access.secrets.as_ref().expect("a companion does not open without a file of secrets")
     }

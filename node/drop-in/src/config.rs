@@ -10,7 +10,7 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::TlsAcceptor;
 
-use crate::listener::Access;
+use crate::listener::AccessControl;
 use crate::secrets::{Secrets, SecretsError};
 
 const SECRET_FILE: &str = "OLLIN_PORTS_SECRET_FILE";
@@ -49,7 +49,7 @@ pub enum PortsError {
     },
     /// The certificate is set without the key, or the key without the certificate.
     #[error("{CERTIFICATE} and {KEY} go together: set both or neither")]
-    HalfAPair,
+    IncompleteKeyPair,
     /// The certificate file or the key file cannot be read.
     #[error("{setting} is {}, which is not a readable PEM file of that kind: name the file that `ollin cluster certificates` has written", path.display())]
     Pem { setting: &'static str, path: PathBuf, source: pem::Error },
@@ -73,11 +73,11 @@ impl PortsConfig {
         self.access().map(drop)
     }
 
-    pub(crate) fn access(&self) -> Result<Access, PortsError> {
+    pub(crate) fn access(&self) -> Result<AccessControl, PortsError> {
         self.require_protection()?;
         let secrets =
             |path: &Path| Secrets::open(path, usize::MAX).map_err(|source| PortsError::Secrets { path: path.to_owned(), source });
-        Ok(Access { tls: self.tls()?, secrets: self.secret_file.as_deref().map(secrets).transpose()? })
+        Ok(AccessControl { tls: self.tls()?, secrets: self.secret_file.as_deref().map(secrets).transpose()? })
     }
 
     fn require_protection(&self) -> Result<(), PortsError> {
@@ -94,7 +94,7 @@ impl PortsConfig {
         let (certificate, key) = match (&self.certificate, &self.key) {
             (Some(certificate), Some(key)) => (certificate, key),
             (None, None) => return Ok(None),
-            (Some(_), None) | (None, Some(_)) => return Err(PortsError::HalfAPair),
+            (Some(_), None) | (None, Some(_)) => return Err(PortsError::IncompleteKeyPair),
         };
         let chain = read_certificates(certificate).map_err(|source| PortsError::Pem {
             setting: CERTIFICATE,

@@ -18,31 +18,31 @@ use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
-use crate::desk::Desk;
-use crate::listener::{Access, Arrival};
+use crate::listener::{AcceptedConnection, AccessControl};
 use crate::secrets::Login;
-pub(crate) use error::{ASK_ELSEWHERE, NO_REPLICA, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
-use harmless::Names;
+use crate::signing_service::SigningService;
+pub(crate) use error::{ASK_ELSEWHERE, NOT_A_REPLICA, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
+use harmless::LoginNames;
 use login::LoggedIn;
 pub use login::database_name;
-use session::{Next, Session};
+use session::{Session, SessionAction};
 use statement::Statement;
-pub(crate) use wire::{Ended, FRAME_BYTES, Wire};
+pub(crate) use wire::{CloseReason, MAX_FRAME_BYTES, PgConnection};
 
 /// A client that has logged in at the database port of a replica or a companion.
-pub(crate) struct Client {
+pub(crate) struct DatabaseClient {
     pub(crate) peer: SocketAddr,
     /// The login with which the client authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
-    names: Names,
+    names: LoginNames,
     _place: OwnedSemaphorePermit,
 }
 
 /// Serves one connection to a replica's database port until the client closes it.
-pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
+pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, desk: Arc<SigningService>) {
     let name = database_name(desk.parts.log.cluster_id());
     let Some((mut wire, client)) = admit(arrival, &access, &name, &desk.activity).await else { return };
     if let Err(ended) = answer_statements(&mut wire, &client, &access, &desk).await {
@@ -52,15 +52,20 @@ pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>
 
 /// Performs the TLS negotiation and the login on a new connection. A rejected client is sent the reason, and the result is
 /// `None`.
-pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, activity: &Activity) -> Option<(Wire, Client)> {
-    let Arrival { stream, peer, mut guest } = arrival;
-    let mut wire = guest.during(login::negotiate(stream, access.tls.as_ref())).await??;
+pub(crate) async fn admit(
+    arrival: AcceptedConnection,
+    access: &AccessControl,
+    database: &str,
+    activity: &PortActivity,
+) -> Option<(PgConnection, DatabaseClient)> {
+    let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
+    let mut wire = guest.run_step(login::negotiate(stream, access.tls.as_ref())).await??;
     let admission = async {
         let LoggedIn { login, kind, names } =
-            guest.during(login::log_in(&mut wire, access, database)).await.ok_or(Ended::Closed)??;
-        let place = guest.seat().ok_or(SqlError::TooManyConnections)?;
+            guest.run_step(login::log_in(&mut wire, access, database)).await.ok_or(CloseReason::Closed)??;
+        let place = guest.into_connection_permit().ok_or(SqlError::TooManyConnections)?;
         login::welcome(&mut wire).await?;
-        Ok(Client { peer, login, kind, names, _place: place })
+        Ok(DatabaseClient { peer, login, kind, names, _place: place })
     };
     match admission.await {
         Ok(client) => Some((wire, client)),
@@ -72,28 +77,33 @@ pub(crate) async fn admit(arrival: Arrival, access: &Access, database: &str, act
 }
 
 /// Closes a connection. If the cause is a fatal error, the error is first logged, counted and sent to the client.
-pub(crate) async fn close(wire: Wire, peer: SocketAddr, ended: Ended, activity: &Activity) {
-    if let Ended::Fatal(error) = ended {
+pub(crate) async fn close(wire: PgConnection, peer: SocketAddr, ended: CloseReason, activity: &PortActivity) {
+    if let CloseReason::Fatal(error) = ended {
         report(activity, peer, &error);
-        wire.dismiss(&error).await;
+        wire.close_with_error(&error).await;
     }
 }
 
 /// Counts and logs an error that is returned to a client.
-pub(crate) fn report(activity: &Activity, peer: SocketAddr, error: &SqlError) {
-    activity.refused(error.reason(), &format!("{peer} at the database port: {error}"));
+pub(crate) fn report(activity: &PortActivity, peer: SocketAddr, error: &SqlError) {
+    activity.record_refusal(error.reason(), &format!("{peer} at the database port: {error}"));
 }
 
-impl Client {
+impl DatabaseClient {
     /// Fails if the client's secret has been removed from the secrets file since the client logged in.
-    pub(crate) fn require_listed(&self, access: &Access) -> Result<(), SqlError> {
+    pub(crate) fn require_listed(&self, access: &AccessControl) -> Result<(), SqlError> {
         let is_revoked =
             access.secrets.as_ref().zip(self.login.as_ref()).is_some_and(|(secrets, login)| !secrets.still_has(login));
         if is_revoked { Err(SqlError::Login) } else { Ok(()) }
     }
 }
 
-async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, desk: &Desk) -> Result<(), Ended> {
+async fn answer_statements(
+    wire: &mut PgConnection,
+    client: &DatabaseClient,
+    access: &AccessControl,
+    desk: &SigningService,
+) -> Result<(), CloseReason> {
     let mut session = Session::new(client.kind, client.names.clone());
     loop {
         match client.kind {
@@ -103,9 +113,9 @@ async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, de
         }
         let message = wire.receive().await?;
         let outcome = match session.step(message, desk.log.require_family(), &mut wire.outbox) {
-            Ok(Next::Read) => continue,
-            Ok(Next::End) => return Ok(()),
-            Ok(Next::Execute(portal)) => {
+            Ok(SessionAction::Read) => continue,
+            Ok(SessionAction::End) => return Ok(()),
+            Ok(SessionAction::Execute(portal)) => {
                 client.require_listed(access)?;
                 if client.kind == ClientKind::Companion && matches!(portal.statement, Statement::Harmless(_)) {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
@@ -123,10 +133,10 @@ async fn answer_statements(wire: &mut Wire, client: &Client, access: &Access, de
 
 /// Waits for a companion's next request. If this replica shuts down first, the connection is closed, and the companion uses
 /// another replica.
-async fn await_request_or_stop(wire: &mut Wire, desk: &Desk) -> Result<(), Ended> {
+async fn await_request_or_stop(wire: &mut PgConnection, desk: &SigningService) -> Result<(), CloseReason> {
     wire.flush().await?;
     if wire.inbox.is_empty() {
-        desk.stop.run_until_cancelled(wire.read_more()).await.ok_or(Ended::Closed)??;
+        desk.stop.run_until_cancelled(wire.read_more()).await.ok_or(CloseReason::Closed)??;
     }
     Ok(())
 }

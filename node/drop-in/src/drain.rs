@@ -6,14 +6,14 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 /// The time that shutdown waits after the last statement. A node's pool closes a connection 10 s after its last use.
-const IDLE: Duration = Duration::from_secs(11);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(11);
 /// The maximum time that shutdown waits for official nodes to close their connections.
 ///
 /// It covers two idle periods of a node's pool, because a connection may be reused just before it would be closed. Together with
 /// the 8 s that the rest of a replica gets to stop, it stays below the 30 s stop timeout of the systemd units and compose files.
-pub const DRAIN: Duration = Duration::from_secs(21);
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(21);
 /// The interval between checks of the ports and their connections.
-pub(crate) const TICK: Duration = Duration::from_millis(50);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time at which a node last used a connection. The lock is held for one read or update.
 pub(crate) struct LastUse(Mutex<Instant>);
@@ -24,8 +24,8 @@ impl LastUse {
     }
 
     /// Checks whether a shutdown that began at `stopped` has waited long enough for the nodes to close their connections.
-    pub(crate) fn ends_drain(&self, stopped: Instant) -> bool {
-        stopped.max(*self.0.lock()).elapsed() >= IDLE || stopped.elapsed() >= DRAIN
+    pub(crate) fn is_drain_over(&self, stopped: Instant) -> bool {
+        stopped.max(*self.0.lock()).elapsed() >= DRAIN_IDLE_TIMEOUT || stopped.elapsed() >= DRAIN_TIMEOUT
     }
 }
 
@@ -36,7 +36,7 @@ impl Default for LastUse {
 }
 
 /// Aborts the connections that are still open when the shutdown wait has ended.
-pub(crate) async fn sever(connections: &mut JoinSet<()>) {
+pub(crate) async fn abort_connections(connections: &mut JoinSet<()>) {
     if !connections.is_empty() {
         tracing::warn!(
             count = connections.len(),

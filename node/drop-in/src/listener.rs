@@ -15,62 +15,67 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsAcceptor;
 
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::secrets::Secrets;
 
 /// The maximum number of authenticated connections per port.
-pub(crate) const CONNECTIONS: usize = 256;
+pub(crate) const MAX_CONNECTIONS: usize = 256;
 /// The maximum number of unauthenticated connections per port. At the limit, the oldest is dropped.
 ///
 /// They are counted separately from authenticated connections, so that unknown clients cannot lock the nodes out.
-const GUESTS: usize = 256;
-const LOGIN: Duration = Duration::from_secs(5);
+const MAX_PENDING_LOGINS: usize = 256;
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The TCP keep-alive settings. Idle connections are never closed otherwise, so keep-alive is what frees the connections of a
 /// host that has vanished.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
 /// The delay after a failed `accept`, which indicates a lack of file descriptors or memory.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// The interval at which the secrets file is reloaded.
-const REFRESH: Duration = Duration::from_secs(1);
+const SECRETS_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The listening socket of one port, with its connection limits.
-pub(crate) struct Listener {
+pub(crate) struct PortListener {
     /// The address on which [`Self::open`] listens. `None` if the port is disabled or is never reopened.
     address: Option<SocketAddr>,
     socket: Option<TcpListener>,
-    places: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
     /// One sender per unauthenticated connection, oldest first. Dropping a sender aborts that connection's login.
-    guests: VecDeque<oneshot::Sender<()>>,
+    pending_logins: VecDeque<oneshot::Sender<()>>,
 }
 
 /// The TLS configuration and the secrets that control access to the ports.
-pub(crate) struct Access {
+pub(crate) struct AccessControl {
     pub(crate) tls: Option<TlsAcceptor>,
     pub(crate) secrets: Option<Secrets>,
 }
 
 /// A newly accepted connection that has not authenticated yet.
-pub(crate) struct Arrival {
+pub(crate) struct AcceptedConnection {
     pub(crate) stream: TcpStream,
     pub(crate) peer: SocketAddr,
-    pub(crate) guest: Guest,
+    pub(crate) login_permit: LoginPermit,
 }
 
 /// A permit for an unauthenticated connection. It expires at the login timeout, or earlier if newer connections displace it.
-pub(crate) struct Guest {
-    sent_away: oneshot::Receiver<()>,
+pub(crate) struct LoginPermit {
+    displaced: oneshot::Receiver<()>,
     deadline: Instant,
-    places: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
 }
 
 /// A connection, with TLS or without.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
-impl Listener {
+impl PortListener {
     pub(crate) fn new(address: Option<SocketAddr>) -> Self {
-        Self { address, socket: None, places: Arc::new(Semaphore::new(CONNECTIONS)), guests: VecDeque::new() }
+        Self {
+            address,
+            socket: None,
+            connection_permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            pending_logins: VecDeque::new(),
+        }
     }
 
     /// Creates a listener that is bound to `address` immediately, and stays open until [`Self::close`].
@@ -97,60 +102,64 @@ impl Listener {
     }
 
     /// Waits for the next connection. The future never completes while the port is closed.
-    pub(crate) async fn accept(&mut self) -> Arrival {
+    pub(crate) async fn accept(&mut self) -> AcceptedConnection {
         let Some(socket) = &self.socket else { return std::future::pending().await };
         loop {
-            match socket.accept().await.and_then(|(stream, peer)| Ok((tune(stream)?, peer))) {
-                Ok((stream, peer)) => return Arrival { stream, peer, guest: self.guest() },
+            match socket.accept().await.and_then(|(stream, peer)| Ok((set_socket_options(stream)?, peer))) {
+                Ok((stream, peer)) => return AcceptedConnection { stream, peer, login_permit: self.issue_login_permit() },
                 Err(error) => tracing::warn!(%error, "cannot accept a connection of an official node"),
             }
-            sleep(PAUSE).await;
+            sleep(ACCEPT_BACKOFF).await;
         }
     }
 
-    fn guest(&mut self) -> Guest {
-        self.guests.retain(|guest| !guest.is_closed());
-        if self.guests.len() == GUESTS {
-            self.guests.pop_front();
+    fn issue_login_permit(&mut self) -> LoginPermit {
+        self.pending_logins.retain(|guest| !guest.is_closed());
+        if self.pending_logins.len() == MAX_PENDING_LOGINS {
+            self.pending_logins.pop_front();
         }
         let (stay, sent_away) = oneshot::channel();
-        self.guests.push_back(stay);
-        Guest { sent_away, deadline: Instant::now() + LOGIN, places: Arc::clone(&self.places) }
+        self.pending_logins.push_back(stay);
+        LoginPermit {
+            displaced: sent_away,
+            deadline: Instant::now() + LOGIN_TIMEOUT,
+            connection_permits: Arc::clone(&self.connection_permits),
+        }
     }
 }
 
-impl Access {
+impl AccessControl {
     /// Reloads the secrets file every second, so that a secret can be rotated without a restart.
-    pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &Activity) -> Infallible {
+    pub(crate) async fn refresh_forever(self: &Arc<Self>, activity: &PortActivity) -> Infallible {
         loop {
-            sleep(REFRESH).await;
+            sleep(SECRETS_RELOAD_INTERVAL).await;
             let access = Arc::clone(self);
             if let Ok(Some(Err(error))) = spawn_blocking(move || access.secrets.as_ref().map(Secrets::refresh)).await {
                 let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so the previous secrets stay in effect: {error}");
-                activity.refused("secret_file", &what);
+                activity.record_refusal("secret_file", &what);
             }
         }
     }
 }
 
-impl Guest {
+impl LoginPermit {
     /// Runs one step of the login. Returns `None` if the login times out, or newer connections displace this one first.
-    pub(crate) async fn during<T>(&mut self, step: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn run_step<T>(&mut self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             done = timeout_at(self.deadline, step) => done.ok(),
-            _ = &mut self.sent_away => None,
+            _ = &mut self.displaced => None,
         }
     }
 
     /// Exchanges this permit for that of an authenticated connection. Returns `None` if the port is at its connection limit.
-    pub(crate) fn seat(self) -> Option<OwnedSemaphorePermit> {
-        self.places.try_acquire_owned().ok()
+    pub(crate) fn into_connection_permit(self) -> Option<OwnedSemaphorePermit> {
+        self.connection_permits.try_acquire_owned().ok()
     }
 }
 
 /// Turns Nagle's algorithm off and keep-alive probes on.
-pub(crate) fn tune(stream: TcpStream) -> io::Result<TcpStream> {
+pub(crate) fn set_socket_options(stream: TcpStream) -> io::Result<TcpStream> {
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
     Ok(stream)
@@ -164,11 +173,12 @@ mod tests {
 
     #[tokio::test]
     async fn strangers_crowd_out_the_oldest_stranger_and_take_no_place_of_a_node() {
-        let mut listener = Listener::new(None);
-        let mut guests: Vec<_> = (0..=GUESTS).map(|_| listener.guest()).collect();
-        let mut must_go = |number: usize| guests[number].during(std::future::pending::<()>()).now_or_never().is_some();
+        let mut listener = PortListener::new(None);
+        let mut guests: Vec<_> = (0..=MAX_PENDING_LOGINS).map(|_| listener.issue_login_permit()).collect();
+        let mut must_go = |number: usize| guests[number].run_step(std::future::pending::<()>()).now_or_never().is_some();
         assert!(must_go(0) && !must_go(1));
-        let seated: Vec<_> = (0..=CONNECTIONS).filter_map(|_| listener.guest().seat()).collect();
-        assert_eq!(seated.len(), CONNECTIONS);
+        let seated: Vec<_> =
+            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit().into_connection_permit()).collect();
+        assert_eq!(seated.len(), MAX_CONNECTIONS);
     }
 }

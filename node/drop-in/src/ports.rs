@@ -9,19 +9,19 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::config::{PortsConfig, PortsError};
-use crate::desk::{Desk, Parts};
 use crate::drain;
-use crate::listener::{Access, Listener};
+use crate::listener::{AccessControl, PortListener};
+use crate::signing_service::{PortsContext, SigningService};
 use crate::{database, signer};
 
 /// The database and signer ports of one replica, with validated settings.
 pub struct Ports {
-    database: Listener,
-    signer: Listener,
-    access: Arc<Access>,
-    activity: Activity,
+    database: PortListener,
+    signer: PortListener,
+    access: Arc<AccessControl>,
+    activity: PortActivity,
     connections: JoinSet<()>,
 }
 
@@ -40,21 +40,21 @@ impl Ports {
             let Some(address) = address else { continue };
             tried.push(TcpListener::bind(address).map_err(|source| PortsError::Listen { setting, address, source })?);
         }
-        let [database, signer] = addresses.map(Listener::new);
-        Ok(Self { database, signer, access, activity: Activity::default(), connections: JoinSet::new() })
+        let [database, signer] = addresses.map(PortListener::new);
+        Ok(Self { database, signer, access, activity: PortActivity::default(), connections: JoinSet::new() })
     }
 
     /// Returns a handle to the record of requests and refusals at these ports.
-    pub fn activity(&self) -> Activity {
+    pub fn activity(&self) -> PortActivity {
         self.activity.clone()
     }
 
     /// Serves requests until `stop` is cancelled. It then keeps serving until the clients have closed their connections, for at
-    /// most [`crate::DRAIN`].
+    /// most [`crate::DRAIN_TIMEOUT`].
     ///
     /// The signing log must keep running until this function returns.
-    pub async fn run(mut self, parts: Parts, stop: CancellationToken) {
-        let (desk, recorder) = Desk::new(parts, self.activity.clone(), stop.clone());
+    pub async fn run(mut self, parts: PortsContext, stop: CancellationToken) {
+        let (desk, recorder) = SigningService::new(parts, self.activity.clone(), stop.clone());
         let (access, activity) = (Arc::clone(&self.access), self.activity.clone());
         let refreshing = stop.run_until_cancelled(access.refresh_forever(&activity));
         let serving = async {
@@ -68,21 +68,21 @@ impl Ports {
         tokio::join!(serving, recorder.run(), refreshing);
     }
 
-    async fn serve_and_drain(&mut self, desk: &Arc<Desk>, stop: &CancellationToken) {
+    async fn serve_and_drain(&mut self, desk: &Arc<SigningService>, stop: &CancellationToken) {
         self.serve_until(desk, |_| stop.is_cancelled()).await;
         let stopped = Instant::now();
-        self.serve_until(desk, |connections| connections.is_empty() || desk.last_use.ends_drain(stopped)).await;
-        drain::sever(&mut self.connections).await;
+        self.serve_until(desk, |connections| connections.is_empty() || desk.last_use.is_drain_over(stopped)).await;
+        drain::abort_connections(&mut self.connections).await;
     }
 
-    async fn serve_until(&mut self, desk: &Arc<Desk>, is_done: impl Fn(&JoinSet<()>) -> bool) {
-        let mut ticks = interval(drain::TICK);
+    async fn serve_until(&mut self, desk: &Arc<SigningService>, is_done: impl Fn(&JoinSet<()>) -> bool) {
+        let mut ticks = interval(drain::POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = ticks.tick() => {
                     while self.connections.try_join_next().is_some() {}
-                    self.follow(desk).await;
+                    self.update_listeners(desk).await;
                     if is_done(&self.connections) {
                         return;
                     }
@@ -92,7 +92,7 @@ impl Ports {
         }
     }
 
-    async fn accept(&mut self, desk: &Arc<Desk>) {
+    async fn accept(&mut self, desk: &Arc<SigningService>) {
         let (access, desk) = (Arc::clone(&self.access), Arc::clone(desk));
         tokio::select! {
             arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, desk)),
@@ -101,8 +101,8 @@ impl Ports {
     }
 
     /// Opens or closes the listening sockets to match this replica's current availability.
-    async fn follow(&mut self, desk: &Arc<Desk>) {
-        desk.tell_early();
+    async fn update_listeners(&mut self, desk: &Arc<SigningService>) {
+        desk.report_early_claim();
         let signers_fail = desk.signers_fail();
         if signers_fail || desk.can_finish().is_err() {
             desk.cannot_sign.notify_waiters();

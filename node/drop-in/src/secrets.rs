@@ -12,13 +12,13 @@ use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_p
 use subtle::ConstantTimeEq;
 
 /// The size limit of the secrets file, which is enough for hundreds of nodes.
-const FILE_BYTES: u16 = u16::MAX;
+const MAX_FILE_BYTES: u16 = u16::MAX;
 
 /// The logins from the last valid version of the secrets file. All connections read them, so they are behind a lock that is held
 /// for a single lookup.
 pub(crate) struct Secrets {
     path: PathBuf,
-    most_logins: usize,
+    max_logins: usize,
     logins: RwLock<BTreeMap<String, Login>>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Login {
 pub enum SecretsError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("it has {FILE_BYTES} bytes or more: name the file with the nodes' secrets")]
+    #[error("it has {MAX_FILE_BYTES} bytes or more: name the file with the nodes' secrets")]
     TooLong,
     #[error("it names no node: write a line `NAME SECRET` for each")]
     Empty,
@@ -50,9 +50,9 @@ pub enum SecretsError {
 }
 
 impl Secrets {
-    /// Reads a file that may hold up to `most_logins` secrets.
+    /// Reads a file that may hold up to `max_logins` secrets.
     pub(crate) fn open(path: &Path, most_logins: usize) -> Result<Self, SecretsError> {
-        let secrets = Self { path: path.to_owned(), most_logins, logins: RwLock::default() };
+        let secrets = Self { path: path.to_owned(), max_logins: most_logins, logins: RwLock::default() };
         secrets.refresh()?;
         Ok(secrets)
     }
@@ -61,7 +61,7 @@ impl Secrets {
     /// duty.
     pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
         let mut bytes = Vec::new();
-        if File::open(&self.path)?.take(FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(FILE_BYTES) {
+        if File::open(&self.path)?.take(MAX_FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(MAX_FILE_BYTES) {
             return Err(SecretsError::TooLong);
         }
         let login = |(name, secret): (&str, &str)| {
@@ -69,8 +69,8 @@ impl Secrets {
             (name.to_owned(), known.unwrap_or_else(|| Login::new(name, secret)))
         };
         let lines = parse(ollin_text::decode(&bytes)?)?;
-        if lines.len() > self.most_logins {
-            return Err(SecretsError::TooMany { found: lines.len(), most: self.most_logins });
+        if lines.len() > self.max_logins {
+            return Err(SecretsError::TooMany { found: lines.len(), most: self.max_logins });
         }
         let logins = lines.into_iter().map(login).collect();
         *self.logins.write() = logins;

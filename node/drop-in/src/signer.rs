@@ -13,24 +13,24 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
-use crate::desk::{Desk, Message, NotSigned};
-use crate::listener::{Access, Arrival};
+use crate::listener::{AcceptedConnection, AccessControl};
+use crate::signing_service::{MessageToSign, SignRequestError, SigningService};
 pub(crate) use call::{ASK_ELSEWHERE, call_id, error_body};
-use call::{Call, CallError};
-pub(crate) use http::{Backend, Caller, HEAD_BYTES, JSON, TEXT, response, serve_http};
+use call::{SignerCall, SignerCallError};
+pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, response, serve_http};
 use typed_data::Domains;
 
 /// Serves a connection until the client closes it, or this replica can no longer sign.
-pub(crate) async fn serve(arrival: Arrival, access: Arc<Access>, desk: Arc<Desk>) {
+pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, desk: Arc<SigningService>) {
     serve_http(arrival, &access, &*desk).await;
 }
 
-impl Backend for Desk {
+impl SignerBackend for SigningService {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let (id, call) = call::read(&body);
-        if let (ClientKind::Companion, Ok(Call::Accounts)) = (caller.kind, &call)
+        if let (ClientKind::Companion, Ok(SignerCall::Accounts)) = (caller.kind, &call)
             && let Err(error) = self.require_some_key()
         {
             // A companion probes with this call every second. A failed probe does not affect any duty, so it is not counted as a
@@ -44,7 +44,7 @@ impl Backend for Desk {
         (StatusCode::OK, answer)
     }
 
-    fn activity(&self) -> &Activity {
+    fn activity(&self) -> &PortActivity {
         &self.activity
     }
 
@@ -68,17 +68,17 @@ impl Backend for Desk {
     }
 }
 
-async fn execute(desk: &Desk, call: Call) -> Result<Value, CallError> {
+async fn execute(desk: &SigningService, call: SignerCall) -> Result<Value, SignerCallError> {
     let signature = match call {
-        Call::Accounts => return Ok(desk.accounts().iter().map(|address| format!("{address:#x}")).collect()),
-        Call::Sign(attester, hash) => desk.sign(attester, Message::Prefixed(hash), None).await?,
-        Call::SignTypedData(attester, text) => desk.sign(attester, domains(desk)?.read(&text)?, Some(&text)).await?,
+        SignerCall::Accounts => return Ok(desk.accounts().iter().map(|address| format!("{address:#x}")).collect()),
+        SignerCall::Sign(attester, hash) => desk.sign(attester, MessageToSign::Prefixed(hash), None).await?,
+        SignerCall::SignTypedData(attester, text) => desk.sign(attester, domains(desk)?.read(&text)?, Some(&text)).await?,
     };
     metrics::counter!("ollin_official_signatures_total").increment(1);
     Ok(signature.to_string().into())
 }
 
-fn domains(desk: &Desk) -> Result<Domains, NotSigned> {
+fn domains(desk: &SigningService) -> Result<Domains, SignRequestError> {
     let (family, chain, parts) = (desk.log.require_family()?, desk.chain()?, &desk.parts);
     Ok(Domains { family, chain, slashing_proposer: parts.slashing_proposer, governance_proposer: parts.governance_proposer })
 }

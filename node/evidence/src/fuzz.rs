@@ -38,7 +38,7 @@ fn no_change_to_a_counted_vote_makes_other_evidence_of_it() {
     let signed: BTreeSet<B256> = votes.iter().map(|(_, vote)| vote.digest).collect();
     let transactions = || votes.iter().flat_map(|(_, vote)| [vote.alone(), vote.bundled()].map(|real| (vote, real)));
     let seeds = transactions().map(|(_, transaction)| transaction.input.to_vec());
-    Fuzz::new("counted-vote").seeds(seeds).longest(8192).run(|bytes| {
+    Fuzz::new("counted-vote").seeds(seeds).max_input_bytes(8192).run(|bytes| {
         for (vote, real) in transactions() {
             let transaction = L1Transaction { input: bytes.to_vec().into(), ..real };
             for found in vote.ballot().of_attesters(&transaction, SEEN, &BTreeSet::from([vote.signer])) {

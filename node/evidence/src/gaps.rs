@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 use ollin_protocol::units::L1BlockNumber;
 use tokio::time::Instant;
 
-use super::{BATCH, CHECK_EVERY};
+use super::{ENDPOINT_CHECK_INTERVAL, MAX_BLOCKS_PER_REQUEST};
 
 /// The maximum number of block ranges that are remembered. This covers years of L1 blocks.
-const KEPT: usize = 8_192;
+const MAX_GAPS: usize = 8_192;
 
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
@@ -22,13 +22,13 @@ impl Gaps {
         self.failed = Some(now);
         if let Some((first, last)) = self.ranges.back_mut()
             && (*first..=*last).contains(&from)
-            && to < first.saturating_add(BATCH)
+            && to < first.saturating_add(MAX_BLOCKS_PER_REQUEST)
         {
             *last = to.max(*last);
             return;
         }
         tracing::warn!(%from, %to, "cannot scan these L1 blocks for foreign signatures until an endpoint with their logs and traces is reachable");
-        if self.ranges.len() == KEPT {
+        if self.ranges.len() == MAX_GAPS {
             self.ranges.pop_front();
         }
         self.ranges.push_back((from, to));
@@ -36,7 +36,7 @@ impl Gaps {
 
     /// Returns the range to retry now, if a retry is due. The retry counts as failed unless [`Self::close`] is called afterwards.
     pub(super) fn due(&mut self, now: Instant) -> Option<(L1BlockNumber, L1BlockNumber)> {
-        if self.failed.is_some_and(|failed| now < failed + CHECK_EVERY) {
+        if self.failed.is_some_and(|failed| now < failed + ENDPOINT_CHECK_INTERVAL) {
             return None;
         }
         let range = self.ranges.pop_front()?;
@@ -62,7 +62,9 @@ mod tests {
         for (from, to) in [(1, 1_000), (1_001, 1_010), (1_002, 1_011)] {
             gaps.note(L1BlockNumber::new(from), L1BlockNumber::new(to), start);
         }
-        let due = |gaps: &mut Gaps, pauses: u32| gaps.due(start + CHECK_EVERY * pauses).map(|(from, to)| (from.get(), to.get()));
+        let due = |gaps: &mut Gaps, pauses: u32| {
+            gaps.due(start + ENDPOINT_CHECK_INTERVAL * pauses).map(|(from, to)| (from.get(), to.get()))
+        };
         assert_eq!([0, 1, 1, 2].map(|pauses| due(&mut gaps, pauses)), [None, Some((1, 1_000)), None, Some((1_001, 1_011))]);
         gaps.close();
         assert_eq!([2, 3].map(|pauses| due(&mut gaps, pauses)), [Some((1, 1_000)); 2]);

@@ -13,12 +13,12 @@
 //! 4. It reports a signature that the log does not account for to the leader. The guard decides whether to freeze the attester.
 //! 5. Blocks for which no endpoint had logs or traces are retried later (`gaps`).
 //!
-//! The [`listen`] module makes a similar check once, before attesters are bound to the cluster (safety rule R9).
+//! The [`check`] module makes a similar check once, before attesters are bound to the cluster (safety rule R9).
 
+pub mod check;
 #[cfg(test)]
 mod fuzz;
 mod gaps;
-pub mod listen;
 mod signature;
 mod vote;
 
@@ -28,42 +28,42 @@ use std::time::Duration;
 use alloy_primitives::{Address, B256};
 use ollin_archiver::fetch_propose;
 use ollin_clock::HeadFeed;
-use ollin_consensus::{CommandError, Evidence, Phase, SeenSignature, Sighting, SigningLog};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, Scrutiny, VoteCounted};
+use ollin_consensus::{CommandError, ForeignSignature, SeenSignature, SetupPhase, Sighting, SigningLog};
+use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, LogCheck, VoteCounted};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use gaps::Gaps;
-use vote::Ballot;
+use vote::VoteContext;
 
 /// The interval between scans for new L1 blocks.
-const EVERY: Duration = Duration::from_secs(1);
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of L1 blocks in one request for logs.
-const BATCH: u64 = 1_000;
+const MAX_BLOCKS_PER_REQUEST: u64 = 1_000;
 /// The number of recent blocks that are read again with each new block. An endpoint may serve a block before it serves the
 /// block's logs.
-const OVERLAP: u64 = 8;
+const OVERLAP_BLOCKS: u64 = 8;
 /// The interval between checks that an endpoint really serves logs, while the scan is at the L1 head. A check is costly because
 /// it downloads all logs of one block.
-const CHECK_EVERY: Duration = Duration::from_secs(60);
+const ENDPOINT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of blocks that are read again after a reorg has removed the last scanned block.
-const REWIND: u64 = 64;
+const REORG_REWIND_BLOCKS: u64 = 64;
 /// The maximum number of processed L1 events that are remembered, so that they are skipped when recent blocks are read again.
-const READ: usize = 1_024;
+const MAX_PROCESSED_EVENTS: usize = 1_024;
 /// The maximum number of signatures queued for reporting. Scanning pauses when the queue is half full, because one transaction
 /// can add a whole committee's signatures.
-const WAITING: usize = 1_024;
+const MAX_QUEUED_SIGNATURES: usize = 1_024;
 
 /// The factor for the backoff before a failed trace request is retried. The backoff is the request's duration, times this factor,
 /// times the number of missing traces. Retries therefore take only a small part of the scan's time.
-const TRACE_PAUSE_FACTOR: u32 = 10;
+const TRACE_BACKOFF_FACTOR: u32 = 10;
 
 /// The identity of a processed L1 event: its block number, its transaction hash, and which event of that transaction it is.
-type Read = (L1BlockNumber, B256, Logged);
+type ScannedEventKey = (L1BlockNumber, B256, ScannedEvent);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Logged {
+enum ScannedEvent {
     /// A checkpoint was proposed. The hashes identify it, because one transaction can propose several times with invalidations in
     /// between.
     Checkpoint {
@@ -78,7 +78,7 @@ enum Logged {
 
 /// The outcome of scanning a range of L1 blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reading {
+enum ScanOutcome {
     Whole,
     /// No reachable endpoint had all of the range's logs and the transaction traces needed to decode them.
     Partial,
@@ -93,9 +93,9 @@ pub struct EvidenceScan {
     head: HeadFeed,
     /// The last L1 block that was scanned.
     read_to: Option<L1Block>,
-    read: BTreeSet<Read>,
+    read: BTreeSet<ScannedEventKey>,
     /// The checkpoints whose transaction trace could not be fetched, each with the time of its next retry.
-    untraced: BTreeMap<Read, Instant>,
+    untraced: BTreeMap<ScannedEventKey, Instant>,
     /// The signatures that this replica's log does not account for and that have not been recorded as evidence yet.
     waiting: BTreeMap<(Address, Slot, B256), SeenSignature>,
     /// The attesters that were frozen when the current scan began, each with the slot of its latest evidence.
@@ -103,7 +103,7 @@ pub struct EvidenceScan {
     /// The last time that an endpoint passed the check that it really serves logs.
     checked: Option<Instant>,
     gaps: Gaps,
-    said: Option<String>,
+    last_logged_error: Option<String>,
 }
 
 impl EvidenceScan {
@@ -120,13 +120,13 @@ impl EvidenceScan {
             frozen: BTreeMap::new(),
             checked: None,
             gaps: Gaps::default(),
-            said: None,
+            last_logged_error: None,
         }
     }
 
     /// Scans L1 until `shutdown` is cancelled.
     pub async fn run(mut self, shutdown: CancellationToken) {
-        let mut tick = tokio::time::interval(EVERY);
+        let mut tick = tokio::time::interval(SCAN_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -134,14 +134,14 @@ impl EvidenceScan {
                 _ = tick.tick() => {}
             }
             let look = async {
-                if let Err(error) = self.read_on().await {
+                if let Err(error) = self.scan_to_head().await {
                     let error = error.to_string();
-                    if self.said.as_ref() != Some(&error) {
+                    if self.last_logged_error.as_ref() != Some(&error) {
                         tracing::warn!(error, "cannot scan L1 for foreign signatures, retrying");
                     }
-                    self.said = Some(error);
+                    self.last_logged_error = Some(error);
                 } else {
-                    self.said = None;
+                    self.last_logged_error = None;
                 }
                 self.report().await;
             };
@@ -153,33 +153,33 @@ impl EvidenceScan {
     }
 
     /// Scans from the last scanned block up to the L1 head, then retries an incomplete older range if a retry is due.
-    async fn read_on(&mut self) -> Result<(), L1Error> {
+    async fn scan_to_head(&mut self) -> Result<(), L1Error> {
         let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
             return Ok(());
         }
         let view = self.log.view();
-        if view.phase != Phase::Open || view.halted.is_some() {
+        if view.phase != SetupPhase::Open || view.halted.is_some() {
             return Ok(());
         }
         self.frozen = self.frozen();
         let ours: BTreeSet<Address> = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
         let mut from = self.next_block(&head, view.floor).await?;
         while from <= head.number {
-            let to = from.saturating_add(BATCH - 1).min(head.number);
+            let to = from.saturating_add(MAX_BLOCKS_PER_REQUEST - 1).min(head.number);
             // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
             // the logs again.
             let Some(block) = self.l1.block_at(to).await? else { return Ok(()) };
-            let is_recent = head.number <= from.saturating_add(2 * OVERLAP);
-            let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < CHECK_EVERY);
-            let scrutiny = if is_checked { Scrutiny::Believe } else { Scrutiny::Check };
+            let is_recent = head.number <= from.saturating_add(2 * OVERLAP_BLOCKS);
+            let is_checked = is_recent && self.checked.is_some_and(|checked| checked.elapsed() < ENDPOINT_CHECK_INTERVAL);
+            let scrutiny = if is_checked { LogCheck::Trust } else { LogCheck::DetectPruning };
             match self.read_blocks(from, to, scrutiny, &ours).await? {
-                Reading::Interrupted => return Ok(()),
-                Reading::Whole if is_checked => {}
-                Reading::Whole => self.checked = Some(Instant::now()),
+                ScanOutcome::Interrupted => return Ok(()),
+                ScanOutcome::Whole if is_checked => {}
+                ScanOutcome::Whole => self.checked = Some(Instant::now()),
                 // Record the gap and continue. Catching a second key holder that signs now matters more than one that signed in
                 // the past.
-                Reading::Partial => self.gaps.note(from, to, Instant::now()),
+                ScanOutcome::Partial => self.gaps.note(from, to, Instant::now()),
             }
             self.read_to = Some(block);
             from = to.saturating_add(1);
@@ -187,7 +187,7 @@ impl EvidenceScan {
         if let Some((from, to)) = self.gaps.due(Instant::now()) {
             // Report findings from the new blocks first, so that retrying an old range does not delay them.
             self.report().await;
-            if self.read_blocks(from, to, Scrutiny::Check, &ours).await? == Reading::Whole {
+            if self.read_blocks(from, to, LogCheck::DetectPruning, &ours).await? == ScanOutcome::Whole {
                 self.gaps.close();
             }
         }
@@ -198,25 +198,25 @@ impl EvidenceScan {
         &mut self,
         from: L1BlockNumber,
         to: L1BlockNumber,
-        scrutiny: Scrutiny,
+        scrutiny: LogCheck,
         ours: &BTreeSet<Address>,
-    ) -> Result<Reading, L1Error> {
+    ) -> Result<ScanOutcome, L1Error> {
         let checkpoints = self.l1.checkpoints_proposed(from, to, scrutiny).await?;
         let mut is_partial = checkpoints.is_partial;
         for event in checkpoints.events {
             if self.is_full() {
-                return Ok(Reading::Interrupted);
+                return Ok(ScanOutcome::Interrupted);
             }
-            is_partial |= self.read_checkpoint(&event, ours).await? == Reading::Partial;
+            is_partial |= self.read_checkpoint(&event, ours).await? == ScanOutcome::Partial;
         }
         let votes = self.l1.votes_counted(from, to, scrutiny).await?;
         for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
             if self.is_full() {
-                return Ok(Reading::Interrupted);
+                return Ok(ScanOutcome::Interrupted);
             }
             self.read_vote(vote, ours).await?;
         }
-        Ok(if is_partial || votes.is_partial { Reading::Partial } else { Reading::Whole })
+        Ok(if is_partial || votes.is_partial { ScanOutcome::Partial } else { ScanOutcome::Whole })
     }
 
     /// Returns the first block to scan. This is shortly before the last scanned block, or further back if a reorg removed that
@@ -227,7 +227,7 @@ impl EvidenceScan {
         };
         let block = self.l1.block_at(read_to.number).await?;
         let is_there = block.is_some_and(|block| block.hash == read_to.hash);
-        Ok(read_to.number.saturating_sub(if is_there { OVERLAP } else { REWIND }))
+        Ok(read_to.number.saturating_sub(if is_there { OVERLAP_BLOCKS } else { REORG_REWIND_BLOCKS }))
     }
 
     /// Returns the first L1 block that can contain a checkpoint of a slot above `floor`.
@@ -237,44 +237,44 @@ impl EvidenceScan {
         Ok(first)
     }
 
-    async fn read_checkpoint(&mut self, event: &CheckpointProposed, ours: &BTreeSet<Address>) -> Result<Reading, L1Error> {
+    async fn read_checkpoint(&mut self, event: &CheckpointProposed, ours: &BTreeSet<Address>) -> Result<ScanOutcome, L1Error> {
         let CheckpointProposed { checkpoint, payload_digest, attestations_hash, l1_block, transaction, .. } = *event;
-        let key = (l1_block, transaction, Logged::Checkpoint { payload_digest, attestations_hash });
+        let key = (l1_block, transaction, ScannedEvent::Checkpoint { payload_digest, attestations_hash });
         if self.read.contains(&key) {
-            return Ok(Reading::Whole);
+            return Ok(ScanOutcome::Whole);
         }
         let began = Instant::now();
         self.untraced.retain(|_, next_attempt| began < *next_attempt);
         if self.untraced.contains_key(&key) {
-            return Ok(Reading::Partial);
+            return Ok(ScanOutcome::Partial);
         }
         match fetch_propose(&self.l1, event).await? {
             Ok(call) => {
                 for signature in signature::of_attesters(&call, Sighting::L1 { block: l1_block, transaction }, ours) {
-                    self.take(signature);
+                    self.queue_if_foreign(signature);
                 }
-                self.has_read(key);
-                Ok(Reading::Whole)
+                self.mark_processed(key);
+                Ok(ScanOutcome::Whole)
             }
             Err(error) => {
                 tracing::warn!(%checkpoint, %error, "the signatures of a checkpoint on L1 cannot be read yet");
-                let missing = u32::try_from(self.untraced.len().min(READ) + 1).expect("it is small");
-                self.untraced.insert(key, began + began.elapsed() * TRACE_PAUSE_FACTOR * missing);
-                Ok(Reading::Partial)
+                let missing = u32::try_from(self.untraced.len().min(MAX_PROCESSED_EVENTS) + 1).expect("it is small");
+                self.untraced.insert(key, began + began.elapsed() * TRACE_BACKOFF_FACTOR * missing);
+                Ok(ScanOutcome::Partial)
             }
         }
     }
 
-    fn has_read(&mut self, key: Read) {
+    fn mark_processed(&mut self, key: ScannedEventKey) {
         self.read.insert(key);
-        while self.read.len() > READ {
+        while self.read.len() > MAX_PROCESSED_EVENTS {
             self.read.pop_first();
         }
     }
 
     async fn read_vote(&mut self, vote: &VoteCounted, ours: &BTreeSet<Address>) -> Result<(), L1Error> {
         let VoteCounted { contract, voter, l1_block, transaction } = *vote;
-        let key = (l1_block, transaction, Logged::Vote { contract, voter });
+        let key = (l1_block, transaction, ScannedEvent::Vote { contract, voter });
         if self.read.contains(&key) {
             return Ok(());
         }
@@ -282,22 +282,22 @@ impl EvidenceScan {
         let gone = || L1Error::Malformed { call: "eth_getBlock", reason: format!("no block {l1_block}, whose log was shown") };
         let block = self.l1.block_at(l1_block).await?.ok_or_else(gone)?;
         let Some(slot) = self.l1.schedule().slot_at(block.timestamp) else { return Ok(()) };
-        let ballot = Ballot { chain_id: self.l1.constants().chain_id, rollup: self.l1.contracts().rollup, contract, slot };
+        let ballot = VoteContext { chain_id: self.l1.constants().chain_id, rollup: self.l1.contracts().rollup, contract, slot };
         let signatures = ballot.of_attesters(&found, Sighting::L1 { block: l1_block, transaction }, ours);
         if signatures.is_empty() {
             tracing::warn!(%voter, %slot, %transaction, "L1 counted a vote by our attester, but no signature for it was found in the transaction: check who else holds the key");
         }
         for signature in signatures {
-            self.take(signature);
+            self.queue_if_foreign(signature);
         }
-        self.has_read(key);
+        self.mark_processed(key);
         Ok(())
     }
 
     /// Checks whether scanning must pause until the queued signatures are reported. It resumes afterwards, so no signature is
     /// skipped.
     fn is_full(&self) -> bool {
-        self.waiting.len() >= WAITING / 2
+        self.waiting.len() >= MAX_QUEUED_SIGNATURES / 2
     }
 
     /// Returns the frozen attesters, each with the slot of the latest evidence against it.
@@ -305,12 +305,12 @@ impl EvidenceScan {
         self.log.attesters().into_iter().filter_map(|(attester, state)| Some((attester, state.frozen?.duty.slot))).collect()
     }
 
-    fn take(&mut self, signature: SeenSignature) {
-        let Evidence { duty, root, .. } = signature.evidence();
+    fn queue_if_foreign(&mut self, signature: SeenSignature) {
+        let ForeignSignature { duty, root, .. } = signature.evidence();
         if self.frozen.get(&duty.attester).is_some_and(|known| duty.slot <= *known) {
             return;
         }
-        if self.log.no_evidence(signature.evidence()).is_none() && self.waiting.len() < WAITING {
+        if self.log.evidence_rejection(signature.evidence()).is_none() && self.waiting.len() < MAX_QUEUED_SIGNATURES {
             self.waiting.insert((duty.attester, duty.slot, *root.get()), signature);
         }
     }
@@ -320,11 +320,11 @@ impl EvidenceScan {
     async fn report(&mut self) {
         let (log, frozen) = (&self.log, self.frozen());
         self.waiting.retain(|(attester, slot, _), signature| {
-            frozen.get(attester).is_none_or(|known| known < slot) && log.no_evidence(signature.evidence()).is_none()
+            frozen.get(attester).is_none_or(|known| known < slot) && log.evidence_rejection(signature.evidence()).is_none()
         });
         let mut reported = BTreeSet::new();
         for signature in self.waiting.values().rev() {
-            let Evidence { duty, root, seen } = signature.evidence();
+            let ForeignSignature { duty, root, seen } = signature.evidence();
             if !reported.insert(duty.attester) {
                 continue;
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, keccak256};
-use ollin_consensus::{Duty, DutyKind, Evidence, SeenSignature, Sighting};
+use ollin_consensus::{Duty, DutyKind, ForeignSignature, SeenSignature, Sighting};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::attestations_and_signers_message;
 use ollin_protocol::propose::RawProposeCall;
@@ -23,7 +23,7 @@ pub(super) fn of_attesters(call: &RawProposeCall, seen: Sighting, ours: &BTreeSe
         is_of_this_payload |= call.signers.contains(&signer);
         if ours.contains(&signer) {
             let duty = Duty { slot, kind: DutyKind::Attestation, attester: signer };
-            found.extend(SeenSignature::verified(Evidence { duty, root, seen }, signature));
+            found.extend(SeenSignature::verified(ForeignSignature { duty, root, seen }, signature));
         }
     }
     let root = eip191(keccak256(attestations_and_signers_message(&call.attestations, &call.signers)));
@@ -32,7 +32,7 @@ pub(super) fn of_attesters(call: &RawProposeCall, seen: Sighting, ours: &BTreeSe
     {
         let duty = Duty { slot, kind: DutyKind::AttestationsAndSigners, attester: signer };
         if is_of_this_payload || planted(Fault::OldBundleAsEvidence) {
-            found.extend(SeenSignature::verified(Evidence { duty, root, seen }, signature));
+            found.extend(SeenSignature::verified(ForeignSignature { duty, root, seen }, signature));
         } else {
             tracing::warn!(%duty, %root, %seen, "ignoring a bundle with our signature, because its attestations are for another payload");
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_consensus::{Duty, DutyKind, Evidence, SeenSignature, Sighting};
+use ollin_consensus::{Duty, DutyKind, ForeignSignature, SeenSignature, Sighting};
 use ollin_l1::L1Transaction;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::multicall::{BundledCall, MULTICALL3, decode_aggregate3};
@@ -20,7 +20,7 @@ use super::signature::signer;
 /// A vote signed for another slot, contract or rollup recovers to an unrelated address, so replaying an old vote creates no
 /// evidence.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ballot {
+pub(super) struct VoteContext {
     pub(super) chain_id: u64,
     pub(super) rollup: Address,
     pub(super) contract: Address,
@@ -28,7 +28,7 @@ pub(super) struct Ballot {
     pub(super) slot: Slot,
 }
 
-impl Ballot {
+impl VoteContext {
     /// Returns every vote in `transaction` that was signed by an attester in `ours`.
     pub(super) fn of_attesters(
         &self,
@@ -42,7 +42,7 @@ impl Ballot {
             let Some((attester, signature)) = signer(&root, &raw) else { continue };
             if ours.contains(&attester) && !planted(Fault::VotesOverlooked) {
                 let duty = Duty { slot: self.slot, kind, attester };
-                found.extend(SeenSignature::verified(Evidence { duty, root, seen }, signature));
+                found.extend(SeenSignature::verified(ForeignSignature { duty, root, seen }, signature));
             }
         }
         found
@@ -100,8 +100,8 @@ pub(super) mod tests {
     }
 
     impl Vote {
-        pub(crate) fn ballot(&self) -> Ballot {
-            Ballot {
+        pub(crate) fn ballot(&self) -> VoteContext {
+            VoteContext {
                 chain_id: self.chain_id,
                 rollup: self.instance.unwrap_or_default(),
                 contract: self.verifying_contract,
@@ -127,7 +127,7 @@ pub(super) mod tests {
         signals.chain(fixture.slash_votes.into_iter().map(|vote| (DutyKind::SlashingVote, vote))).collect()
     }
 
-    fn found(ballot: Ballot, transaction: &L1Transaction, ours: Address) -> Vec<(Duty, B256)> {
+    fn found(ballot: VoteContext, transaction: &L1Transaction, ours: Address) -> Vec<(Duty, B256)> {
         let found = ballot.of_attesters(transaction, SEEN, &BTreeSet::from([ours]));
         found.iter().map(|one| (one.evidence().duty, *one.evidence().root.get())).collect()
     }
@@ -149,9 +149,9 @@ pub(super) mod tests {
             let ballot = vote.ballot();
             let elsewhere = Address::repeat_byte(7);
             let moved = L1Transaction { to: Some(elsewhere), ..vote.alone() };
-            assert_eq!(found(Ballot { slot: ballot.slot.saturating_add(1), ..ballot }, &vote.alone(), vote.signer), []);
-            assert_eq!(found(Ballot { chain_id: 1, ..ballot }, &vote.alone(), vote.signer), []);
-            assert_eq!(found(Ballot { contract: elsewhere, ..ballot }, &moved, vote.signer), []);
+            assert_eq!(found(VoteContext { slot: ballot.slot.saturating_add(1), ..ballot }, &vote.alone(), vote.signer), []);
+            assert_eq!(found(VoteContext { chain_id: 1, ..ballot }, &vote.alone(), vote.signer), []);
+            assert_eq!(found(VoteContext { contract: elsewhere, ..ballot }, &moved, vote.signer), []);
             assert_eq!(found(ballot, &moved, vote.signer), [], "a call of another contract");
         }
     }

@@ -8,9 +8,9 @@ use std::str::FromStr;
 use alloy_primitives::{B256, b256, hex};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::PublicCallRequest;
-use ollin_world_state::ReadError;
+use ollin_world_state::StateReadError;
 
-use crate::invalid::Invalid;
+use crate::invalid::InvalidReason;
 use crate::protocol_contract::{AUTH_REGISTRY, FEE_JUICE, INCREASE_PUBLIC_BALANCE};
 
 /// The `msg_sender` value that stands for a hidden caller. It is the field modulus minus 1.
@@ -18,22 +18,30 @@ const NULL_SENDER: B256 = b256!("30644e72e131a029b85045b68181585d2833e84879b9709
 
 /// The three protocol functions that are always allowed in setup: `_set_authorized`, `set_authorized` and
 /// `_increase_public_balance`.
-static PROTOCOL: [Allowed; 3] = [
-    Allowed {
+static PROTOCOL_ENTRIES: [AllowListEntry; 3] = [
+    AllowListEntry {
         calldata_fields: Some(4),
         only_self: true,
         rejects_null: true,
-        ..Allowed::any(Target::Instance(AUTH_REGISTRY), 0x6196_6b7c)
+        ..AllowListEntry::any(AllowListTarget::Instance(AUTH_REGISTRY), 0x6196_6b7c)
     },
-    Allowed { calldata_fields: Some(3), rejects_null: true, ..Allowed::any(Target::Instance(AUTH_REGISTRY), 0xb839_de91) },
-    Allowed { calldata_fields: Some(3), only_self: true, ..Allowed::any(Target::Instance(FEE_JUICE), INCREASE_PUBLIC_BALANCE) },
+    AllowListEntry {
+        calldata_fields: Some(3),
+        rejects_null: true,
+        ..AllowListEntry::any(AllowListTarget::Instance(AUTH_REGISTRY), 0xb839_de91)
+    },
+    AllowListEntry {
+        calldata_fields: Some(3),
+        only_self: true,
+        ..AllowListEntry::any(AllowListTarget::Instance(FEE_JUICE), INCREASE_PUBLIC_BALANCE)
+    },
 ];
 
 /// The public functions that a transaction may call in its setup phase. The list has the protocol's three functions and any that
 /// the operator adds in the format of `TX_PUBLIC_SETUP_ALLOWLIST`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AllowList {
-    added: Vec<Allowed>,
+    added: Vec<AllowListEntry>,
 }
 
 /// An error from parsing an allow list. It holds the 1-based position of the first invalid entry, and its message describes the
@@ -46,9 +54,9 @@ pub struct AllowListError(usize);
 
 /// An allow list entry: a function that may be called in the setup phase, and the conditions on the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Allowed {
+pub struct AllowListEntry {
     /// The contract or contract class that the function belongs to.
-    pub target: Target,
+    pub target: AllowListTarget,
     /// The function's selector, which is the first field of the calldata.
     pub selector: u32,
     /// The required calldata length in fields, or `None` if any length is allowed.
@@ -61,7 +69,7 @@ pub struct Allowed {
 
 /// The contracts to which an allow list entry applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum AllowListTarget {
     /// The entry applies to the contract at this address.
     Instance(Fr),
     /// The entry applies to all contracts with this class id.
@@ -70,28 +78,28 @@ pub enum Target {
 
 impl AllowList {
     /// Returns the protocol's entries, followed by the operator's.
-    pub fn entries(&self) -> impl Iterator<Item = &Allowed> {
-        PROTOCOL.iter().chain(&self.added)
+    pub fn entries(&self) -> impl Iterator<Item = &AllowListEntry> {
+        PROTOCOL_ENTRIES.iter().chain(&self.added)
     }
 
     /// Checks a setup call against the allow list, and returns the reason if the call is not allowed. `class` looks up the
     /// contract's class, and is called only if a class entry might match.
-    pub(crate) fn judge(
+    pub(crate) fn check_call(
         &self,
         call: &PublicCallRequest,
         calldata: &[Fr],
-        class: impl FnOnce() -> Result<Option<Fr>, ReadError>,
-    ) -> Result<Option<Invalid>, ReadError> {
+        class: impl FnOnce() -> Result<Option<Fr>, StateReadError>,
+    ) -> Result<Option<InvalidReason>, StateReadError> {
         let Some(selector) = calldata.first().and_then(|first| u32::try_from(first.to_u256()).ok()) else {
-            return Ok(Some(Invalid::Unreadable));
+            return Ok(Some(InvalidReason::Unreadable));
         };
         let find = |target| self.entries().find(|entry| (entry.target, entry.selector) == (target, selector));
-        let mut entry = find(Target::Instance(call.contract_address));
-        if entry.is_none() && self.added.iter().any(|entry| matches!(entry.target, Target::Class(_))) {
-            let Some(class) = class()? else { return Ok(Some(Invalid::SetupContract)) };
-            entry = find(Target::Class(class));
+        let mut entry = find(AllowListTarget::Instance(call.contract_address));
+        if entry.is_none() && self.added.iter().any(|entry| matches!(entry.target, AllowListTarget::Class(_))) {
+            let Some(class) = class()? else { return Ok(Some(InvalidReason::SetupContract)) };
+            entry = find(AllowListTarget::Class(class));
         }
-        Ok(entry.map_or(Some(Invalid::SetupFunction), |entry| entry.judge(call, calldata)))
+        Ok(entry.map_or(Some(InvalidReason::SetupFunction), |entry| entry.check_call(call, calldata)))
     }
 }
 
@@ -102,22 +110,22 @@ impl FromStr for AllowList {
         let entries = text.split(',').map(str::trim).zip(1..).filter(|(entry, _)| !entry.is_empty());
         Ok(Self {
             added: entries
-                .map(|(entry, number)| Allowed::parse(entry).ok_or(AllowListError(number)))
+                .map(|(entry, number)| AllowListEntry::parse(entry).ok_or(AllowListError(number)))
                 .collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl Allowed {
-    const fn any(target: Target, selector: u32) -> Self {
+impl AllowListEntry {
+    const fn any(target: AllowListTarget, selector: u32) -> Self {
         Self { target, selector, calldata_fields: None, only_self: false, rejects_null: false }
     }
 
     fn parse(entry: &str) -> Option<Self> {
         let mut parts = entry.splitn(4, ':');
         let target = match (parts.next()?, parts.next()?.parse().ok()?) {
-            ("I", address) => Target::Instance(address),
-            ("C", id) => Target::Class(id),
+            ("I", address) => AllowListTarget::Instance(address),
+            ("C", id) => AllowListTarget::Class(id),
             _ => return None,
         };
         let mut allowed = Self::any(target, u32::from_be_bytes(hex::decode_to_array(parts.next()?).ok()?));
@@ -131,13 +139,13 @@ impl Allowed {
         Some(allowed)
     }
 
-    fn judge(&self, call: &PublicCallRequest, calldata: &[Fr]) -> Option<Invalid> {
+    fn check_call(&self, call: &PublicCallRequest, calldata: &[Fr]) -> Option<InvalidReason> {
         if self.calldata_fields.is_some_and(|fields| fields != calldata.len()) {
-            Some(Invalid::SetupCalldata)
+            Some(InvalidReason::SetupCalldata)
         } else if self.only_self && call.msg_sender != call.contract_address {
-            Some(Invalid::SetupSender)
+            Some(InvalidReason::SetupSender)
         } else {
-            (self.rejects_null && call.msg_sender.to_word() == NULL_SENDER).then_some(Invalid::SetupNullSender)
+            (self.rejects_null && call.msg_sender.to_word() == NULL_SENDER).then_some(InvalidReason::SetupNullSender)
         }
     }
 }

@@ -9,15 +9,17 @@ mod database;
 mod made;
 
 use alloy_primitives::hex;
-use ollin_avm::{Assembler, End, Halt, Opcode, Tag};
-use ollin_dev_l1::Funded;
+use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag};
+use ollin_dev_l1::FundedAccounts;
 use ollin_fuzz::Fuzz;
 use ollin_protocol::field::Fr;
 use serde_json::Value;
 
 use self::database::Database;
 use self::made::{CONDITIONS, call, deploy_at, endless, transaction};
-use crate::{AllowList, Block, Failure, Left, Payment, Published, Runtime, deployment_nullifier};
+use crate::{
+    AllowList, BlockExecution, ExecutionFailure, ExecutionRuntime, Payment, PublishedContracts, SkipReason, deployment_nullifier,
+};
 
 const CONTRACT: Fr = Fr::from_u64(100);
 
@@ -27,21 +29,22 @@ const MAX_L2_GAS: u32 = 13_080_000;
 const MAX_BYTES: usize = 400 << 20;
 
 /// Returns a function that runs bytecode with `MAX_L2_GAS` and asserts that the resulting effect can be encoded in a blob.
-fn runner() -> impl Fn(&[u8]) -> End {
-    let database = Database::begin(&Funded::TestAccounts.genesis());
+fn runner() -> impl Fn(&[u8]) -> CallEnd {
+    let database = Database::begin(&FundedAccounts::TestAccounts.genesis());
     let mut tx = transaction(1, &[], &[call(CONTRACT, &[1, 2, 3].map(Fr::from_u64))], None);
     tx.data.constants.gas_settings.gas_limits.l2_gas = MAX_L2_GAS;
     move |bytecode| {
-        let (mut contracts, mut fork) = (Published::default(), database.state().fork().unwrap());
+        let (mut contracts, mut fork) = (PublishedContracts::default(), database.state().fork().unwrap());
         deploy_at(&mut contracts, CONTRACT, CONTRACT, bytecode);
         fork.insert_nullifier(deployment_nullifier(CONTRACT)).unwrap();
-        let executed =
-            match Block::new(fork, CONDITIONS, Runtime::new(contracts, AllowList::default())).preview(&tx, Payment::Enforced) {
-                Err(Left::Failed(Failure::Writes(_))) => return End::Returned,
-                other => other.unwrap(),
-            };
+        let executed = match BlockExecution::new(fork, CONDITIONS, ExecutionRuntime::new(contracts, AllowList::default()))
+            .preview(&tx, Payment::Enforced)
+        {
+            Err(SkipReason::Failed(ExecutionFailure::Writes(_))) => return CallEnd::Returned,
+            other => other.unwrap(),
+        };
         let (end, fields) = (executed.calls[0].end, executed.effect.to_fields().unwrap().to_fields().len());
-        assert!(end == End::Returned || fields == 6, "a revert leaves marker, hash, fee, nullifier and the fee's write");
+        assert!(end == CallEnd::Returned || fields == 6, "a revert leaves marker, hash, fee, nullifier and the fee's write");
         end
     }
 }
@@ -79,7 +82,7 @@ fn bombs() -> Vec<Vec<u8>> {
 fn a_bomb_runs_out_of_gas() {
     let run = runner();
     for (index, bomb) in bombs().iter().enumerate() {
-        assert_eq!(run(bomb), End::Halted(Halt::OutOfGas), "bomb {index}");
+        assert_eq!(run(bomb), CallEnd::Halted(ExceptionalHalt::OutOfGas), "bomb {index}");
     }
 }
 
@@ -89,13 +92,13 @@ fn any_bytecode_ends_in_bounded_memory_and_time() {
     let programs =
         vectors["programs"].as_array().unwrap().iter().map(|program| hex::decode(program["bytecode"].as_str().unwrap()).unwrap());
     let run = runner();
-    Fuzz::new("bytecode").seeds(programs.chain(bombs())).free_bytes(MAX_BYTES).run(|bytecode| _ = run(bytecode));
+    Fuzz::new("bytecode").seeds(programs.chain(bombs())).base_memory_bytes(MAX_BYTES).run(|bytecode| _ = run(bytecode));
 }
 
 #[test]
 fn an_allow_list_is_read_whole_or_refused() {
     let seed = format!("I:{CONTRACT}:0x01020304:os+rn+cl=4, C:{CONTRACT}:0x01020304");
-    Fuzz::new("allow-list").seeds([seed.into_bytes()]).words(&[":os", "+rn", "+cl=", ",C:"]).run(|bytes| {
+    Fuzz::new("allow-list").seeds([seed.into_bytes()]).dictionary(&[":os", "+rn", "+cl=", ",C:"]).run(|bytes| {
         let (text, is_read) = (String::from_utf8_lossy(bytes), |text: &str| text.parse::<AllowList>().is_ok());
         assert_eq!(is_read(&text), text.split(',').all(is_read));
     });

@@ -7,7 +7,7 @@ use std::fmt;
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/tx/validator/error_texts.ts`; npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator/factory.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Invalid {
+pub enum InvalidReason {
     /// This node accepts no transactions.
     #[error("Transactions are not permitted")]
     NotPermitted,
@@ -110,18 +110,18 @@ pub enum Invalid {
 
 /// All the reasons why a transaction is invalid, in the official node's order. The list is empty for a valid transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reasons(Vec<Invalid>);
+pub struct InvalidReasons(Vec<InvalidReason>);
 
-impl Invalid {
+impl InvalidReason {
     /// Checks whether this reason comes from the gas validator, which `skipFeeEnforcement` disables.
     pub const fn is_about_gas(&self) -> bool {
         matches!(self, Self::GasLimitTooLow | Self::GasLimitTooHigh | Self::FeePerGas | Self::Balance)
     }
 }
 
-impl Reasons {
+impl InvalidReasons {
     /// Returns all reasons, in the official node's order.
-    pub fn all(&self) -> &[Invalid] {
+    pub fn all(&self) -> &[InvalidReason] {
         &self.0
     }
 
@@ -133,7 +133,7 @@ impl Reasons {
     /// Checks whether the only problem is a fee per gas that is too low. The official node reports such a transaction as
     /// `skipped` rather than `invalid`.
     pub fn is_skipped(&self) -> bool {
-        self.0 == [Invalid::FeePerGas]
+        self.0 == [InvalidReason::FeePerGas]
     }
 
     /// Merges two lists of reasons, keeping the official order and removing duplicates.
@@ -143,27 +143,27 @@ impl Reasons {
     }
 }
 
-impl FromIterator<Invalid> for Reasons {
-    fn from_iter<I: IntoIterator<Item = Invalid>>(reasons: I) -> Self {
-        let mut reasons: Vec<Invalid> = reasons.into_iter().collect();
+impl FromIterator<InvalidReason> for InvalidReasons {
+    fn from_iter<I: IntoIterator<Item = InvalidReason>>(reasons: I) -> Self {
+        let mut reasons: Vec<InvalidReason> = reasons.into_iter().collect();
         reasons.sort_unstable();
         reasons.dedup();
         Self(reasons)
     }
 }
 
-impl From<Invalid> for Reasons {
-    fn from(reason: Invalid) -> Self {
+impl From<InvalidReason> for InvalidReasons {
+    fn from(reason: InvalidReason) -> Self {
         Self(vec![reason])
     }
 }
 
-impl fmt::Display for Reasons {
+impl fmt::Display for InvalidReasons {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(Invalid::to_string).collect::<Vec<_>>().join(", "))
+        f.write_str(&self.0.iter().map(InvalidReason::to_string).collect::<Vec<_>>().join(", "))
     }
 }
 
-pub(crate) fn unprovable(reason: impl ToString) -> Invalid {
-    Invalid::Unprovable(reason.to_string())
+pub(crate) fn unprovable(reason: impl ToString) -> InvalidReason {
+    InvalidReason::Unprovable(reason.to_string())
 }

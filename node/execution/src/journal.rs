@@ -6,21 +6,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ollin_avm::{Halt, Host, Instance, Limit, Program, Trap};
+use ollin_avm::{AvmHost, AvmProgram, ExceptionalHalt, Instance, Trap, TxLimit};
 use ollin_protocol::blob::{PublicDataWrite, PublicLog, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{fee_juice_balance_slot, public_data_slot};
 use ollin_protocol::tx::{L2ToL1Message, MAX_L2_TO_L1_MESSAGES, MAX_NOTE_HASHES, MAX_NULLIFIERS, Tx};
 
-use crate::invalid::Invalid;
-use crate::left::{Failure, Left};
-use crate::private::{Half, message_hash};
-use crate::purpose::Purpose;
-use crate::state::{State, stored_class};
+use crate::invalid::InvalidReason;
+use crate::mode::ExecutionMode;
+use crate::private::{PrivateEffectsPart, message_hash};
+use crate::skip_reason::{ExecutionFailure, SkipReason};
+use crate::state::{ExecutionState, stored_class};
 use crate::{protocol_contract, silo};
 
 /// The maximum number of storage slots that one transaction may write (`MAX_PUBLIC_DATA_UPDATE_REQUESTS_PER_TX`).
-const MAX_SLOTS: usize = 63;
+const MAX_STORAGE_WRITES: usize = 63;
 /// The maximum number of fields in all public logs of one transaction. Each log counts two extra fields, for its length and its
 /// contract address.
 const MAX_LOG_FIELDS: usize = 4096;
@@ -29,11 +29,11 @@ const MAX_LOG_FIELDS: usize = 4096;
 const MAX_CLASSES: usize = 21;
 
 /// The side effects of a running transaction, layered over a state that is only read.
-pub(crate) struct Journal<'a> {
-    state: &'a State,
+pub(crate) struct TxJournal<'a> {
+    state: &'a ExecutionState,
     tx: &'a Tx,
-    pub(crate) purpose: Purpose,
-    halves: Vec<&'a Half>,
+    pub(crate) purpose: ExecutionMode,
+    halves: Vec<&'a PrivateEffectsPart>,
     note_hashes: Vec<Fr>,
     nullifiers: Vec<Fr>,
     messages: Vec<Fr>,
@@ -44,14 +44,14 @@ pub(crate) struct Journal<'a> {
     log_fields: usize,
     /// The code that the transaction has run, by class id. A revert does not remove entries, because a prover must still hash the
     /// code of reverted calls.
-    programs: BTreeMap<Fr, Arc<Program>>,
+    programs: BTreeMap<Fr, Arc<AvmProgram>>,
     /// The last nullifier that was rejected as a duplicate, in the form in which it was emitted.
     pub(crate) duplicate: Option<Fr>,
 }
 
 /// A position to which a journal can be reverted, recorded as the lengths of its lists.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct JournalMark {
     halves: usize,
     note_hashes: usize,
     nullifiers: usize,
@@ -62,10 +62,15 @@ pub(crate) struct Mark {
     log_fields: usize,
 }
 
-impl<'a> Journal<'a> {
+impl<'a> TxJournal<'a> {
     /// Creates a journal that holds the transaction's non-revertible private effects. Their nullifiers are not checked here,
     /// because validation checks them, and the fork does so again when the effect is applied.
-    pub(crate) fn begin(state: &'a State, tx: &'a Tx, non_revertible: &'a Half, purpose: Purpose) -> Self {
+    pub(crate) fn begin(
+        state: &'a ExecutionState,
+        tx: &'a Tx,
+        non_revertible: &'a PrivateEffectsPart,
+        purpose: ExecutionMode,
+    ) -> Self {
         Self {
             state,
             tx,
@@ -85,7 +90,7 @@ impl<'a> Journal<'a> {
 
     /// Adds the transaction's revertible private effects. Their note hashes are made unique only now, because their indices
     /// depend on how many note hashes the setup phase emitted.
-    pub(crate) fn insert_revertible(&mut self, half: &'a Half) -> Result<(), Trap<Left>> {
+    pub(crate) fn insert_revertible(&mut self, half: &'a PrivateEffectsPart) -> Result<(), Trap<SkipReason>> {
         half.effect.nullifiers.iter().try_for_each(|nullifier| self.push_nullifier(*nullifier, *nullifier))?;
         half.effect.note_hashes.iter().try_for_each(|siloed| self.push_note_hash(*siloed))?;
         half.effect.l2_to_l1_messages.iter().try_for_each(|hash| self.push_message(*hash))?;
@@ -95,12 +100,12 @@ impl<'a> Journal<'a> {
 
     /// Charges the fee and returns the transaction's effect. Each storage slot appears once, at the position of its first write
     /// and with its last value.
-    pub(crate) fn finish(mut self, revert_code: u8, transaction_fee: Fr) -> Result<TxEffect, Left> {
+    pub(crate) fn finish(mut self, revert_code: u8, transaction_fee: Fr) -> Result<TxEffect, SkipReason> {
         self.pay(transaction_fee)?;
         // The protocol allows a 64th storage write for the fee. The official C++ simulator rejects that write, so official
         // validators would not attest such a block.
-        if self.slots.len() > MAX_SLOTS {
-            return Err(Failure::Writes(self.slots.len()).into());
+        if self.slots.len() > MAX_STORAGE_WRITES {
+            return Err(ExecutionFailure::Writes(self.slots.len()).into());
         }
         Ok(TxEffect {
             revert_code,
@@ -116,14 +121,14 @@ impl<'a> Journal<'a> {
         })
     }
 
-    fn pay(&mut self, fee: Fr) -> Result<(), Left> {
+    fn pay(&mut self, fee: Fr) -> Result<(), SkipReason> {
         let (payer, is_waived) = (self.tx.data.fee_payer, self.purpose.waives_payment());
         if is_waived && payer.is_zero() {
             return Ok(());
         }
         let balance = fee_juice_balance_slot(payer);
         let rest = self.read(balance)?.to_u256().checked_sub(fee.to_u256()).and_then(|rest| Fr::from_u256(rest).ok());
-        self.write(balance, rest.or(is_waived.then_some(Fr::ZERO)).ok_or(Invalid::Balance)?);
+        self.write(balance, rest.or(is_waived.then_some(Fr::ZERO)).ok_or(InvalidReason::Balance)?);
         Ok(())
     }
 
@@ -131,7 +136,7 @@ impl<'a> Journal<'a> {
         self.writes.iter().rfind(|write| write.leaf_slot == leaf_slot).copied()
     }
 
-    fn read(&self, leaf_slot: Fr) -> Result<Fr, Left> {
+    fn read(&self, leaf_slot: Fr) -> Result<Fr, SkipReason> {
         Ok(self.last_write(leaf_slot).map_or_else(|| self.state.fork.public_data(leaf_slot), |write| Ok(write.value))?)
     }
 
@@ -143,40 +148,40 @@ impl<'a> Journal<'a> {
         is_first
     }
 
-    fn push_nullifier(&mut self, given: Fr, siloed: Fr) -> Result<(), Trap<Left>> {
+    fn push_nullifier(&mut self, given: Fr, siloed: Fr) -> Result<(), Trap<SkipReason>> {
         if self.has_nullifier(siloed).map_err(Trap::Host)? {
             self.duplicate = Some(given);
-            return Err(Halt::DuplicateNullifier.into());
+            return Err(ExceptionalHalt::DuplicateNullifier.into());
         }
         self.nullifiers.push(siloed);
-        Ok(within(self.nullifiers.len(), MAX_NULLIFIERS, Limit::Nullifiers)?)
+        Ok(check_limit(self.nullifiers.len(), MAX_NULLIFIERS, TxLimit::Nullifiers)?)
     }
 
-    fn push_note_hash(&mut self, siloed: Fr) -> Result<(), Halt> {
+    fn push_note_hash(&mut self, siloed: Fr) -> Result<(), ExceptionalHalt> {
         let first_nullifier = *self.nullifiers.first().expect("a non-revertible half without a nullifier is refused");
         self.note_hashes.push(silo::unique_note_hash(first_nullifier, self.note_hashes.len(), siloed));
-        within(self.note_hashes.len(), MAX_NOTE_HASHES, Limit::NoteHashes)
+        check_limit(self.note_hashes.len(), MAX_NOTE_HASHES, TxLimit::NoteHashes)
     }
 
-    fn push_message(&mut self, hash: Fr) -> Result<(), Halt> {
+    fn push_message(&mut self, hash: Fr) -> Result<(), ExceptionalHalt> {
         self.messages.push(hash);
-        within(self.messages.len(), MAX_L2_TO_L1_MESSAGES, Limit::Messages)
+        check_limit(self.messages.len(), MAX_L2_TO_L1_MESSAGES, TxLimit::Messages)
     }
 
-    fn load(&self, contract: Fr, class_id: Fr) -> Result<Arc<Program>, Left> {
+    fn load(&self, contract: Fr, class_id: Fr) -> Result<Arc<AvmProgram>, SkipReason> {
         Ok(match self.halves.iter().find_map(|half| half.published.classes.get(&class_id)) {
             Some(class) => self.state.runtime.decoded(class_id, &class.packed_bytecode),
-            None => self.state.program(class_id)?.ok_or(Failure::Unpublished(contract))?,
+            None => self.state.program(class_id)?.ok_or(ExecutionFailure::Unpublished(contract))?,
         })
     }
 }
 
-impl Host for Journal<'_> {
-    type Error = Left;
-    type Mark = Mark;
+impl AvmHost for TxJournal<'_> {
+    type Error = SkipReason;
+    type Mark = JournalMark;
 
-    fn mark(&self) -> Mark {
-        Mark {
+    fn mark(&self) -> JournalMark {
+        JournalMark {
             halves: self.halves.len(),
             note_hashes: self.note_hashes.len(),
             nullifiers: self.nullifiers.len(),
@@ -188,7 +193,7 @@ impl Host for Journal<'_> {
         }
     }
 
-    fn undo(&mut self, to: Mark) {
+    fn undo(&mut self, to: JournalMark) {
         self.halves.truncate(to.halves);
         self.note_hashes.truncate(to.note_hashes);
         self.nullifiers.truncate(to.nullifiers);
@@ -199,22 +204,22 @@ impl Host for Journal<'_> {
         self.log_fields = to.log_fields;
     }
 
-    fn proceed(&self) -> Result<(), Left> {
-        if self.purpose.is_overdue() { Err(Left::NoTime) } else { Ok(()) }
+    fn proceed(&self) -> Result<(), SkipReason> {
+        if self.purpose.is_overdue() { Err(SkipReason::NoTime) } else { Ok(()) }
     }
 
-    fn program(&mut self, contract: Fr) -> Result<Arc<Program>, Trap<Left>> {
-        let class_id = self.instance(contract).map_err(Trap::Host)?.ok_or(Halt::NoContract)?.class_id;
+    fn program(&mut self, contract: Fr) -> Result<Arc<AvmProgram>, Trap<SkipReason>> {
+        let class_id = self.instance(contract).map_err(Trap::Host)?.ok_or(ExceptionalHalt::NoContract)?.class_id;
         if let Some(program) = self.programs.get(&class_id) {
             return Ok(Arc::clone(program));
         }
-        within(self.programs.len() + 1, MAX_CLASSES, Limit::Classes)?;
+        check_limit(self.programs.len() + 1, MAX_CLASSES, TxLimit::Classes)?;
         let program = self.load(contract, class_id).map_err(Trap::Host)?;
         self.programs.insert(class_id, Arc::clone(&program));
         Ok(program)
     }
 
-    fn instance(&self, address: Fr) -> Result<Option<Instance>, Left> {
+    fn instance(&self, address: Fr) -> Result<Option<Instance>, SkipReason> {
         if protocol_contract::is_reserved(address) {
             return Ok(protocol_contract::instance(address));
         }
@@ -224,60 +229,60 @@ impl Host for Journal<'_> {
         let (instance, class_id) = match self.halves.iter().find_map(|half| half.published.instances.get(&address)) {
             Some(own) => (*own, own.original_class_id),
             None => {
-                let instance = self.state.instance(address)?.ok_or(Failure::Unpublished(address))?;
+                let instance = self.state.instance(address)?.ok_or(ExecutionFailure::Unpublished(address))?;
                 (instance, self.state.current_class(&instance)?)
             }
         };
         // A transaction cannot be proven if the registry announces one class but stores another, and its whole epoch would then
         // be pruned. The check runs only when building, because official validators attest such a transaction, and Ollin must do
         // the same.
-        if matches!(self.purpose, Purpose::Build(_))
+        if matches!(self.purpose, ExecutionMode::Build(_))
             && stored_class(&instance, self.state.conditions.timestamp, |slot| self.read(slot))? != class_id
         {
-            return Err(Failure::DisputedClass(address).into());
+            return Err(ExecutionFailure::DisputedClass(address).into());
         }
         Ok(Some(Instance { deployer: instance.deployer, class_id, initialization_hash: instance.initialization_hash }))
     }
 
-    fn storage(&self, contract: Fr, slot: Fr) -> Result<Fr, Left> {
+    fn storage(&self, contract: Fr, slot: Fr) -> Result<Fr, SkipReason> {
         self.read(public_data_slot(contract, slot))
     }
 
-    fn note_hash(&self, index: u64) -> Result<Fr, Left> {
+    fn note_hash(&self, index: u64) -> Result<Fr, SkipReason> {
         Ok(match index.checked_sub(self.state.fork.next_note_hash_index()) {
             Some(own) => usize::try_from(own).ok().and_then(|own| self.note_hashes.get(own)).copied().unwrap_or_default(),
             None => self.state.fork.note_hash(index)?,
         })
     }
 
-    fn message(&self, index: u64) -> Result<Fr, Left> {
+    fn message(&self, index: u64) -> Result<Fr, SkipReason> {
         Ok(self.state.fork.message(index)?)
     }
 
-    fn has_nullifier(&self, nullifier: Fr) -> Result<bool, Left> {
+    fn has_nullifier(&self, nullifier: Fr) -> Result<bool, SkipReason> {
         Ok(self.nullifiers.contains(&nullifier) || self.state.fork.has_nullifier(nullifier)?)
     }
 
-    fn store(&mut self, contract: Fr, slot: Fr, value: Fr) -> Result<bool, Halt> {
+    fn store(&mut self, contract: Fr, slot: Fr, value: Fr) -> Result<bool, ExceptionalHalt> {
         let is_first = self.write(public_data_slot(contract, slot), value);
-        within(self.slots.len(), MAX_SLOTS, Limit::Slots).map(|()| is_first)
+        check_limit(self.slots.len(), MAX_STORAGE_WRITES, TxLimit::Slots).map(|()| is_first)
     }
 
-    fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), Halt> {
+    fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), ExceptionalHalt> {
         self.push_note_hash(silo::note_hash(contract, note_hash))
     }
 
-    fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<Left>> {
+    fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<SkipReason>> {
         self.push_nullifier(nullifier, silo::nullifier(contract, nullifier))
     }
 
-    fn emit_log(&mut self, log: PublicLog) -> Result<(), Halt> {
+    fn emit_log(&mut self, log: PublicLog) -> Result<(), ExceptionalHalt> {
         self.log_fields += log.fields.len() + 2;
         self.logs.push(log);
-        within(self.log_fields, MAX_LOG_FIELDS, Limit::LogFields)
+        check_limit(self.log_fields, MAX_LOG_FIELDS, TxLimit::LogFields)
     }
 
-    fn send_message(&mut self, message: L2ToL1Message) -> Result<(), Trap<Left>> {
+    fn send_message(&mut self, message: L2ToL1Message) -> Result<(), Trap<SkipReason>> {
         let hash = message_hash(&message, &self.tx.data.constants).map_err(|reason| Trap::Host(reason.into()))?;
         Ok(self.push_message(hash)?)
     }
@@ -285,6 +290,6 @@ impl Host for Journal<'_> {
 
 /// Returns a halt if `count` exceeds `most`. The caller need not remove the excess item, because every halt is followed by a
 /// revert.
-const fn within(count: usize, most: usize, limit: Limit) -> Result<(), Halt> {
-    if count <= most { Ok(()) } else { Err(Halt::Limit(limit)) }
+const fn check_limit(count: usize, most: usize, limit: TxLimit) -> Result<(), ExceptionalHalt> {
+    if count <= most { Ok(()) } else { Err(ExceptionalHalt::Limit(limit)) }
 }

@@ -4,7 +4,7 @@
 
 use ollin_protocol::tx::Gas;
 
-use crate::room::Room;
+use crate::capacity::BlockCapacity;
 
 /// The limits set by the official `VALIDATOR_MAX_*` settings. A transaction or block that exceeds them is not admitted, built or
 /// attested.
@@ -22,14 +22,14 @@ pub struct ValidatorLimits {
 
 impl ValidatorLimits {
     /// Returns the per-block gas limits as a block capacity, with no limit on blob fields.
-    pub fn room(&self) -> Room {
+    pub fn block_capacity(&self) -> BlockCapacity {
         let [mana, da_gas] = [self.l2_gas_per_block, self.da_gas_per_block].map(|limit| limit.map_or(u128::MAX, u128::from));
-        Room { mana, da_gas, fields: usize::MAX }
+        BlockCapacity { mana, da_gas, fields: usize::MAX }
     }
 
     /// Checks whether a transaction with these gas limits fits into a block.
     pub fn admit(&self, gas_limits: Gas) -> bool {
-        let room = self.room();
+        let room = self.block_capacity();
         u128::from(gas_limits.l2_gas) <= room.mana && u128::from(gas_limits.da_gas) <= room.da_gas
     }
 }

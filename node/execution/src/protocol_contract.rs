@@ -41,38 +41,38 @@ const DEFAULT_KEYS: [[B256; 2]; 4] = [
 ];
 
 /// The classes of the protocol contracts, ordered by contract address starting at 1.
-static CLASSES: [Class; 6] = [
-    Class {
+static CLASSES: [BuiltInClass; 6] = [
+    BuiltInClass {
         id: b256!("17ad10e1b5dba2877b9a973449c03d5227f2c719c0eb1989427c10c1d83867a5"),
         artifact_hash: b256!("029f3b5582e9e2f9cddb4f887fa67c06d8dbe9aef604aa7de91a6f5328bf477c"),
         private_functions_root: b256!("0826df9bf86cf460935b2bd024edcb5a58532fcf0392abbdb33f5f2150753756"),
         bytecode: include_bytes!("../protocol-contracts/AuthRegistry.avm"),
     },
-    Class {
+    BuiltInClass {
         id: b256!("187c710b0d69b2da7a6f0663c15093a5d595c04e77762c249aa9b654bc12158c"),
         artifact_hash: b256!("18601566bacdca7a5a40528f221b04ee7b74f382e6cd34fbdf69d31c50d5ee88"),
         private_functions_root: b256!("136a6705c7ad1d47f65cb881a56909d4c78d3fa8944f5b103734cd91e654ed63"),
         bytecode: include_bytes!("../protocol-contracts/ContractInstanceRegistry.avm"),
     },
-    Class {
+    BuiltInClass {
         id: b256!("013466b8a65dea98ad80c119cf236a0acf53acfede687769410cfd57876b8242"),
         artifact_hash: b256!("232d868db8a4d1e0f013efa4bfe5c39d96e11f16a62e3e73abbbafc3028fc410"),
         private_functions_root: b256!("2ac3bf890a7d534a768079aa86889caa1a86373c8e6fc2db48215b11bbb79106"),
         bytecode: include_bytes!("../protocol-contracts/ContractClassRegistry.avm"),
     },
-    Class {
+    BuiltInClass {
         id: b256!("1acd7ab8bf186c16eafc9c4fe9049f35df27e172bb2d8319a2a22ddd0006966d"),
         artifact_hash: b256!("0d30526b6b786cf887d7e44ba59d2e9561d5791b0e3c78c681d0499ae45b225a"),
         private_functions_root: b256!("266505ecb7c02ce6e227227c0b6bdb44713c8ecd43164ee7bb00b8fb340e8b03"),
         bytecode: include_bytes!("../protocol-contracts/MultiCallEntrypoint.avm"),
     },
-    Class {
+    BuiltInClass {
         id: b256!("16b2d5ef5044c11126a16ccdb3778082eb423375977da9458d493fdf84505e81"),
         artifact_hash: b256!("2eb476f12cce5207be118047fb7f603378b78aa619d6539a4d9eec4700ea2507"),
         private_functions_root: b256!("0abef3cfc6ae314886c841b42dc33d3eed255ad3dee7773daabf05b229573759"),
         bytecode: include_bytes!("../protocol-contracts/FeeJuice.avm"),
     },
-    Class {
+    BuiltInClass {
         id: b256!("03f2ebaef8d692422185e35d8fe35d0bb7289702cf023b525c022d77fc6b5ed5"),
         artifact_hash: b256!("228ea8af66ff150f40a4b01b64115d12777b2f7fd3a4bfc0d97d38a91f139ef6"),
         private_functions_root: b256!("067243231eddf4222f3911defbba7705aff06ed45960b27f6f91319196ef97e1"),
@@ -80,7 +80,7 @@ static CLASSES: [Class; 6] = [
     },
 ];
 
-struct Class {
+struct BuiltInClass {
     id: B256,
     artifact_hash: B256,
     private_functions_root: B256,
@@ -118,7 +118,7 @@ pub(crate) fn bytecode(class_id: Fr) -> Option<&'static [u8]> {
     class(class_id).map(|class| class.bytecode)
 }
 
-fn class(id: Fr) -> Option<&'static Class> {
+fn class(id: Fr) -> Option<&'static BuiltInClass> {
     CLASSES.iter().find(|class| class.id == id.to_word())
 }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use lru::LruCache;
-use ollin_avm::Program;
+use ollin_avm::AvmProgram;
 use ollin_protocol::field::Fr;
-use ollin_world_state::{Contracts, ReadError};
+use ollin_world_state::{ContractSource, StateReadError};
 use parking_lot::Mutex;
 
 use crate::allow_list::AllowList;
@@ -16,25 +16,25 @@ const CACHE_BYTES: usize = 32 << 20;
 
 /// The resources shared by all block executions: the chain's contracts, a cache of their decoded code, and the setup allow list.
 #[derive(Debug)]
-pub struct Runtime {
-    pub(crate) contracts: Box<dyn Contracts>,
+pub struct ExecutionRuntime {
+    pub(crate) contracts: Box<dyn ContractSource>,
     pub(crate) allow_list: AllowList,
     /// The cache of decoded code. It needs a lock because blocks execute on any thread. The lock is never held while code is read
     /// or decoded.
-    cache: Mutex<Cache>,
+    cache: Mutex<ProgramCache>,
 }
 
 /// An LRU cache of decoded programs by class id. A class id commits to its code, so entries never become stale.
 #[derive(Debug)]
-struct Cache {
-    programs: LruCache<Fr, Arc<Program>>,
+struct ProgramCache {
+    programs: LruCache<Fr, Arc<AvmProgram>>,
     bytes: usize,
 }
 
-impl Runtime {
+impl ExecutionRuntime {
     /// Creates a runtime. `contracts` must serve the contracts of the on-disk chain that the executed blocks build on.
-    pub fn new(contracts: impl Contracts + 'static, allow_list: AllowList) -> Arc<Self> {
-        let cache = Mutex::new(Cache { programs: LruCache::unbounded(), bytes: 0 });
+    pub fn new(contracts: impl ContractSource + 'static, allow_list: AllowList) -> Arc<Self> {
+        let cache = Mutex::new(ProgramCache { programs: LruCache::unbounded(), bytes: 0 });
         Arc::new(Self { contracts: Box::new(contracts), allow_list, cache })
     }
 
@@ -44,7 +44,7 @@ impl Runtime {
     }
 
     /// Returns the decoded code of a protocol class or of a class published on chain, or `None` if the class is unknown.
-    pub(crate) fn program(&self, id: Fr) -> Result<Option<Arc<Program>>, ReadError> {
+    pub(crate) fn program(&self, id: Fr) -> Result<Option<Arc<AvmProgram>>, StateReadError> {
         if let Some(bytecode) = protocol_contract::bytecode(id) {
             return Ok(Some(self.decoded(id, bytecode)));
         }
@@ -56,21 +56,21 @@ impl Runtime {
         })
     }
 
-    pub(crate) fn decoded(&self, id: Fr, bytecode: &[u8]) -> Arc<Program> {
+    pub(crate) fn decoded(&self, id: Fr, bytecode: &[u8]) -> Arc<AvmProgram> {
         self.cached(id).unwrap_or_else(|| {
-            let program = Arc::new(Program::decode(bytecode));
+            let program = Arc::new(AvmProgram::decode(bytecode));
             self.cache.lock().insert(id, Arc::clone(&program));
             program
         })
     }
 
-    fn cached(&self, id: Fr) -> Option<Arc<Program>> {
+    fn cached(&self, id: Fr) -> Option<Arc<AvmProgram>> {
         self.cache.lock().programs.get(&id).cloned()
     }
 }
 
-impl Cache {
-    fn insert(&mut self, id: Fr, program: Arc<Program>) {
+impl ProgramCache {
+    fn insert(&mut self, id: Fr, program: Arc<AvmProgram>) {
         self.bytes += program.footprint();
         self.bytes -= self.programs.put(id, program).map_or(0, |same| same.footprint());
         while self.bytes > CACHE_BYTES
@@ -84,11 +84,11 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Published;
+    use crate::PublishedContracts;
 
     #[test]
     fn code_that_is_in_use_stays_while_much_other_code_passes() {
-        let runtime = Runtime::new(Published::default(), AllowList::default());
+        let runtime = ExecutionRuntime::new(PublishedContracts::default(), AllowList::default());
         let additions = |id| runtime.decoded(Fr::from_u64(id), &[0; 90_000]);
         let (in_use, idle) = (additions(0), Arc::downgrade(&additions(1)));
         for id in (2..).take(CACHE_BYTES / in_use.footprint()) {

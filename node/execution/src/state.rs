@@ -3,40 +3,40 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ollin_avm::Program;
+use ollin_avm::AvmProgram;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::public_data_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{ContractInstance, Expiry};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Fork, Published, ReadError};
+use ollin_world_state::{Fork, PublishedContracts, StateReadError};
 
 use crate::protocol_contract::INSTANCE_REGISTRY;
-use crate::runtime::Runtime;
+use crate::runtime::ExecutionRuntime;
 use crate::silo;
 
 /// The storage slot of the instance registry's map of contract upgrades. Each entry has four fields: the timing, the class before
 /// the upgrade, the class after it, and a hash of these three.
-const UPGRADES: Fr = Fr::from_u64(1);
+const UPGRADES_MAP_SLOT: Fr = Fr::from_u64(1);
 
 /// The chain state after the transactions that the block contains so far.
 #[derive(Debug)]
-pub(crate) struct State {
+pub(crate) struct ExecutionState {
     pub(crate) fork: Fork,
     /// The contracts published by this block and by earlier blocks that are not yet on disk.
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<PublishedContracts>,
     /// The addresses of the instances that this block has published.
     pub(crate) new_instances: BTreeSet<Fr>,
-    pub(crate) conditions: Conditions,
-    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) conditions: BlockConditions,
+    pub(crate) runtime: Arc<ExecutionRuntime>,
 }
 
-impl State {
-    pub(crate) fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError> {
+impl ExecutionState {
+    pub(crate) fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, StateReadError> {
         self.published.instances.get(&address).map_or_else(|| self.runtime.contracts.instance(address), |own| Ok(Some(*own)))
     }
 
-    pub(crate) fn program(&self, class_id: Fr) -> Result<Option<Arc<Program>>, ReadError> {
+    pub(crate) fn program(&self, class_id: Fr) -> Result<Option<Arc<AvmProgram>>, StateReadError> {
         match self.published.classes.get(&class_id) {
             Some(class) => Ok(Some(self.runtime.decoded(class_id, &class.packed_bytecode))),
             None => self.runtime.program(class_id),
@@ -47,7 +47,7 @@ impl State {
     /// the registry announced in earlier blocks.
     ///
     /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`.
-    pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, ReadError> {
+    pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, StateReadError> {
         if self.new_instances.contains(&instance.address) {
             return Ok(instance.original_class_id);
         }
@@ -66,7 +66,7 @@ impl State {
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/delayed_public_mutable`.
 pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read: impl Fn(Fr) -> Result<Fr, E>) -> Result<Fr, E> {
-    let entry = silo::map_slot(UPGRADES, instance.address);
+    let entry = silo::map_slot(UPGRADES_MAP_SLOT, instance.address);
     let read = |offset| read(public_data_slot(INSTANCE_REGISTRY, [entry, Fr::from_u64(offset)].into_iter().sum()));
     if read(3)?.is_zero() {
         return Ok(instance.original_class_id);
@@ -78,7 +78,7 @@ pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read:
 
 /// The parameters of the block for which a transaction is validated and executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Conditions {
+pub struct BlockConditions {
     /// The block's number.
     pub block: BlockNumber,
     /// The block's timestamp, in seconds.
@@ -89,7 +89,7 @@ pub struct Conditions {
     pub mana_limit: u128,
 }
 
-impl Conditions {
+impl BlockConditions {
     /// Checks whether a transaction with this expiry has expired at the block's timestamp. Nothing expires in block 1, whose
     /// transactions derive their expiry from the genesis timestamp, which is 0.
     pub fn has_expired(&self, expiry: Expiry) -> bool {

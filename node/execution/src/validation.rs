@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::tx::{ContractInstance, Gas, KernelEnd, KernelOutput, PublicCallRequest, Tx};
-use ollin_world_state::{Fork, ReadError, Tree};
+use ollin_world_state::{Fork, StateReadError, Tree};
 
-use crate::invalid::{Invalid, Reasons};
+use crate::invalid::{InvalidReason, InvalidReasons};
 use crate::protocol_contract::{self, FEE_JUICE, INCREASE_PUBLIC_BALANCE};
-use crate::state::State;
+use crate::state::ExecutionState;
 
 /// The fixed gas cost of a transaction without public calls.
 const FIXED_GAS: Gas = Gas { da_gas: 96, l2_gas: 440_000 };
@@ -29,11 +29,16 @@ pub fn claimed_fee_juice(tx: &Tx) -> Fr {
     amount.copied().unwrap_or_default()
 }
 
-pub(crate) fn validate(tx: &Tx, state: &State) -> Result<Reasons, ReadError> {
+pub(crate) fn validate(tx: &Tx, state: &ExecutionState) -> Result<InvalidReasons, StateReadError> {
     let reasons = [
-        state.conditions.has_expired(tx.data.expiry).then_some(Invalid::Expired),
+        state.conditions.has_expired(tx.data.expiry).then_some(InvalidReason::Expired),
         setup(tx, state)?,
-        state.fork.parent().find(Tree::Archive, tx.data.constants.anchor.hash())?.is_none().then_some(Invalid::UnknownAnchor),
+        state
+            .fork
+            .parent()
+            .find(Tree::Archive, tx.data.constants.anchor.hash())?
+            .is_none()
+            .then_some(InvalidReason::UnknownAnchor),
         double_spend(&tx.data, &state.fork)?,
         gas(tx, state)?,
     ];
@@ -52,15 +57,18 @@ fn setup_calls(tx: &Tx) -> impl Iterator<Item = &PublicCallRequest> {
     part.into_iter().flat_map(|part| part.non_revertible.calls())
 }
 
-fn setup(tx: &Tx, state: &State) -> Result<Option<Invalid>, ReadError> {
+fn setup(tx: &Tx, state: &ExecutionState) -> Result<Option<InvalidReason>, StateReadError> {
     let judge = |call: &PublicCallRequest| {
-        state.runtime.allow_list.judge(call, tx.calldata_of(call.calldata_hash), || class_of(call.contract_address, tx, state))
+        state
+            .runtime
+            .allow_list
+            .check_call(call, tx.calldata_of(call.calldata_hash), || class_of(call.contract_address, tx, state))
     };
     setup_calls(tx).map(judge).find_map(Result::transpose).transpose()
 }
 
 /// Returns the current class of the contract at `address`. The contract may be one that `tx` itself publishes.
-fn class_of(address: Fr, tx: &Tx, state: &State) -> Result<Option<Fr>, ReadError> {
+fn class_of(address: Fr, tx: &Tx, state: &ExecutionState) -> Result<Option<Fr>, StateReadError> {
     if let Some(instance) = protocol_contract::instance(address) {
         return Ok(Some(instance.class_id));
     }
@@ -69,29 +77,29 @@ fn class_of(address: Fr, tx: &Tx, state: &State) -> Result<Option<Fr>, ReadError
     instance.map(|instance| state.current_class(&instance)).transpose()
 }
 
-fn double_spend(tx: &KernelOutput, fork: &Fork) -> Result<Option<Invalid>, ReadError> {
+fn double_spend(tx: &KernelOutput, fork: &Fork) -> Result<Option<InvalidReason>, StateReadError> {
     let mut nullifiers = BTreeSet::new();
     if !tx.nullifiers().all(|nullifier| nullifiers.insert(nullifier)) {
-        return Ok(Some(Invalid::DuplicateNullifier));
+        return Ok(Some(InvalidReason::DuplicateNullifier));
     }
     for nullifier in nullifiers {
         if fork.has_nullifier(nullifier)? {
-            return Ok(Some(Invalid::ExistingNullifier));
+            return Ok(Some(InvalidReason::ExistingNullifier));
         }
     }
     Ok(None)
 }
 
-fn gas(tx: &Tx, State { fork, conditions, .. }: &State) -> Result<Option<Invalid>, ReadError> {
+fn gas(tx: &Tx, ExecutionState { fork, conditions, .. }: &ExecutionState) -> Result<Option<InvalidReason>, StateReadError> {
     let settings = &tx.data.constants.gas_settings;
     Ok(if fixed_gas(&tx.data.end).exceeds(&settings.gas_limits) {
-        Some(Invalid::GasLimitTooLow)
+        Some(InvalidReason::GasLimitTooLow)
     } else if settings.gas_limits.exceeds(&MAX_GAS) || u128::from(settings.gas_limits.l2_gas) > conditions.mana_limit {
-        Some(Invalid::GasLimitTooHigh)
+        Some(InvalidReason::GasLimitTooHigh)
     } else if settings.effective_fees(&conditions.gas_fees).is_err() {
-        Some(Invalid::FeePerGas)
+        Some(InvalidReason::FeePerGas)
     } else {
         let balance = fork.public_data(fee_juice_balance_slot(tx.data.fee_payer))?;
-        (balance.to_u256() + claimed_fee_juice(tx).to_u256() < settings.fee_limit().to_u256()).then_some(Invalid::Balance)
+        (balance.to_u256() + claimed_fee_juice(tx).to_u256() < settings.fee_limit().to_u256()).then_some(InvalidReason::Balance)
     })
 }

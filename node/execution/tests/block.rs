@@ -11,11 +11,13 @@ mod database;
 #[path = "../../protocol/tests/fixture/mod.rs"]
 mod fixture;
 
-use compact::spelled_out;
+use compact::expand_hex;
 use database::Database;
 use fixture::{Fixture, bytes, frs, genesis_settings, list};
-use ollin_dev_l1::{Funded, test_transaction};
-use ollin_execution::{AllowList, Block, Conditions, Left, Published, Room, Runtime};
+use ollin_dev_l1::{FundedAccounts, test_transaction};
+use ollin_execution::{
+    AllowList, BlockCapacity, BlockConditions, BlockExecution, ExecutionRuntime, PublishedContracts, SkipReason,
+};
 use ollin_protocol::chain::{ChainState, CheckpointBuilder, CheckpointInputs};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -26,19 +28,19 @@ use ollin_protocol::tx::{
 use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use ollin_world_state::Fork;
 
-const CONDITIONS: Conditions = Conditions {
+const CONDITIONS: BlockConditions = BlockConditions {
     block: BlockNumber::new(2),
     timestamp: 1_000,
     gas_fees: GasFees { fee_per_da_gas: 0, fee_per_l2_gas: 10 },
     mana_limit: 200_000_000,
 };
 
-fn on(fork: Fork, conditions: Conditions) -> Block {
-    Block::new(fork, conditions, Runtime::new(Published::default(), AllowList::default()))
+fn on(fork: Fork, conditions: BlockConditions) -> BlockExecution {
+    BlockExecution::new(fork, conditions, ExecutionRuntime::new(PublishedContracts::default(), AllowList::default()))
 }
 
-fn begin(conditions: Conditions) -> (Block, Database) {
-    let database = Database::begin(&Funded::TestAccounts.genesis());
+fn begin(conditions: BlockConditions) -> (BlockExecution, Database) {
+    let database = Database::begin(&FundedAccounts::TestAccounts.genesis());
     (on(database.state().fork().unwrap(), conditions), database)
 }
 
@@ -64,13 +66,17 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
     vectors.each("blocks", |expected| {
         let header = BlockHeader::from_bytes(&bytes(&expected["header"])).unwrap();
         let (globals, fork) = (header.global_variables, database.state().fork().unwrap());
-        let conditions =
-            Conditions { block: globals.block_number, timestamp: globals.timestamp, gas_fees: globals.gas_fees, ..CONDITIONS };
+        let conditions = BlockConditions {
+            block: globals.block_number,
+            timestamp: globals.timestamp,
+            gas_fees: globals.gas_fees,
+            ..CONDITIONS
+        };
         let (mut block, mut effects) = (on(fork, conditions), Vec::new());
         for entry in list(&expected["txs"]) {
             let body = list(&bodies).iter().find(|body| body["name"] == entry["name"]).unwrap();
-            block.offer(&Tx::from_bytes(&spelled_out(&body["bytes"])).unwrap(), Room::UNLIMITED, None).unwrap();
-            effects.push(spelled_out(&entry["effect"]));
+            block.offer(&Tx::from_bytes(&expand_hex(&body["bytes"])).unwrap(), BlockCapacity::UNLIMITED, None).unwrap();
+            effects.push(expand_hex(&entry["effect"]));
         }
         let (content, sealed) = block.seal().unwrap();
         assert_eq!(content.effects.iter().map(|effect| effect.to_bytes()).collect::<Vec<_>>(), effects);
@@ -85,7 +91,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
 fn what_is_left_out_says_why_and_leaves_no_trace() {
     let ((mut block, _one), (mut clean, _other)) = (begin(CONDITIONS), begin(CONDITIONS));
     let first = test_transaction(7, 0);
-    block.offer(&first, Room::UNLIMITED, None).and_then(|()| clean.add(&first)).unwrap();
+    block.offer(&first, BlockCapacity::UNLIMITED, None).and_then(|()| clean.add(&first)).unwrap();
     let of_registry = ContractClassLogHash { value: Fr::from_u64(1), length: 1, contract_address: CONTRACT_CLASS_REGISTRY };
     let mut broadcast = changed(1, |tx| end(tx).contract_class_logs = Padded::new(vec![of_registry]).unwrap());
     broadcast.contract_class_logs.push(Padded::default());
@@ -106,38 +112,40 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
         (changed(1, |tx| end(tx).private_logs = logs(1, 17)), "not as long as it says"),
     ];
     for (tx, words) in cases {
-        let left = block.offer(&tx, Room::UNLIMITED, None).unwrap_err().to_string();
+        let left = block.offer(&tx, BlockCapacity::UNLIMITED, None).unwrap_err().to_string();
         assert!(left.contains(words), "{left}");
     }
     let in_time = changed(1, |tx| tx.expiry = Expiry::new(1_000));
-    block.offer(&in_time, Room::UNLIMITED, None).and_then(|()| clean.add(&in_time)).unwrap();
+    block.offer(&in_time, BlockCapacity::UNLIMITED, None).and_then(|()| clean.add(&in_time)).unwrap();
     assert_eq!(block.seal().unwrap().0, clean.seal().unwrap().0);
 }
 
 #[test]
 fn a_block_goes_by_the_gas_that_is_used_and_not_by_the_limits() {
-    let (mut block, _database) = begin(Conditions { mana_limit: 1_200_000, ..CONDITIONS });
+    let (mut block, _database) = begin(BlockConditions { mana_limit: 1_200_000, ..CONDITIONS });
     let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
-    block.offer(&generous(1), Room::UNLIMITED, None).unwrap();
-    assert!(matches!(block.offer(&generous(2), Room::of_checkpoint(1_000_000), None), Err(Left::NoRoom)));
-    block.offer(&generous(2), Room::UNLIMITED, None).unwrap();
-    assert!(matches!(block.add(&generous(3)), Err(Left::NoRoom)));
+    block.offer(&generous(1), BlockCapacity::UNLIMITED, None).unwrap();
+    assert!(matches!(block.offer(&generous(2), BlockCapacity::of_checkpoint(1_000_000), None), Err(SkipReason::NoRoom)));
+    block.offer(&generous(2), BlockCapacity::UNLIMITED, None).unwrap();
+    assert!(matches!(block.add(&generous(3)), Err(SkipReason::NoRoom)));
 }
 
 #[test]
 fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
     let (mut block, _database) = begin(CONDITIONS);
     let taken = (0..30)
-        .filter(|seed| block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), Room::UNLIMITED, None).is_ok())
+        .filter(|seed| {
+            block.offer(&changed(*seed, |tx| end(tx).private_logs = logs(64, 16)), BlockCapacity::UNLIMITED, None).is_ok()
+        })
         .count();
     assert_eq!(taken, 22, "1,098 fields each");
     // The blobs have 412 fields left, and a transaction needs 10 fields besides its logs.
     assert!(matches!(
-        block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), Room::UNLIMITED, None),
-        Err(Left::NoRoom)
+        block.offer(&changed(30, |tx| end(tx).private_logs = logs(31, 12)), BlockCapacity::UNLIMITED, None),
+        Err(SkipReason::NoRoom)
     ));
-    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), Room::UNLIMITED, None).unwrap();
-    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), Room::UNLIMITED, None).unwrap();
+    block.offer(&changed(31, |tx| end(tx).private_logs = logs(39, 9)), BlockCapacity::UNLIMITED, None).unwrap();
+    block.offer(&changed(32, |tx| end(tx).private_logs = logs(1, 1)), BlockCapacity::UNLIMITED, None).unwrap();
     let inputs = CheckpointInputs {
         checkpoint: CheckpointNumber::new(1),
         first_block: BlockNumber::new(1),
@@ -157,21 +165,22 @@ fn a_later_block_has_what_the_earlier_ones_have_left_of_blobs_and_mana() {
     };
     let mut builder = CheckpointBuilder::begin(&ChainState::genesis(), inputs).unwrap();
     let (mut first, _database) = begin(CONDITIONS);
-    (0..22)
-        .for_each(|seed| first.offer(&changed(seed, |tx| end(tx).private_logs = logs(64, 16)), Room::UNLIMITED, None).unwrap());
+    (0..22).for_each(|seed| {
+        first.offer(&changed(seed, |tx| end(tx).private_logs = logs(64, 16)), BlockCapacity::UNLIMITED, None).unwrap()
+    });
     let (content, sealed) = first.seal().unwrap();
     let closed = sealed.close(builder.add(&content).unwrap().hash).unwrap();
     let second = |mana_limit| {
         let mut block = on(closed.fork(), CONDITIONS);
-        block.confine(Room::of_checkpoint(mana_limit).after(&content.effects, content.mana));
+        block.limit_capacity(BlockCapacity::of_checkpoint(mana_limit).after(&content.effects, content.mana));
         block
     };
     let mana = u128::from(content.mana) / 22;
-    assert!(matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(Left::NoRoom)));
+    assert!(matches!(second(23 * mana - 1).add(&test_transaction(7, 30)), Err(SkipReason::NoRoom)));
 
     // The end marker of the second block takes six of the 412 remaining fields.
     let mut block = second(23 * mana);
-    assert!(matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(Left::NoRoom)));
+    assert!(matches!(block.add(&changed(30, |tx| end(tx).private_logs = logs(40, 9))), Err(SkipReason::NoRoom)));
     block.add(&changed(31, |tx| end(tx).private_logs = logs(36, 10))).unwrap();
     builder.add(&block.seal().unwrap().0).unwrap();
     assert_eq!(builder.finish().unwrap().blob_fields.len(), 24_576);

@@ -11,10 +11,10 @@ use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::gossip::{Attestation, BlockProposal, CheckpointProposal, ConsensusMessage};
 use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
-use crate::gate::{Recovered, SignedPart};
+use crate::gate::{RecoveredMessage, SignedPart};
 
 /// The number of most recent slots that the board keeps.
-const SLOTS: usize = 4;
+const RETAINED_SLOTS: usize = 4;
 /// The maximum total size of the transaction hashes stored for one slot, in bytes. All other parts of a message have a fixed
 /// size.
 const HASH_BYTES_PER_SLOT: usize = 3 << 20;
@@ -44,7 +44,7 @@ pub struct Post {
     /// The decoded proposal or attestation.
     pub message: Arc<ConsensusMessage>,
     /// The source from which this replica first received the message.
-    pub(crate) source: Source,
+    pub(crate) source: MessageSource,
     /// The post's position in the order of arrival. It is `None` for a block that arrived inside its checkpoint proposal, because
     /// the mirror does not send such a block separately.
     pub(crate) sequence: Option<u64>,
@@ -54,7 +54,7 @@ pub struct Post {
 
 /// The origin of a message: a peer, another replica (through the mirror), or this replica's own outlet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum MessageSource {
     Peer(PeerId),
     Mirror,
     Outlet,
@@ -62,7 +62,7 @@ pub(crate) enum Source {
 
 /// The result of adding a message to the board.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Posted {
+pub(crate) enum PostOutcome {
     /// The message is new to the board, or it arrived earlier only from another replica and has not been forwarded yet.
     New,
     /// The message's signer has already signed a different root for the same duty. The message is kept as proof but never
@@ -74,7 +74,7 @@ pub(crate) enum Posted {
     /// The message is already on the board and needs no forwarding.
     Known,
     /// The message was not stored, because it would exceed one of the board's limits.
-    NoRoom,
+    BoardFull,
 }
 
 #[derive(Debug, Default)]
@@ -88,7 +88,7 @@ impl Board {
     /// Returns the first block proposal received for this slot and block index, and the peer that delivered it, if any.
     pub fn block(&self, slot: Slot, index: BlockIndex) -> Option<(&BlockProposal, Option<PeerId>)> {
         let post = self.first(slot, DutyKind::BlockProposal { index })?;
-        Some((post.message.block()?, if let Source::Peer(peer) = post.source { Some(peer) } else { None }))
+        Some((post.message.block()?, if let MessageSource::Peer(peer) = post.source { Some(peer) } else { None }))
     }
 
     /// Returns the first checkpoint proposal received for a slot.
@@ -129,8 +129,8 @@ impl Board {
 
     /// Adds a message to the board, and drops the oldest slots beyond the limit. The gate must already have checked the message's
     /// signers.
-    pub(crate) fn post(&mut self, recovered: &Recovered, source: Source) -> Posted {
-        let Recovered { message, signer, companion } = recovered;
+    pub(crate) fn post(&mut self, recovered: &RecoveredMessage, source: MessageSource) -> PostOutcome {
+        let RecoveredMessage { message, signer, embedded_signer: companion } = recovered;
         let slot = message.slot();
         self.sequence += 1;
         let posts = self.slots.entry(slot).or_default();
@@ -141,13 +141,13 @@ impl Board {
             posted_block = Some(posts.insert(part, &ConsensusMessage::Block(block.clone()), source, None));
         }
         let posted = match posted_block {
-            Some(Posted::NoRoom) => Posted::NoRoom,
-            Some(Posted::Equivocation) => Posted::EmbeddedEquivocation,
-            Some(Posted::New | Posted::Known | Posted::EmbeddedEquivocation) | None => {
+            Some(PostOutcome::BoardFull) => PostOutcome::BoardFull,
+            Some(PostOutcome::Equivocation) => PostOutcome::EmbeddedEquivocation,
+            Some(PostOutcome::New | PostOutcome::Known | PostOutcome::EmbeddedEquivocation) | None => {
                 posts.insert(signer, message, source, Some(self.sequence))
             }
         };
-        while self.slots.len() > SLOTS {
+        while self.slots.len() > RETAINED_SLOTS {
             self.slots.pop_first();
         }
         posted
@@ -164,13 +164,19 @@ impl Board {
 }
 
 impl SlotPosts {
-    fn insert(&mut self, part: &SignedPart, message: &ConsensusMessage, source: Source, sequence: Option<u64>) -> Posted {
+    fn insert(
+        &mut self,
+        part: &SignedPart,
+        message: &ConsensusMessage,
+        source: MessageSource,
+        sequence: Option<u64>,
+    ) -> PostOutcome {
         let hash_bytes = message.block().map_or(0, |block| block.tx_hashes.len() * FIELD_BYTES);
         let is_too_deep = message.block().is_some_and(|block| block.index.get() >= MAX_BLOCKS_PER_CHECKPOINT as u64);
         if is_too_deep {
-            return Posted::NoRoom;
+            return PostOutcome::BoardFull;
         }
-        let (posts, by_gossip) = (self.duties.entry(part.duty).or_default(), matches!(source, Source::Peer(_)));
+        let (posts, by_gossip) = (self.duties.entry(part.duty).or_default(), matches!(source, MessageSource::Peer(_)));
         let has_room = self.hash_bytes + hash_bytes <= HASH_BYTES_PER_SLOT;
         let position = posts.iter().position(|post| is_same(post, part, message));
         if let Some(position) = position {
@@ -184,22 +190,22 @@ impl SlotPosts {
             }
             let is_first_by_gossip = by_gossip && !std::mem::replace(&mut known.was_forwarded, true);
             return match (gains_block || is_first_by_gossip, position) {
-                (true, 0) => Posted::New,
-                (true, 1..) => Posted::Equivocation,
+                (true, 0) => PostOutcome::New,
+                (true, 1..) => PostOutcome::Equivocation,
                 // An embedded block that equivocates is reported every time it arrives, so that its checkpoint is never
                 // forwarded.
-                (false, 1..) if sequence.is_none() => Posted::Equivocation,
-                (false, _) => Posted::Known,
+                (false, 1..) if sequence.is_none() => PostOutcome::Equivocation,
+                (false, _) => PostOutcome::Known,
             };
         }
         let most_roots = if part.duty.kind == DutyKind::CheckpointProposal { ROOTS_PER_CHECKPOINT } else { ROOTS_PER_OTHER_DUTY };
         if posts.len() >= most_roots || !has_room {
-            return Posted::NoRoom;
+            return PostOutcome::BoardFull;
         }
         self.hash_bytes += hash_bytes;
         let message = Arc::new(message.clone());
         posts.push(Post { duty: part.duty, root: part.root, message, source, sequence, was_forwarded: by_gossip });
-        if posts.len() == 1 { Posted::New } else { Posted::Equivocation }
+        if posts.len() == 1 { PostOutcome::New } else { PostOutcome::Equivocation }
     }
 }
 

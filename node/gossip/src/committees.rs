@@ -15,11 +15,11 @@ use tokio::sync::watch;
 use crate::gossip::GossipParts;
 
 /// The maximum interval between checks for a committee that needs fetching. A check makes no L1 request unless a fetch is needed.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The committee and the proposer of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Turn {
+pub struct SlotCommittee {
     /// The committee members, in the rollup's order. The list is empty if the rollup has no committee.
     pub committee: Arc<[Address]>,
     /// The committee member that proposes in this slot.
@@ -30,9 +30,9 @@ pub struct Turn {
 
 /// A cache of the committees fetched from L1, by epoch.
 #[derive(Default)]
-pub(crate) struct Committees(watch::Sender<BTreeMap<Epoch, Reading>>);
+pub(crate) struct NearbyCommittees(watch::Sender<BTreeMap<Epoch, CachedEpoch>>);
 
-struct Reading {
+struct CachedEpoch {
     duties: PastEpoch,
     committee: Arc<[Address]>,
     is_hatch_open: bool,
@@ -41,14 +41,14 @@ struct Reading {
     provisional_at: Option<B256>,
 }
 
-impl Committees {
-    pub(crate) fn known(&self, schedule: &Schedule, slot: Slot) -> Option<Turn> {
+impl NearbyCommittees {
+    pub(crate) fn known(&self, schedule: &Schedule, slot: Slot) -> Option<SlotCommittee> {
         let epochs = self.0.borrow();
-        let Reading { duties, committee, is_hatch_open, .. } = epochs.get(&schedule.epoch_of(slot))?;
-        Some(Turn { committee: Arc::clone(committee), proposer: duties.proposer(slot), is_hatch_open: *is_hatch_open })
+        let CachedEpoch { duties, committee, is_hatch_open, .. } = epochs.get(&schedule.epoch_of(slot))?;
+        Some(SlotCommittee { committee: Arc::clone(committee), proposer: duties.proposer(slot), is_hatch_open: *is_hatch_open })
     }
 
-    pub(crate) async fn turn(&self, schedule: &Schedule, slot: Slot) -> Turn {
+    pub(crate) async fn wait_for(&self, schedule: &Schedule, slot: Slot) -> SlotCommittee {
         let mut epochs = self.0.subscribe();
         loop {
             if let Some(turn) = self.known(schedule, slot) {
@@ -59,7 +59,7 @@ impl Committees {
     }
 
     /// Keeps the cache filled with the epochs of the slot being built and of the slots before and after it. Never returns.
-    pub(crate) async fn read(&self, GossipParts { l1, archiver, .. }: &GossipParts) {
+    pub(crate) async fn keep_updated(&self, GossipParts { l1, archiver, .. }: &GossipParts) {
         let (schedule, mut view) = (l1.schedule(), archiver.view());
         loop {
             let head = view.borrow_and_update().l1_head;
@@ -72,7 +72,7 @@ impl Committees {
                 }
                 self.0.send_modify(|epochs| epochs.retain(|epoch, _| (first..=last).contains(epoch)));
             }
-            drop(tokio::time::timeout(CHECK_EVERY, view.changed()).await);
+            drop(tokio::time::timeout(CHECK_INTERVAL, view.changed()).await);
         }
     }
 
@@ -83,7 +83,7 @@ impl Committees {
         let (duties, is_hatch_open) = tokio::try_join!(l1.past_epoch(epoch), l1.escape_hatch_open(head.hash, epoch))?;
         let schedule = l1.schedule();
         let provisional_at = (head.timestamp < schedule.slot_start(schedule.epoch_start(epoch))).then_some(head.hash);
-        let reading = Reading { committee: duties.committee.as_slice().into(), duties, is_hatch_open, provisional_at };
+        let reading = CachedEpoch { committee: duties.committee.as_slice().into(), duties, is_hatch_open, provisional_at };
         self.0.send_modify(|epochs| drop(epochs.insert(epoch, reading)));
         Ok(())
     }

@@ -3,24 +3,24 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{Evidence, LogError, NotReportable, Sighting};
+use ollin_consensus::{ForeignSignature, LogError, NotReportable, Sighting};
 use ollin_protocol::field::Fr;
 use ollin_protocol::gossip::{Attestation, CheckpointProposal, ConsensusMessage};
 use tokio::sync::mpsc;
 
 use crate::gate::SignedPart;
-use crate::gossip::Shared;
+use crate::gossip::GossipState;
 
 /// The delay before a failed report is retried.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Queues a report about a signature by one of this cluster's attesters that the local signing log does not bind. Does nothing if
 /// the attester is already frozen, or if the signature is no evidence of a second signer on this chain.
-pub(crate) fn suspect(shared: &Shared, message: &ConsensusMessage, part: SignedPart) {
+pub(crate) fn queue_report(shared: &GossipState, message: &ConsensusMessage, part: SignedPart) {
     let SignedPart { duty, root, .. } = part;
     let log = &shared.parts.log;
     let is_frozen = log.attesters().iter().any(|(attester, state)| *attester == duty.attester && state.frozen.is_some());
-    if is_frozen || log.no_evidence(&Evidence { duty, root, seen: Sighting::Gossip }).is_some() {
+    if is_frozen || log.evidence_rejection(&ForeignSignature { duty, root, seen: Sighting::Gossip }).is_some() {
         return;
     }
     if !is_of_this_chain(shared, message) {
@@ -33,12 +33,12 @@ pub(crate) fn suspect(shared: &Shared, message: &ConsensusMessage, part: SignedP
 
 /// Reports each queued signature to the signing log, and retries until the log accepts or refuses it. The leader first checks the
 /// signature against its own state, which may be ahead of this replica's.
-pub(crate) async fn report(shared: &Shared, mut foreign: mpsc::Receiver<SignedPart>) {
+pub(crate) async fn report(shared: &GossipState, mut foreign: mpsc::Receiver<SignedPart>) {
     let log = &shared.parts.log;
     while let Some(SignedPart { duty, root, signature }) = foreign.recv().await {
         let mut has_warned = false;
-        while log.no_evidence(&Evidence { duty, root, seen: Sighting::Gossip }).is_none() {
-            let obstacle = match log.heard_by_gossip(duty, root, signature) {
+        while log.evidence_rejection(&ForeignSignature { duty, root, seen: Sighting::Gossip }).is_none() {
+            let obstacle = match log.verify_gossip_signature(duty, root, signature) {
                 Err(NotReportable::OtherSigner) => break,
                 Err(rules @ NotReportable::Rules(_)) => rules.to_string(),
                 Ok(seen) => match log.report_signature(seen).await {
@@ -60,7 +60,7 @@ pub(crate) async fn report(shared: &Shared, mut foreign: mpsc::Receiver<SignedPa
 
 /// Checks whether a message was made for this rollup, using its timestamp and parent block. Messages do not name their rollup, so
 /// anyone could replay a message from another network where the same key is used.
-fn is_of_this_chain(shared: &Shared, message: &ConsensusMessage) -> bool {
+fn is_of_this_chain(shared: &GossipState, message: &ConsensusMessage) -> bool {
     let (parent, timestamp) = match message {
         ConsensusMessage::Block(block) => (block.header.last_archive.root, block.header.global_variables.timestamp),
         ConsensusMessage::Checkpoint(CheckpointProposal { terms, .. })
@@ -70,7 +70,7 @@ fn is_of_this_chain(shared: &Shared, message: &ConsensusMessage) -> bool {
     timestamp == shared.schedule.slot_start(message.slot()) && is_known_archive(shared, parent)
 }
 
-fn is_known_archive(shared: &Shared, root: Fr) -> bool {
+fn is_known_archive(shared: &GossipState, root: Fr) -> bool {
     let parts = &shared.parts;
     root == parts.l1.constants().genesis_archive_root
         || parts.archiver.block_by_archive(root).is_ok_and(|block| block.is_some())

@@ -6,31 +6,31 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use ollin_mempool::{Pool, PoolError};
-use ollin_p2p::{PeerId, Penalty, Response};
+use ollin_p2p::{PeerId, PeerResponse, Penalty};
 use ollin_protocol::field::Fr;
 use ollin_protocol::request::{BlockTxsRequest, BlockTxsResponse};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 use tokio::time::sleep;
 
-use crate::gossip::{Gossip, Shared};
-use crate::serve::BODIES_PER_ANSWER;
+use crate::gossip::{Gossip, GossipState};
+use crate::serve::MAX_BODIES_PER_RESPONSE;
 
 /// The number of concurrent request loops (lanes). One lane queries the peer that delivered the block, and three query other
 /// peers.
-const LANES: usize = 4;
+const CONCURRENT_LANES: usize = 4;
 /// The delay between two requests of one request loop. It keeps the loop below eight requests per second.
-const ASK_EVERY: Duration = Duration::from_millis(130);
+const PEER_REQUEST_INTERVAL: Duration = Duration::from_millis(130);
 /// The delay before the next request after a peer responds with a rate limit error.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
 /// The delay between two requests to the other replicas for missing transactions.
-const ASK_REPLICAS_EVERY: Duration = Duration::from_millis(250);
+const REPLICA_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which the pool is checked for the missing transactions, which may also arrive by gossip.
-const CHECK_EVERY: Duration = Duration::from_millis(5);
+const POOL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The state needed to fetch the missing transactions of one block.
 struct Fetch<'a> {
-    shared: &'a Shared,
+    shared: &'a GossipState,
     slot: Slot,
     archive: Fr,
     hashes: Vec<TxHash>,
@@ -55,29 +55,29 @@ impl Gossip {
         });
         drop(reserved.await);
         let complete = async {
-            while !fetch.lacking().is_empty() {
-                sleep(CHECK_EVERY).await;
+            while !fetch.missing().is_empty() {
+                sleep(POOL_POLL_INTERVAL).await;
             }
         };
         tokio::select! {
             biased;
             () = complete => {}
             never = fetch.ask_replicas() => match never {},
-            (never, ..) = select_all((0..LANES).map(|lane| Box::pin(fetch.ask_peers(lane)))) => match never {},
+            (never, ..) = select_all((0..CONCURRENT_LANES).map(|lane| Box::pin(fetch.ask_peers(lane)))) => match never {},
         }
     }
 }
 
 impl Fetch<'_> {
-    fn lacking(&self) -> Vec<TxHash> {
+    fn missing(&self) -> Vec<TxHash> {
         let pool = self.shared.parts.mempool.pool();
         self.hashes.iter().copied().filter(|hash| !pool.holds(*hash)).collect()
     }
 
     async fn ask_replicas(&self) -> Infallible {
         loop {
-            self.shared.parts.mempool.hold_from_replicas(self.slot, self.lacking()).await;
-            sleep(ASK_REPLICAS_EVERY).await;
+            self.shared.parts.mempool.hold_from_replicas(self.slot, self.missing()).await;
+            sleep(REPLICA_REQUEST_INTERVAL).await;
         }
     }
 
@@ -86,12 +86,12 @@ impl Fetch<'_> {
     async fn ask_peers(&self, lane: usize) -> Infallible {
         let mut round = 0;
         loop {
-            let lacking = self.lacking();
-            let chunks: Vec<&[TxHash]> = lacking.chunks(BODIES_PER_ANSWER).collect();
+            let lacking = self.missing();
+            let chunks: Vec<&[TxHash]> = lacking.chunks(MAX_BODIES_PER_RESPONSE).collect();
             let connected = self.shared.parts.network.view().borrow().peers.iter().map(|peer| peer.id).collect();
             let pause = match choose_peer(connected, self.delivered_by, lane, round).filter(|_| !chunks.is_empty()) {
                 Some(peer) => self.ask(peer, chunks[(lane + round) % chunks.len()].iter().copied().collect()).await,
-                None => ASK_EVERY,
+                None => PEER_REQUEST_INTERVAL,
             };
             sleep(pause).await;
             round += 1;
@@ -106,12 +106,14 @@ impl Fetch<'_> {
             tx_hashes: wanted.iter().map(|hash| hash.get()).collect(),
             wanted: self.hashes.iter().map(|hash| wanted.contains(hash)).collect(),
         };
-        let bytes = match parts.network.ask_block_txs(peer, request.encode()).await {
-            Ok(Response::Success(bytes)) => bytes,
-            Ok(Response::RateLimited) => return RATE_LIMIT_BACKOFF,
-            Ok(Response::BadRequest | Response::NotFound | Response::Failed) | Err(_) => return ASK_EVERY,
+        let bytes = match parts.network.request_block_txs(peer, request.encode()).await {
+            Ok(PeerResponse::Success(bytes)) => bytes,
+            Ok(PeerResponse::RateLimited) => return RATE_LIMIT_BACKOFF,
+            Ok(PeerResponse::BadRequest | PeerResponse::NotFound | PeerResponse::Failed) | Err(_) => {
+                return PEER_REQUEST_INTERVAL;
+            }
         };
-        match parts.mempool.blocking(move |pool| take(pool, slot, &wanted, &bytes)).await {
+        match parts.mempool.blocking(move |pool| store_response(pool, slot, &wanted, &bytes)).await {
             Ok(None) => {}
             Ok(Some(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_answer").increment(1);
@@ -119,16 +121,17 @@ impl Fetch<'_> {
             }
             Err(error) => tracing::warn!(%slot, %error, "cannot store fetched transactions"),
         }
-        ASK_EVERY
+        PEER_REQUEST_INTERVAL
     }
 }
 
 /// Stores the wanted transactions from a peer's response in the pool. Returns a penalty for the peer if the response is invalid.
-fn take(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Result<Option<Penalty>, PoolError> {
+fn store_response(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Result<Option<Penalty>, PoolError> {
     let Ok(response) = BlockTxsResponse::decode(bytes) else { return Ok(Some(Penalty::Severe)) };
     // An unrequested transaction is skipped without a penalty, because the peer may know a different block with the same archive
     // root.
-    let new = response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(BODIES_PER_ANSWER);
+    let new =
+        response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(MAX_BODIES_PER_RESPONSE);
     let Ok(bodies) = new.map(|tx| pool.check_body(tx)).collect::<Result<Vec<_>, _>>() else { return Ok(Some(Penalty::Severe)) };
     metrics::counter!("ollin_p2p_fetched_transactions_total").increment(bodies.len() as u64);
     pool.hold(slot, &bodies).map(|()| None)
@@ -141,7 +144,7 @@ fn choose_peer(mut connected: Vec<PeerId>, delivered_by: Option<PeerId>, lane: u
     connected.retain(|peer| Some(*peer) != pinned);
     let pinned_lanes = usize::from(pinned.is_some());
     let Some(rotating_lane) = lane.checked_sub(pinned_lanes) else { return pinned };
-    let rotating_lanes = (LANES - pinned_lanes).min(connected.len());
+    let rotating_lanes = (CONCURRENT_LANES - pinned_lanes).min(connected.len());
     (rotating_lane < rotating_lanes).then(|| connected[(round * rotating_lanes + rotating_lane) % connected.len()])
 }
 
@@ -155,10 +158,12 @@ mod tests {
             let peers: Vec<PeerId> = (0..count).map(|_| PeerId::random()).collect();
             for delivered_by in [None, Some(peers[0]), Some(PeerId::random())] {
                 let round = |round| {
-                    (0..LANES).filter_map(|lane| choose_peer(peers.clone(), delivered_by, lane, round)).collect::<Vec<_>>()
+                    (0..CONCURRENT_LANES)
+                        .filter_map(|lane| choose_peer(peers.clone(), delivered_by, lane, round))
+                        .collect::<Vec<_>>()
                 };
                 let rounds: Vec<Vec<PeerId>> = (0..4).map(round).collect();
-                assert!(rounds.iter().all(|asked| asked.iter().collect::<BTreeSet<_>>().len() == count.min(LANES)));
+                assert!(rounds.iter().all(|asked| asked.iter().collect::<BTreeSet<_>>().len() == count.min(CONCURRENT_LANES)));
                 assert_eq!(rounds.iter().flatten().collect::<BTreeSet<_>>().len(), count);
             }
         }

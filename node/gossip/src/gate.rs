@@ -11,22 +11,22 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use ollin_clock::time_until;
-use ollin_consensus::{Accounted, DutyKind, Unaccounted};
-use ollin_p2p::{Heard, Verdict};
-use ollin_protocol::gossip::{ConsensusMessage, EmbeddedTxs, Topic, unwrap_message};
+use ollin_consensus::{AccountedSignature, DutyKind, Unaccounted};
+use ollin_p2p::{GossipVerdict, ReceivedGossip};
+use ollin_protocol::gossip::{ConsensusMessage, EmbeddedTxs, GossipTopic, unwrap_message};
 use parking_lot::Mutex;
-pub(crate) use rules::{Recovered, SignedPart};
-use rules::{Refusal, check_timing};
+use rules::{GateRefusal, check_timing};
+pub(crate) use rules::{RecoveredMessage, SignedPart};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
-use crate::board::{Posted, Source};
+use crate::board::{MessageSource, PostOutcome};
 use crate::evidence;
 use crate::gossip::Gossip;
 use crate::outlet::{Release, wait_for_window};
 
 /// The longest wait for the local signing log to apply the claim behind one of this cluster's own signatures.
-pub(crate) const CLAIM_PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const CLAIM_APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The validator for incoming proposals and attestations.
 pub(crate) struct Gate {
@@ -47,84 +47,91 @@ impl Gate {
     }
 
     /// Validates the messages from `queue` concurrently. The p2p layer limits how many messages can await a verdict.
-    pub(crate) async fn judge_all(&self, mut queue: mpsc::Receiver<Heard>) {
-        let judge = |Heard { topic, bytes, ticket }| async move {
-            let verdict = self.judge(topic, bytes, Source::Peer(ticket.peer())).await;
-            ticket.judge(verdict);
+    pub(crate) async fn validate_all(&self, mut queue: mpsc::Receiver<ReceivedGossip>) {
+        let judge = |ReceivedGossip { topic, bytes, ticket }| async move {
+            let verdict = self.validate(topic, bytes, MessageSource::Peer(ticket.peer())).await;
+            ticket.report(verdict);
         };
         stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(None, judge).await;
     }
 
     /// Validates a message, stores it on the board if it passes, and returns the verdict for the p2p layer. `wrapped` is the
     /// message with its length prefix.
-    pub(crate) async fn judge(&self, topic: Topic, wrapped: Vec<u8>, source: Source) -> Verdict {
-        let Err(refusal) = self.admit(topic, wrapped, source).await else { return Verdict::Accept };
+    pub(crate) async fn validate(&self, topic: GossipTopic, wrapped: Vec<u8>, source: MessageSource) -> GossipVerdict {
+        let Err(refusal) = self.admit(topic, wrapped, source).await else { return GossipVerdict::Accept };
         // The mirror resends whole boards, including past slots. Refusing those messages is no sign of clock skew, so it is not
         // counted.
-        let is_repeated = source == Source::Mirror && matches!(refusal, Refusal::NearSlot | Refusal::FarSlot);
-        if refusal != Refusal::Known && !is_repeated {
+        let is_repeated = source == MessageSource::Mirror && matches!(refusal, GateRefusal::NearSlot | GateRefusal::FarSlot);
+        if refusal != GateRefusal::Known && !is_repeated {
             metrics::counter!("ollin_p2p_refusals_total", "reason" => refusal.to_string()).increment(1);
             tracing::debug!(topic = topic.name(), reason = %refusal, "a message is not accepted");
         }
         refusal.verdict(topic)
     }
 
-    async fn admit(&self, topic: Topic, wrapped: Vec<u8>, source: Source) -> Result<(), Refusal> {
+    async fn admit(&self, topic: GossipTopic, wrapped: Vec<u8>, source: MessageSource) -> Result<(), GateRefusal> {
         let shared = &self.gossip.0;
-        let (recovered, embedded) = self.read(topic, wrapped).await?;
+        let (recovered, embedded) = self.decode_and_recover(topic, wrapped).await?;
         let slot = recovered.message.slot();
         let window = shared.schedule.window(slot);
-        let turn = timeout(time_until(window.closes), self.gossip.turn(slot)).await.map_err(|_| Refusal::NoCommittee)?;
+        let turn = timeout(time_until(window.closes), self.gossip.wait_for_committee(slot))
+            .await
+            .map_err(|_| GateRefusal::NoCommittee)?;
         recovered.check_signers(&turn)?;
         if let Some(embedded) = embedded {
-            self.take_embedded(&recovered, embedded).await?;
+            self.store_embedded(&recovered, embedded).await?;
         }
         if !time_until(window.opens).is_zero() {
             sleep(time_until(window.opens)).await;
         }
         self.note_our_key(&recovered.signer);
-        let ours = self.account(&recovered).await?;
-        let mut posted = Posted::Known;
+        let ours = self.check_own_signatures(&recovered).await?;
+        let mut posted = PostOutcome::Known;
         shared.board.send_if_modified(|board| {
             posted = board.post(&recovered, source);
-            !matches!(posted, Posted::Known | Posted::NoRoom)
+            !matches!(posted, PostOutcome::Known | PostOutcome::BoardFull)
         });
         if ours.first().is_some_and(|accounted| *accounted.duty() == recovered.signer.duty) {
-            let block_signature = recovered.companion.filter(|_| topic == Topic::CheckpointProposal).map(|block| block.signature);
+            let block_signature =
+                recovered.embedded_signer.filter(|_| topic == GossipTopic::CheckpointProposal).map(|block| block.signature);
             self.gossip.release(Release { duty: recovered.signer.duty, signature: recovered.signer.signature, block_signature });
         }
         check_posted(posted, &recovered)?;
-        if source == Source::Mirror || ours.is_empty() {
+        if source == MessageSource::Mirror || ours.is_empty() {
             return Ok(());
         }
         // Forwarding one of this cluster's own signatures counts as publishing it. It must therefore wait for the gossip window
         // and be written to the outlet record.
         if !wait_for_window(&window).await {
-            return Err(Refusal::NearSlot);
+            return Err(GateRefusal::NearSlot);
         }
         let is_recorded = ours.iter().all(|accounted| shared.outlet.record(shared, accounted));
-        if is_recorded { Ok(()) } else { Err(Refusal::Internal) }
+        if is_recorded { Ok(()) } else { Err(GateRefusal::Internal) }
     }
 
     /// Decodes a message, checks that its slot is current, and recovers its signers.
-    async fn read(&self, topic: Topic, wrapped: Vec<u8>) -> Result<(Recovered, Option<EmbeddedTxs>), Refusal> {
+    async fn decode_and_recover(
+        &self,
+        topic: GossipTopic,
+        wrapped: Vec<u8>,
+    ) -> Result<(RecoveredMessage, Option<EmbeddedTxs>), GateRefusal> {
         let (schedule, domain, known) = (self.gossip.0.schedule, self.gossip.0.domain, *self.latest_proposal.lock());
         let read = self.blocking(topic, move || {
             let (message, embedded) = ConsensusMessage::decode(topic, unwrap_message(&wrapped)?)?;
             check_timing(schedule.timing(message.slot(), ollin_clock::now()))?;
-            Ok((Recovered::of(message, &domain, known)?, embedded))
+            Ok((RecoveredMessage::of(message, &domain, known)?, embedded))
         });
         let (recovered, embedded) = read.await?;
-        if topic == Topic::CheckpointAttestation {
-            *self.latest_proposal.lock() = recovered.companion;
+        if topic == GossipTopic::CheckpointAttestation {
+            *self.latest_proposal.lock() = recovered.embedded_signer;
         }
         Ok((recovered, embedded))
     }
 
     /// Validates the transactions embedded in a proposal, and stores the well-formed ones in the pool for the proposal's block.
-    async fn take_embedded(&self, recovered: &Recovered, embedded: EmbeddedTxs) -> Result<(), Refusal> {
+    async fn store_embedded(&self, recovered: &RecoveredMessage, embedded: EmbeddedTxs) -> Result<(), GateRefusal> {
         let (gossip, recovered) = (self.gossip.clone(), recovered.clone());
-        let taken = self.blocking(Topic::BlockProposal, move || {
+        let taken = self.blocking(GossipTopic::BlockProposal, move || {
             recovered.check_embedded(&embedded, &gossip.0.domain)?;
             let (pool, slot) = (gossip.0.parts.mempool.pool(), recovered.message.slot());
             let new = embedded.txs.into_iter().filter(|tx| !pool.holds(tx.hash));
@@ -138,20 +145,20 @@ impl Gate {
 
     /// Checks each signature by one of this cluster's attesters in the message against the local signing log. A signature that
     /// the log does not bind is reported, and the message is refused (rules R4 and R10).
-    async fn account(&self, recovered: &Recovered) -> Result<Vec<Accounted>, Refusal> {
+    async fn check_own_signatures(&self, recovered: &RecoveredMessage) -> Result<Vec<AccountedSignature>, GateRefusal> {
         let (shared, mut accounted, mut are_all_bound) = (&self.gossip.0, Vec::new(), true);
         let log = &shared.parts.log;
-        for part in recovered.parts().filter(|part| log.answers_for(&part.duty.attester, part.duty.slot)) {
-            match log.accounted(part.duty, part.signature, CLAIM_PATIENCE).await {
+        for part in recovered.parts().filter(|part| log.is_responsible_for(&part.duty.attester, part.duty.slot)) {
+            match log.wait_and_check_for_gossip(part.duty, part.signature, CLAIM_APPLY_TIMEOUT).await {
                 Ok(one) => accounted.push(one),
                 Err(Unaccounted::OtherSignature) => are_all_bound = false,
                 Err(Unaccounted::Unbound | Unaccounted::OtherRoot | Unaccounted::Withdrawn(_) | Unaccounted::Closing) => {
-                    evidence::suspect(shared, &recovered.message, part);
+                    evidence::queue_report(shared, &recovered.message, part);
                     are_all_bound = false;
                 }
             }
         }
-        if are_all_bound { Ok(accounted) } else { Err(Refusal::Unaccounted) }
+        if are_all_bound { Ok(accounted) } else { Err(GateRefusal::Unaccounted) }
     }
 
     /// Records an attestation if its key is in the local keystore. Before the cluster starts to sign with a key, these records
@@ -159,40 +166,40 @@ impl Gate {
     fn note_our_key(&self, SignedPart { duty, root, .. }: &SignedPart) {
         let shared = &self.gossip.0;
         if duty.kind == DutyKind::Attestation && shared.parts.keystore.holds(&duty.attester) {
-            shared.heard_keys.lock().insert(duty.attester, (duty.slot, *root));
+            shared.observed_attestations.lock().insert(duty.attester, (duty.slot, *root));
         }
     }
 
     async fn blocking<T: Send + 'static>(
         &self,
-        topic: Topic,
-        work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-    ) -> Result<T, Refusal> {
-        let thread = if topic == Topic::CheckpointAttestation { &self.attestation_thread } else { &self.proposal_thread };
+        topic: GossipTopic,
+        work: impl FnOnce() -> Result<T, GateRefusal> + Send + 'static,
+    ) -> Result<T, GateRefusal> {
+        let thread = if topic == GossipTopic::CheckpointAttestation { &self.attestation_thread } else { &self.proposal_thread };
         let permit = Arc::clone(thread).acquire_owned().await;
         let done = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             work()
         });
-        done.await.unwrap_or(Err(Refusal::Internal))
+        done.await.unwrap_or(Err(GateRefusal::Internal))
     }
 }
 
 /// Logs and counts an equivocation, if there is one. Returns an error if the message must not be forwarded.
-fn check_posted(posted: Posted, recovered: &Recovered) -> Result<(), Refusal> {
+fn check_posted(posted: PostOutcome, recovered: &RecoveredMessage) -> Result<(), GateRefusal> {
     let equivocation = match posted {
-        Posted::Equivocation => Some(recovered.signer),
-        Posted::EmbeddedEquivocation => recovered.companion,
-        Posted::New | Posted::Known | Posted::NoRoom => None,
+        PostOutcome::Equivocation => Some(recovered.signer),
+        PostOutcome::EmbeddedEquivocation => recovered.embedded_signer,
+        PostOutcome::New | PostOutcome::Known | PostOutcome::BoardFull => None,
     };
     if let Some(SignedPart { duty, root, .. }) = equivocation {
         metrics::counter!("ollin_p2p_equivocations_total").increment(1);
         tracing::warn!(%duty, %root, "another validator has signed two roots for one duty");
     }
     match posted {
-        Posted::New | Posted::Equivocation => Ok(()),
-        Posted::EmbeddedEquivocation => Err(Refusal::EmbeddedEquivocation),
-        Posted::Known => Err(Refusal::Known),
-        Posted::NoRoom => Err(Refusal::BoardFull),
+        PostOutcome::New | PostOutcome::Equivocation => Ok(()),
+        PostOutcome::EmbeddedEquivocation => Err(GateRefusal::EmbeddedEquivocation),
+        PostOutcome::Known => Err(GateRefusal::Known),
+        PostOutcome::BoardFull => Err(GateRefusal::BoardFull),
     }
 }

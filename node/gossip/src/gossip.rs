@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use alloy_primitives::Address;
 use ollin_archiver::ArchiverHandle;
-use ollin_consensus::{Link, SigningLog};
+use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
-use ollin_link::Question;
+use ollin_link::ServiceRequest;
 use ollin_mempool::Mempool;
-use ollin_p2p::{Handle, Inbound, NetworkView};
+use ollin_p2p::{Inbound, NetworkHandle, NetworkView};
 use ollin_protocol::gossip::SigningDomain;
-use ollin_protocol::request::Status;
+use ollin_protocol::request::StatusMessage;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::board::Board;
-use crate::committees::{Committees, Turn};
+use crate::committees::{NearbyCommittees, SlotCommittee};
 use crate::gate::{Gate, SignedPart};
 use crate::mirror::{MIRROR, Mirror};
 use crate::outlet::{Outlet, Release};
@@ -29,18 +29,18 @@ use crate::{evidence, serve, transactions};
 
 /// The capacity of the queue of this cluster's signatures waiting to be published. It covers several slots of the largest
 /// committee.
-const RELEASES: usize = 4096;
+const RELEASE_QUEUE_CAPACITY: usize = 4096;
 /// The capacity of the queue of signatures by a second signer waiting to be reported. One signature is enough to freeze its
 /// attester.
-const FOREIGN_SIGNATURES: usize = 64;
+const EVIDENCE_QUEUE_CAPACITY: usize = 64;
 /// The capacity of the queue of transactions that replicas without peers have passed to this replica for publishing.
-const DELEGATED_TRANSACTIONS: usize = 256;
+const DELEGATED_QUEUE_CAPACITY: usize = 256;
 
 /// The components of a replica that gossip depends on.
 #[derive(Clone)]
 pub struct GossipParts {
     /// The handle to the p2p network.
-    pub network: Handle,
+    pub network: NetworkHandle,
     /// The signing log, which supplies the payloads of the cluster's own messages.
     pub log: SigningLog,
     /// The keystore, which signs peers' authentication challenges and writes the outlet record.
@@ -55,7 +55,7 @@ pub struct GossipParts {
 
 /// A handle to a replica's gossip service. Clones share the same state.
 #[derive(Clone)]
-pub struct Gossip(pub(crate) Arc<Shared>);
+pub struct Gossip(pub(crate) Arc<GossipState>);
 
 /// The background tasks that serve a [`Gossip`] handle.
 pub struct GossipTasks {
@@ -64,44 +64,44 @@ pub struct GossipTasks {
     releases: mpsc::Receiver<Release>,
     foreign: mpsc::Receiver<SignedPart>,
     delegated: mpsc::Receiver<TxHash>,
-    questions: mpsc::Receiver<Question>,
+    questions: mpsc::Receiver<ServiceRequest>,
 }
 
-pub(crate) struct Shared {
+pub(crate) struct GossipState {
     pub(crate) parts: GossipParts,
     pub(crate) schedule: Schedule,
     pub(crate) domain: SigningDomain,
     pub(crate) board: watch::Sender<Board>,
-    pub(crate) committees: Committees,
+    pub(crate) committees: NearbyCommittees,
     pub(crate) outlet: Outlet,
     pub(crate) mirror: Mirror,
-    pub(crate) link: Link,
+    pub(crate) link: ServiceLink,
     pub(crate) foreign: mpsc::Sender<SignedPart>,
     pub(crate) delegated: mpsc::Sender<TxHash>,
     /// The slot and signing root of the latest gossiped attestation by each key in the keystore. The gate writes it and the admin
     /// port reads it.
-    pub(crate) heard_keys: Mutex<BTreeMap<Address, (Slot, SigningRoot)>>,
+    pub(crate) observed_attestations: Mutex<BTreeMap<Address, (Slot, SigningRoot)>>,
 }
 
 impl Gossip {
     /// Creates the handle and its background tasks. Nothing is received or sent until the tasks run.
     pub fn new(parts: GossipParts, inbound: Inbound) -> (Self, GossipTasks) {
         let (link, questions) = parts.log.link(MIRROR);
-        let (to_outlet, releases) = mpsc::channel(RELEASES);
-        let (to_evidence, foreign) = mpsc::channel(FOREIGN_SIGNATURES);
-        let (to_publish, delegated) = mpsc::channel(DELEGATED_TRANSACTIONS);
-        let gossip = Self(Arc::new(Shared {
+        let (to_outlet, releases) = mpsc::channel(RELEASE_QUEUE_CAPACITY);
+        let (to_evidence, foreign) = mpsc::channel(EVIDENCE_QUEUE_CAPACITY);
+        let (to_publish, delegated) = mpsc::channel(DELEGATED_QUEUE_CAPACITY);
+        let gossip = Self(Arc::new(GossipState {
             schedule: parts.l1.schedule(),
-            domain: SigningDomain::of_version_4(parts.l1.constants().chain_id, parts.l1.contracts().rollup),
+            domain: SigningDomain::v4(parts.l1.constants().chain_id, parts.l1.contracts().rollup),
             parts,
             board: watch::Sender::default(),
-            committees: Committees::default(),
+            committees: NearbyCommittees::default(),
             outlet: Outlet::new(to_outlet),
             mirror: Mirror::new(),
             link,
             foreign: to_evidence,
             delegated: to_publish,
-            heard_keys: Mutex::default(),
+            observed_attestations: Mutex::default(),
         }));
         (gossip.clone(), GossipTasks { gossip, inbound, releases, foreign, delegated, questions })
     }
@@ -123,12 +123,12 @@ impl Gossip {
 
     /// Waits until the committee of `slot` has been fetched from L1, and returns it. Only slots near the current slot are
     /// fetched, so the caller must apply a timeout.
-    pub async fn turn(&self, slot: Slot) -> Turn {
-        self.0.committees.turn(&self.0.schedule, slot).await
+    pub async fn wait_for_committee(&self, slot: Slot) -> SlotCommittee {
+        self.0.committees.wait_for(&self.0.schedule, slot).await
     }
 
     /// Returns the committee and the proposer of `slot`, or `None` if they have not been fetched from L1.
-    pub fn known_turn(&self, slot: Slot) -> Option<Turn> {
+    pub fn cached_committee(&self, slot: Slot) -> Option<SlotCommittee> {
         self.0.committees.known(&self.0.schedule, slot)
     }
 
@@ -138,8 +138,8 @@ impl Gossip {
     }
 
     /// Returns the slot and signing root of the latest gossiped attestation by each key in the keystore.
-    pub fn heard_keys(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
-        self.0.heard_keys.lock().clone()
+    pub fn observed_attestations(&self) -> BTreeMap<Address, (Slot, SigningRoot)> {
+        self.0.observed_attestations.lock().clone()
     }
 
     /// Returns the other replicas that have the same peer key as this one.
@@ -155,9 +155,9 @@ impl GossipTasks {
         let (shared, gate) = (&*gossip.0, Gate::new(gossip.clone()));
         let work = async {
             tokio::join!(
-                shared.committees.read(&shared.parts),
-                gate.judge_all(inbound.proposals),
-                gate.judge_all(inbound.attestations),
+                shared.committees.keep_updated(&shared.parts),
+                gate.validate_all(inbound.proposals),
+                gate.validate_all(inbound.attestations),
                 shared.outlet.run(&gossip, releases),
                 shared.mirror.run(shared, &gate, questions),
                 evidence::report(shared, foreign),
@@ -175,7 +175,7 @@ async fn announce_tips(GossipParts { network, archiver, .. }: &GossipParts) {
     let mut view = archiver.view();
     loop {
         let tips = view.borrow_and_update().tips;
-        network.set_status(Status {
+        network.set_status(StatusMessage {
             latest_block: tips.proposed.block,
             latest_block_hash: tips.proposed.block_hash.to_word().to_string(),
             finalized_block: tips.finalized.block,

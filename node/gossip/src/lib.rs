@@ -33,6 +33,6 @@ mod serve;
 mod transactions;
 
 pub use board::{Board, Post};
-pub use committees::Turn;
+pub use committees::SlotCommittee;
 pub use gossip::{Gossip, GossipParts, GossipTasks};
 pub use outlet::Release;

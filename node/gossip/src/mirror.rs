@@ -10,9 +10,9 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
-use ollin_link::{Audience, Question, Service};
+use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_p2p::{PeerId, Siblings};
-use ollin_protocol::gossip::{Topic, wrap_message};
+use ollin_protocol::gossip::{GossipTopic, wrap_message};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
@@ -20,25 +20,25 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::board::{Board, Source};
+use crate::board::{Board, MessageSource};
 use crate::gate::Gate;
-use crate::gossip::Shared;
+use crate::gossip::GossipState;
 
-/// The replica-to-replica service that copies the board. A request is a [`Batch`], and the response is a [`Presence`].
+/// The replica-to-replica service that copies the board. A request is a [`MirrorBatch`], and the response is a [`MirrorStatus`].
 pub(crate) const MIRROR: Service = Service { number: 5, version: 1, audience: Audience::FullMembers, queue: 16 };
 
 /// The minimum interval between two batches to the same replica.
-const BATCH_EVERY: Duration = Duration::from_millis(20);
+const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum interval between two batches to the same replica. An empty batch serves as a heartbeat.
-const HEARTBEAT: Duration = Duration::from_millis(500);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum total size of the messages in a batch, in bytes. A single larger message is skipped, because it would be a block
 /// too large for anyone to execute.
-const BATCH_BYTES: usize = 1 << 20;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_BATCH_BYTES: usize = 1 << 20;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time without a response after which another replica counts as unreachable.
-const LOST_AFTER: Duration = Duration::from_secs(3);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of received batches that are validated concurrently.
-const JUDGING: usize = 64;
+const MAX_CONCURRENT_BATCHES: usize = 64;
 /// The maximum number of peers that a replica lists as having refused its authentication.
 const MAX_REFUSED_BY: usize = 64;
 
@@ -46,21 +46,21 @@ const MAX_REFUSED_BY: usize = 64;
 pub(crate) struct Mirror {
     started_ns: u128,
     /// The latest response from each replica, with its arrival time. The lock is held for a single lookup or update.
-    replicas: Mutex<BTreeMap<ReplicaId, (Presence, Instant)>>,
+    replicas: Mutex<BTreeMap<ReplicaId, (MirrorStatus, Instant)>>,
 }
 
 /// A request that carries new gossip messages from one replica to another.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Batch {
+struct MirrorBatch {
     /// Encoded proposals and attestations, each with its length prefix.
-    messages: Vec<(Topic, Bytes)>,
+    messages: Vec<(GossipTopic, Bytes)>,
     /// A wallet's transaction that the receiver should gossip, because the sender has no peers.
     publish: Option<TxHash>,
 }
 
 /// The status that a replica returns in response to each batch of mirrored messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Presence {
+struct MirrorStatus {
     /// The start time of the replica's process. A change means that the replica restarted and has an empty board.
     started_ns: u128,
     peer_id: Bytes,
@@ -76,7 +76,7 @@ struct Cursor {
     sent: u64,
     /// The last sequence number of a full resend. Up to this number, posts received from other replicas are sent too. Later posts
     /// from other replicas are skipped, because their original sender delivers them.
-    whole_until: u64,
+    resend_until: u64,
 }
 
 impl Mirror {
@@ -84,45 +84,46 @@ impl Mirror {
         Self { started_ns: ollin_clock::now().as_nanos(), replicas: Mutex::default() }
     }
 
-    pub(crate) async fn run(&self, shared: &Shared, gate: &Gate, questions: mpsc::Receiver<Question>) {
+    pub(crate) async fn run(&self, shared: &GossipState, gate: &Gate, questions: mpsc::Receiver<ServiceRequest>) {
         tokio::join!(self.answer(shared, gate, questions), self.feed_all(shared));
     }
 
     /// Returns the reachable replicas whose p2p peer id is `peer`.
     pub(crate) fn replicas_with(&self, peer: PeerId) -> Vec<ReplicaId> {
-        let present = self.present().into_iter();
+        let present = self.reachable_replicas().into_iter();
         present.filter(|(_, presence)| presence.peer_id == peer.to_bytes()).map(|(replica, _)| replica).collect()
     }
 
     /// Passes a transaction to one replica that has peers, so that the replica gossips it.
-    pub(crate) async fn delegate(&self, shared: &Shared, hash: TxHash) {
-        for (replica, _) in self.present().into_iter().filter(|(_, presence)| presence.has_peers) {
-            if ask(shared, replica, &Batch { messages: Vec::new(), publish: Some(hash) }).await.is_some() {
+    pub(crate) async fn delegate(&self, shared: &GossipState, hash: TxHash) {
+        for (replica, _) in self.reachable_replicas().into_iter().filter(|(_, presence)| presence.has_peers) {
+            if ask(shared, replica, &MirrorBatch { messages: Vec::new(), publish: Some(hash) }).await.is_some() {
                 return;
             }
         }
     }
 
-    async fn answer(&self, shared: &Shared, gate: &Gate, mut questions: mpsc::Receiver<Question>) {
-        let answer_one = |Question { from, bytes, reply }| async move {
-            let Some(Batch { messages, publish }) = MIRROR.decode(&bytes) else {
+    async fn answer(&self, shared: &GossipState, gate: &Gate, mut questions: mpsc::Receiver<ServiceRequest>) {
+        let answer_one = |ServiceRequest { from, bytes, reply }| async move {
+            let Some(MirrorBatch { messages, publish }) = MIRROR.decode(&bytes) else {
                 return tracing::debug!(%from, "cannot decode a batch of mirrored messages");
             };
-            drop(reply.send(MIRROR.encode(&self.presence(shared))));
+            drop(reply.send(MIRROR.encode(&self.status(shared))));
             if let Some(hash) = publish {
                 // If the queue is full, the transaction is not gossiped and waits in the pool until this cluster proposes a
                 // block.
                 let _ = shared.delegated.try_send(hash);
             }
-            join_all(messages.into_iter().map(|(topic, message)| gate.judge(topic, message.into(), Source::Mirror))).await;
+            join_all(messages.into_iter().map(|(topic, message)| gate.validate(topic, message.into(), MessageSource::Mirror)))
+                .await;
         };
-        stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(JUDGING, answer_one).await;
+        stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_BATCHES, answer_one).await;
     }
 
     /// Runs one `feed` task for each connected replica, and keeps the p2p layer updated with those replicas' peer ids.
-    async fn feed_all(&self, shared: &Shared) {
+    async fn feed_all(&self, shared: &GossipState) {
         let (mut fed, mut feeds, mut told) = (BTreeSet::new(), FuturesUnordered::new(), Siblings::default());
-        let mut tick = tokio::time::interval(HEARTBEAT / 2);
+        let mut tick = tokio::time::interval(HEARTBEAT_INTERVAL / 2);
         loop {
             tokio::select! {
                 Some(replica) = feeds.next() => fed.retain(|running| *running != replica),
@@ -140,12 +141,12 @@ impl Mirror {
     }
 
     /// Sends the whole board to one replica and then each change, until the replica disconnects. Returns the replica's id.
-    async fn feed(&self, shared: &Shared, replica: ReplicaId) -> ReplicaId {
+    async fn feed(&self, shared: &GossipState, replica: ReplicaId) -> ReplicaId {
         let (mut board, mut cursor, mut process_and_term) = (shared.board.subscribe(), Cursor::default(), None);
         while shared.link.replicas().contains(&replica) {
             let (batch, sent) = next_batch(&board.borrow_and_update(), cursor);
             let Some(presence) = ask(shared, replica, &batch).await else {
-                sleep(HEARTBEAT).await;
+                sleep(HEARTBEAT_INTERVAL).await;
                 continue;
             };
             // The whole board is resent if the receiver restarted or the Raft term changed. A restarted process has an empty
@@ -156,19 +157,19 @@ impl Mirror {
             cursor.sent = sent;
             if needs_whole_board {
                 cursor =
-                    Cursor { sent: 0, whole_until: board.borrow().posts().filter_map(|post| post.sequence).max().unwrap_or(0) };
+                    Cursor { sent: 0, resend_until: board.borrow().posts().filter_map(|post| post.sequence).max().unwrap_or(0) };
             } else if batch.messages.is_empty() {
-                drop(timeout(HEARTBEAT, board.changed()).await);
+                drop(timeout(HEARTBEAT_INTERVAL, board.changed()).await);
             } else {
-                sleep(BATCH_EVERY).await;
+                sleep(BATCH_INTERVAL).await;
             }
         }
         replica
     }
 
-    fn presence(&self, shared: &Shared) -> Presence {
+    fn status(&self, shared: &GossipState) -> MirrorStatus {
         let view = shared.parts.network.view().borrow().clone();
-        Presence {
+        MirrorStatus {
             started_ns: self.started_ns,
             peer_id: view.record.peer_id().to_bytes().into(),
             has_peers: !view.peers.is_empty(),
@@ -176,15 +177,15 @@ impl Mirror {
         }
     }
 
-    /// Returns the status of each replica that has responded within `LOST_AFTER`.
-    fn present(&self) -> Vec<(ReplicaId, Presence)> {
+    /// Returns the status of each replica that has responded within `UNREACHABLE_TIMEOUT`.
+    fn reachable_replicas(&self) -> Vec<(ReplicaId, MirrorStatus)> {
         let mut replicas = self.replicas.lock();
-        replicas.retain(|_, (_, at)| at.elapsed() < LOST_AFTER);
+        replicas.retain(|_, (_, at)| at.elapsed() < UNREACHABLE_TIMEOUT);
         replicas.iter().map(|(replica, (presence, _))| (*replica, presence.clone())).collect()
     }
 
     fn siblings(&self) -> Siblings {
-        let (present, read) = (self.present(), |bytes: &Bytes| PeerId::from_bytes(bytes).ok());
+        let (present, read) = (self.reachable_replicas(), |bytes: &Bytes| PeerId::from_bytes(bytes).ok());
         let refused_by = present.iter().flat_map(|(_, presence)| presence.refused_by.iter().take(MAX_REFUSED_BY));
         Siblings {
             ids: present.iter().filter_map(|(_, presence)| read(&presence.peer_id)).collect(),
@@ -193,16 +194,16 @@ impl Mirror {
     }
 }
 
-async fn ask(shared: &Shared, replica: ReplicaId, batch: &Batch) -> Option<Presence> {
-    MIRROR.decode(&shared.link.ask(replica, &MIRROR.encode(batch), ANSWER_TIMEOUT).await.ok()?)
+async fn ask(shared: &GossipState, replica: ReplicaId, batch: &MirrorBatch) -> Option<MirrorStatus> {
+    MIRROR.decode(&shared.link.ask(replica, &MIRROR.encode(batch), RESPONSE_TIMEOUT).await.ok()?)
 }
 
 /// Builds a batch from the oldest unsent posts that fit. Also returns the sequence number of the last post that the batch covers.
-fn next_batch(board: &Board, cursor: Cursor) -> (Batch, u64) {
+fn next_batch(board: &Board, cursor: Cursor) -> (MirrorBatch, u64) {
     let numbered = board.posts().filter_map(|post| Some((post.sequence.filter(|sequence| *sequence > cursor.sent)?, post)));
-    let (mut batch, mut sent, mut room) = (Batch::default(), cursor.sent, BATCH_BYTES);
+    let (mut batch, mut sent, mut room) = (MirrorBatch::default(), cursor.sent, MAX_BATCH_BYTES);
     for (sequence, post) in numbered.collect::<BTreeMap<_, _>>() {
-        if post.source != Source::Mirror || sequence <= cursor.whole_until {
+        if post.source != MessageSource::Mirror || sequence <= cursor.resend_until {
             let message = wrap_message(&post.message.encode());
             if let Some(left) = room.checked_sub(message.len()) {
                 room = left;
@@ -228,11 +229,13 @@ mod tests {
     #[test]
     fn a_new_process_gets_the_whole_board_and_a_known_one_only_what_was_heard_here() {
         let mut board = Board::default();
-        for (attester, source) in [(2, Source::Outlet), (3, Source::Mirror), (4, Source::Peer(PeerId::random()))] {
+        for (attester, source) in
+            [(2, MessageSource::Outlet), (3, MessageSource::Mirror), (4, MessageSource::Peer(PeerId::random()))]
+        {
             board.post(&recovered(attestation(attester, PROPOSER, terms(0))), source);
         }
         let sent = |sent, whole_until| {
-            let (batch, sent) = next_batch(&board, Cursor { sent, whole_until });
+            let (batch, sent) = next_batch(&board, Cursor { sent, resend_until: whole_until });
             (batch.messages.len(), sent)
         };
         assert_eq!([sent(0, 3), sent(0, 0), sent(1, 0), sent(3, 0)], [(3, 3), (2, 3), (1, 3), (0, 3)]);
@@ -242,22 +245,27 @@ mod tests {
     fn no_batch_exceeds_its_size_and_no_message_stops_the_feed() {
         let mut board = Board::default();
         for (index, transactions) in [(0, 20_000), (1, 20_000), (2, 40_000), (3, 1)] {
-            board.post(&recovered(ConsensusMessage::Block(block(PROPOSER, index, vec![Fr::ZERO; transactions]))), Source::Outlet);
+            board.post(
+                &recovered(ConsensusMessage::Block(block(PROPOSER, index, vec![Fr::ZERO; transactions]))),
+                MessageSource::Outlet,
+            );
         }
-        let batches = [0, 1, 2].map(|sent| next_batch(&board, Cursor { sent, whole_until: 0 }));
+        let batches = [0, 1, 2].map(|sent| next_batch(&board, Cursor { sent, resend_until: 0 }));
         assert_eq!(batches.map(|(batch, sent)| (batch.messages.len(), sent)), [(1, 1), (1, 2), (1, 4)]);
     }
 
     #[test]
     fn hostile_batches_are_refused_or_read_as_they_are_written() {
-        let batch =
-            Batch { messages: vec![(Topic::BlockProposal, Bytes::from_static(b"block"))], publish: Some(TxHash::default()) };
-        let seeds = [MIRROR.encode(&batch), MIRROR.encode(&Presence::default())];
+        let batch = MirrorBatch {
+            messages: vec![(GossipTopic::BlockProposal, Bytes::from_static(b"block"))],
+            publish: Some(TxHash::default()),
+        };
+        let seeds = [MIRROR.encode(&batch), MIRROR.encode(&MirrorStatus::default())];
         Fuzz::new("mirror-batch").seeds(seeds.map(Vec::from)).bytes_per_byte(128).run(|bytes| {
-            if let Some(batch) = MIRROR.decode::<Batch>(bytes) {
+            if let Some(batch) = MIRROR.decode::<MirrorBatch>(bytes) {
                 assert_eq!(MIRROR.decode(&MIRROR.encode(&batch)), Some(batch));
             }
-            let _ = MIRROR.decode::<Presence>(bytes);
+            let _ = MIRROR.decode::<MirrorStatus>(bytes);
         });
     }
 }

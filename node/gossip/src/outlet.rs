@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use ollin_clock::time_until;
-use ollin_consensus::{Accounted, Duty, DutyKind, SigningLog, Unaccounted, failpoint};
+use ollin_consensus::{AccountedSignature, Duty, DutyKind, SigningLog, Unaccounted, failpoint};
 use ollin_p2p::PublishError;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::gossip::{Attestation, BlockProposal, CheckpointProposal, ConsensusMessage};
@@ -17,12 +17,12 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::board::Source;
-use crate::gate::{CLAIM_PATIENCE, Recovered, SignedPart};
-use crate::gossip::{Gossip, Shared};
+use crate::board::MessageSource;
+use crate::gate::{CLAIM_APPLY_TIMEOUT, RecoveredMessage, SignedPart};
+use crate::gossip::{Gossip, GossipState};
 
 /// The maximum number of messages that the outlet sends concurrently.
-const SENDING: usize = 1024;
+const MAX_CONCURRENT_SENDS: usize = 1024;
 /// The delay before retrying a message that could not be published because there were no peers.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The number of recent slots for which the outlet remembers the duties that it has sent and recorded.
@@ -50,7 +50,7 @@ pub(crate) struct Outlet {
 
 /// The reason why a message was not sent.
 #[derive(Debug, thiserror::Error)]
-enum NotSent {
+enum GossipSendError {
     #[error(transparent)]
     Unaccounted(#[from] Unaccounted),
     #[error("this replica did not get all of its transactions in time")]
@@ -65,7 +65,7 @@ enum NotSent {
 
 /// The position of the current time relative to the window in which a message may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Moment {
+enum SendTime {
     After(Duration),
     Now,
     Never,
@@ -90,11 +90,11 @@ impl Outlet {
                 tracing::warn!(duty = %release.duty, %reason, "a message of ours is not gossiped by this replica");
             }
         };
-        stream::poll_fn(|context| releases.poll_recv(context)).for_each_concurrent(SENDING, send).await;
+        stream::poll_fn(|context| releases.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_SENDS, send).await;
     }
 
     /// Writes a signature to the outlet record unless it is already there. Returns false if the write fails.
-    pub(crate) fn record(&self, shared: &Shared, accounted: &Accounted) -> bool {
+    pub(crate) fn record(&self, shared: &GossipState, accounted: &AccountedSignature) -> bool {
         let duty = *accounted.duty();
         if self.recorded.lock().contains(&duty) {
             return true;
@@ -106,7 +106,7 @@ impl Outlet {
             .is_ok()
     }
 
-    async fn send(&self, gossip: &Gossip, release: Release) -> Result<(), NotSent> {
+    async fn send(&self, gossip: &Gossip, release: Release) -> Result<(), GossipSendError> {
         let (shared, slot) = (&*gossip.0, release.duty.slot);
         let Some(own) = message_of(&shared.parts.log, release).await? else { return Ok(()) };
         if !remember(&self.begun, release.duty) {
@@ -114,13 +114,13 @@ impl Outlet {
         }
         // The message goes onto the board first, because the mirror copies it from there to the other replicas.
         shared.board.send_modify(|board| {
-            board.post(&own, Source::Outlet);
+            board.post(&own, MessageSource::Outlet);
         });
         let window = shared.schedule.window(slot);
         if let Some(block) = own.message.block() {
             // The block's transactions must be in the pool before sending, because peers request them from the sender first.
             let fetched = gossip.fetch_bodies(slot, block.archive, &block.tx_hashes, None);
-            timeout(time_until(window.execute_until), fetched).await.map_err(|_| NotSent::Bodies)?;
+            timeout(time_until(window.execute_until), fetched).await.map_err(|_| GossipSendError::Bodies)?;
         }
         failpoint::reach("before-gossip", slot).await;
         self.publish(shared, &own, &window).await?;
@@ -131,22 +131,22 @@ impl Outlet {
         Ok(())
     }
 
-    async fn publish(&self, shared: &Shared, own: &Recovered, window: &SlotWindow) -> Result<(), NotSent> {
+    async fn publish(&self, shared: &GossipState, own: &RecoveredMessage, window: &SlotWindow) -> Result<(), GossipSendError> {
         let (topic, bytes) = (own.message.topic(), own.message.encode());
         loop {
             if !wait_for_window(window).await {
-                return Err(NotSent::SlotOver);
+                return Err(GossipSendError::SlotOver);
             }
             // The signatures are checked against the log after every wait, because the attester may have been frozen in the
             // meantime.
             for SignedPart { duty, signature, .. } in own.parts() {
-                if !self.record(shared, &shared.parts.log.account(duty, signature)?) {
-                    return Err(NotSent::Unrecorded);
+                if !self.record(shared, &shared.parts.log.check_for_gossip(duty, signature)?) {
+                    return Err(GossipSendError::Unrecorded);
                 }
             }
             match shared.parts.network.publish(topic, &bytes).await {
                 Err(PublishError::NoPeers) => sleep(RETRY_BACKOFF).await,
-                published => return published.map_err(NotSent::Network),
+                published => return published.map_err(GossipSendError::Network),
             }
         }
     }
@@ -157,8 +157,8 @@ impl Outlet {
 async fn message_of(
     log: &SigningLog,
     Release { duty, signature, block_signature }: Release,
-) -> Result<Option<Recovered>, Unaccounted> {
-    let accounted = log.accounted(duty, signature, CLAIM_PATIENCE).await?;
+) -> Result<Option<RecoveredMessage>, Unaccounted> {
+    let accounted = log.wait_and_check_for_gossip(duty, signature, CLAIM_APPLY_TIMEOUT).await?;
     let mut companion = None;
     let message = match accounted.payload() {
         Some(DutyPayload::Block(block)) if !block.is_last => ConsensusMessage::Block(BlockProposal::new(block, signature)),
@@ -166,7 +166,8 @@ async fn message_of(
             let Some(proposal) = CheckpointProposal::new(checkpoint, signature, block_signature) else { return Ok(None) };
             if let Some(block) = &proposal.last_block {
                 let block_duty = Duty { kind: DutyKind::BlockProposal { index: block.index }, ..duty };
-                companion = Some(part_of(&log.accounted(block_duty, block.signature, CLAIM_PATIENCE).await?));
+                companion =
+                    Some(part_of(&log.wait_and_check_for_gossip(block_duty, block.signature, CLAIM_APPLY_TIMEOUT).await?));
             }
             ConsensusMessage::Checkpoint(proposal)
         }
@@ -174,31 +175,31 @@ async fn message_of(
         // A checkpoint's last block is sent inside the checkpoint proposal, and official nodes gossip their own messages.
         Some(_) | None => return Ok(None),
     };
-    Ok(Some(Recovered { message, signer: part_of(&accounted), companion }))
+    Ok(Some(RecoveredMessage { message, signer: part_of(&accounted), embedded_signer: companion }))
 }
 
-const fn part_of(accounted: &Accounted) -> SignedPart {
+const fn part_of(accounted: &AccountedSignature) -> SignedPart {
     SignedPart { duty: *accounted.duty(), root: *accounted.root(), signature: accounted.signature() }
 }
 
 /// Waits until the slot's window for sending messages opens. Returns `false` if the window has already closed.
 pub(crate) async fn wait_for_window(window: &SlotWindow) -> bool {
     loop {
-        match moment(window, ollin_clock::now()) {
-            Moment::After(pause) => sleep(pause).await,
-            Moment::Now => return true,
-            Moment::Never => return false,
+        match send_time(window, ollin_clock::now()) {
+            SendTime::After(pause) => sleep(pause).await,
+            SendTime::Now => return true,
+            SendTime::Never => return false,
         }
     }
 }
 
-fn moment(window: &SlotWindow, now: Duration) -> Moment {
+fn send_time(window: &SlotWindow, now: Duration) -> SendTime {
     if now >= window.closes {
-        Moment::Never
+        SendTime::Never
     } else if now < window.send_from && !planted(Fault::GossipTooEarly) {
-        Moment::After(window.send_from - now)
+        SendTime::After(window.send_from - now)
     } else {
-        Moment::Now
+        SendTime::Now
     }
 }
 
@@ -219,8 +220,8 @@ mod tests {
     #[test]
     fn a_message_leaves_from_half_a_second_after_the_build_start_until_the_end_of_its_slot() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
-        let at = |ms| moment(&schedule.window(Slot::new(1)), Duration::from_millis(ms));
-        assert_eq!(at(60_010), Moment::After(Duration::from_millis(490)), "a peer whose clock is behind would reject it");
-        assert_eq!([at(60_500), at(143_999), at(144_000)], [Moment::Now, Moment::Now, Moment::Never]);
+        let at = |ms| send_time(&schedule.window(Slot::new(1)), Duration::from_millis(ms));
+        assert_eq!(at(60_010), SendTime::After(Duration::from_millis(490)), "a peer whose clock is behind would reject it");
+        assert_eq!([at(60_500), at(143_999), at(144_000)], [SendTime::Now, SendTime::Now, SendTime::Never]);
     }
 }

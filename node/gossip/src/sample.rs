@@ -2,16 +2,18 @@
 
 use alloy_primitives::{Address, B256, I256};
 use ollin_protocol::field::Fr;
-use ollin_protocol::gossip::{Attestation, BlockProposal, CheckpointProposal, CheckpointTerms, ConsensusMessage, SigningDomain};
+use ollin_protocol::gossip::{
+    Attestation, BlockProposal, CheckpointProposal, CheckpointSignedFields, ConsensusMessage, SigningDomain,
+};
 use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 use secp256k1::{Message, SECP256K1, SecretKey};
 
-use crate::committees::Turn;
-use crate::gate::Recovered;
+use crate::committees::SlotCommittee;
+use crate::gate::RecoveredMessage;
 
-pub(crate) const DOMAIN: SigningDomain = SigningDomain::of_version_4(31_337, Address::ZERO);
+pub(crate) const DOMAIN: SigningDomain = SigningDomain::v4(31_337, Address::ZERO);
 pub(crate) const SLOT: Slot = Slot::new(9);
 pub(crate) const PROPOSER: u8 = 1;
 
@@ -28,14 +30,14 @@ pub(crate) fn address(validator: u8) -> Address {
 }
 
 /// Returns a committee of validators 1 to 4.
-pub(crate) fn turn() -> Turn {
-    Turn { committee: [1, 2, 3, 4].map(address).into(), proposer: Some(address(PROPOSER)), is_hatch_open: false }
+pub(crate) fn turn() -> SlotCommittee {
+    SlotCommittee { committee: [1, 2, 3, 4].map(address).into(), proposer: Some(address(PROPOSER)), is_hatch_open: false }
 }
 
 /// Returns checkpoint terms that differ for each `variant` but always have the same archive root.
-pub(crate) fn terms(variant: u64) -> CheckpointTerms {
+pub(crate) fn terms(variant: u64) -> CheckpointSignedFields {
     let header = CheckpointHeader { slot: SLOT, timestamp: variant, ..CheckpointHeader::default() };
-    CheckpointTerms { header, archive: Fr::ZERO, fee_asset_price_modifier: I256::ZERO }
+    CheckpointSignedFields { header, archive: Fr::ZERO, fee_asset_price_modifier: I256::ZERO }
 }
 
 pub(crate) fn block(signer: u8, index: u64, tx_hashes: Vec<Fr>) -> BlockProposal {
@@ -47,7 +49,7 @@ pub(crate) fn block(signer: u8, index: u64, tx_hashes: Vec<Fr>) -> BlockProposal
     BlockProposal { signature: sign(signer, &DOMAIN.block_root(&unsigned)), ..unsigned }
 }
 
-pub(crate) fn checkpoint(signer: u8, terms: CheckpointTerms, last_block: Option<BlockProposal>) -> ConsensusMessage {
+pub(crate) fn checkpoint(signer: u8, terms: CheckpointSignedFields, last_block: Option<BlockProposal>) -> ConsensusMessage {
     ConsensusMessage::Checkpoint(CheckpointProposal {
         terms,
         signature: sign(signer, &DOMAIN.checkpoint_root(&terms)),
@@ -55,12 +57,12 @@ pub(crate) fn checkpoint(signer: u8, terms: CheckpointTerms, last_block: Option<
     })
 }
 
-pub(crate) fn attestation(attester: u8, proposer: u8, terms: CheckpointTerms) -> ConsensusMessage {
+pub(crate) fn attestation(attester: u8, proposer: u8, terms: CheckpointSignedFields) -> ConsensusMessage {
     let (signature, proposer_signature) =
         (sign(attester, &DOMAIN.attestation_root(&terms)), sign(proposer, &DOMAIN.checkpoint_root(&terms)));
     ConsensusMessage::Attestation(Attestation { terms, signature, proposer_signature })
 }
 
-pub(crate) fn recovered(message: ConsensusMessage) -> Recovered {
-    Recovered::of(message, &DOMAIN, None).unwrap()
+pub(crate) fn recovered(message: ConsensusMessage) -> RecoveredMessage {
+    RecoveredMessage::of(message, &DOMAIN, None).unwrap()
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt, stream};
 use ollin_clock::{current_slot, slot_to_build};
-use ollin_p2p::{Penalty, Protocol, Request, Response};
+use ollin_p2p::{PeerRequest, PeerResponse, Penalty, RequestProtocol};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::request::{
@@ -15,42 +15,42 @@ use ollin_protocol::request::{
 use ollin_protocol::tx::TxHash;
 use tokio::sync::mpsc;
 
-use crate::gossip::{Gossip, Shared};
+use crate::gossip::{Gossip, GossipState};
 
 /// The maximum number of transactions in one response to a peer.
-pub(crate) const BODIES_PER_ANSWER: usize = 16;
+pub(crate) const MAX_BODIES_PER_RESPONSE: usize = 16;
 /// The maximum number of peer requests that are handled concurrently.
-const ANSWERING: usize = 4;
+const MAX_CONCURRENT_REQUESTS: usize = 4;
 /// The timeout for a remote signer to sign a peer's authentication challenge.
 const SIGN_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) async fn run(gossip: &Gossip, mut requests: mpsc::Receiver<Request>) {
-    let answer = |mut request: Request| async move {
+pub(crate) async fn run(gossip: &Gossip, mut requests: mpsc::Receiver<PeerRequest>) {
+    let answer = |mut request: PeerRequest| async move {
         let (network, bytes) = (&gossip.0.parts.network, std::mem::take(&mut request.bytes));
-        let response = if request.protocol == Protocol::Auth {
+        let response = if request.protocol == RequestProtocol::Auth {
             authenticate(&gossip.0, &bytes).await
         } else {
             let (gossip, protocol) = (gossip.clone(), request.protocol);
-            tokio::task::spawn_blocking(move || transactions(&gossip.0, protocol, &bytes)).await.unwrap_or(Response::Failed)
+            tokio::task::spawn_blocking(move || transactions(&gossip.0, protocol, &bytes)).await.unwrap_or(PeerResponse::Failed)
         };
-        if response == Response::BadRequest {
+        if response == PeerResponse::BadRequest {
             metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_request").increment(1);
             network.penalize(request.peer, Penalty::Severe).await;
         }
         network.respond(request, response).await;
     };
-    stream::poll_fn(|context| requests.poll_recv(context)).for_each_concurrent(ANSWERING, answer).await;
+    stream::poll_fn(|context| requests.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_REQUESTS, answer).await;
 }
 
-fn transactions(shared: &Shared, protocol: Protocol, bytes: &[u8]) -> Response {
+fn transactions(shared: &GossipState, protocol: RequestProtocol, bytes: &[u8]) -> PeerResponse {
     let pool = shared.parts.mempool.pool();
     let holds = |hash| pool.holds(TxHash::new(hash));
     let body = |hash| pool.bytes(TxHash::new(hash));
-    if protocol == Protocol::Tx {
+    if protocol == RequestProtocol::Tx {
         // Official nodes treat a malformed list of hashes as an empty list, so this replica does too.
-        return Response::Success(encode_tx_response(&bodies(decode_tx_request(bytes).unwrap_or_default(), holds, body)));
+        return PeerResponse::Success(encode_tx_response(&bodies(decode_tx_request(bytes).unwrap_or_default(), holds, body)));
     }
-    let Ok(request) = BlockTxsRequest::decode(bytes) else { return Response::BadRequest };
+    let Ok(request) = BlockTxsRequest::decode(bytes) else { return PeerResponse::BadRequest };
     let listed = hashes_of_block(shared, request.archive);
     block_txs(request, listed, holds, body)
 }
@@ -62,12 +62,12 @@ fn block_txs(
     listed: Option<Vec<Fr>>,
     holds: impl Fn(Fr) -> bool,
     body: impl Fn(Fr) -> Option<Vec<u8>>,
-) -> Response {
+) -> PeerResponse {
     let Some(listed) = listed else {
         if request.tx_hashes.is_empty() {
-            return Response::NotFound;
+            return PeerResponse::NotFound;
         }
-        return Response::Success(BlockTxsResponse::encode(
+        return PeerResponse::Success(BlockTxsResponse::encode(
             Fr::ZERO,
             &bodies(request.tx_hashes, holds, body),
             &BitVector::default(),
@@ -75,7 +75,7 @@ fn block_txs(
     };
     let available = listed.iter().copied().map(&holds).collect();
     let wanted = listed.into_iter().zip(request.wanted.bits()).filter(|(_, is_wanted)| **is_wanted).map(|(hash, _)| hash);
-    Response::Success(BlockTxsResponse::encode(request.archive, &bodies(wanted, holds, body), &available))
+    PeerResponse::Success(BlockTxsResponse::encode(request.archive, &bodies(wanted, holds, body), &available))
 }
 
 fn bodies(
@@ -83,12 +83,12 @@ fn bodies(
     holds: impl Fn(Fr) -> bool,
     body: impl Fn(Fr) -> Option<Vec<u8>>,
 ) -> Vec<Vec<u8>> {
-    hashes.into_iter().filter(|hash| holds(*hash)).filter_map(body).take(BODIES_PER_ANSWER).collect()
+    hashes.into_iter().filter(|hash| holds(*hash)).filter_map(body).take(MAX_BODIES_PER_RESPONSE).collect()
 }
 
 /// Looks up a block's transaction hashes by archive root: among the blocks claimed in the signing log, then in the archiver, then
 /// on the board. Drafts are in none of these, so they are never revealed.
-fn hashes_of_block(shared: &Shared, archive: Fr) -> Option<Vec<Fr>> {
+fn hashes_of_block(shared: &GossipState, archive: Fr) -> Option<Vec<Fr>> {
     let (log, schedule) = (&shared.parts.log, &shared.schedule);
     let heard = || shared.board.borrow().block_by_archive(archive).map(|block| block.tx_hashes.clone());
     let claimed = || {
@@ -107,11 +107,11 @@ fn hashes_of_block(shared: &Shared, archive: Fr) -> Option<Vec<Fr>> {
 
 /// Signs an authentication challenge from a peer on the configured list. The response is empty if the cluster signs for no
 /// attester in the keystore.
-async fn authenticate(shared: &Shared, bytes: &[u8]) -> Response {
-    let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return Response::BadRequest };
+async fn authenticate(shared: &GossipState, bytes: &[u8]) -> PeerResponse {
+    let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return PeerResponse::BadRequest };
     let parts = &shared.parts;
     let attesters = parts.keystore.attesters();
-    let mut waivers: Vec<_> = attesters.filter_map(|entry| parts.log.waive_challenge(entry.address, challenge)).collect();
+    let mut waivers: Vec<_> = attesters.filter_map(|entry| parts.log.grant_challenge(entry.address, challenge)).collect();
     // The peer associates each attester with one peer id, so each replica uses a different attester if there are enough
     // attesters.
     let Some(place) = usize::try_from(parts.log.replica().get()).ok().and_then(|replica| replica.checked_rem(waivers.len()))
@@ -119,13 +119,13 @@ async fn authenticate(shared: &Shared, bytes: &[u8]) -> Response {
         tracing::warn!(
             "cannot authenticate to a peer that accepts only validators: the cluster signs for no attester of this keystore"
         );
-        return Response::Success(Vec::new());
+        return PeerResponse::Success(Vec::new());
     };
-    match parts.keystore.sign_waived(waivers.swap_remove(place), None, Instant::now() + SIGN_TIMEOUT).await {
-        Ok(signature) => Response::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
+    match parts.keystore.sign_non_duty(waivers.swap_remove(place), None, Instant::now() + SIGN_TIMEOUT).await {
+        Ok(signature) => PeerResponse::Success(AuthResponse { status: parts.network.status(), signature }.encode()),
         Err(error) => {
             tracing::warn!(%error, "cannot sign a peer's authentication challenge");
-            Response::Failed
+            PeerResponse::Failed
         }
     }
 }
@@ -136,7 +136,7 @@ mod tests {
 
     /// Returns the response of a replica that has only the transactions with even hashes. Each body is the hash's number as a
     /// single byte.
-    fn answer(listed: Option<u64>, explicit: &[u64], wanted: &[bool]) -> Response {
+    fn answer(listed: Option<u64>, explicit: &[u64], wanted: &[bool]) -> PeerResponse {
         let tx_hashes = explicit.iter().copied().map(Fr::from_u64).collect();
         let request = BlockTxsRequest { archive: Fr::from_u64(99), tx_hashes, wanted: wanted.iter().copied().collect() };
         let number = |hash: Fr| hash.to_be_bytes()[31];
@@ -144,9 +144,9 @@ mod tests {
         block_txs(request, listed, |hash| number(hash) % 2 == 0, |hash| Some(vec![number(hash)]))
     }
 
-    fn success(archive: u64, bodies: impl IntoIterator<Item = u8>, listed: u8) -> Response {
+    fn success(archive: u64, bodies: impl IntoIterator<Item = u8>, listed: u8) -> PeerResponse {
         let (bodies, available) = (bodies.into_iter().map(|body| vec![body]), (0..listed).map(|number| number % 2 == 0));
-        Response::Success(BlockTxsResponse::encode(Fr::from_u64(archive), &bodies.collect::<Vec<_>>(), &available.collect()))
+        PeerResponse::Success(BlockTxsResponse::encode(Fr::from_u64(archive), &bodies.collect::<Vec<_>>(), &available.collect()))
     }
 
     #[test]
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(answer(Some(5), &[], &[false, true, true, false, true]), success(99, [2, 4], 5));
         assert_eq!(answer(Some(2), &[], &[true; 9]), success(99, [0], 2), "bits beyond the block ask for nothing");
         assert_eq!(answer(None, &[3, 8], &[true; 2]), success(0, [8], 0));
-        assert_eq!(answer(None, &[], &[true; 2]), Response::NotFound);
+        assert_eq!(answer(None, &[], &[true; 2]), PeerResponse::NotFound);
     }
 
     #[test]

@@ -6,60 +6,60 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use ollin_archiver::Tips;
+use ollin_archiver::ArchiverTips;
 use ollin_clock::slot_to_build;
 use ollin_consensus::failpoint;
 use ollin_mempool::{CheckedTx, Pool};
-use ollin_p2p::{Heard, Penalty, PublishError, Ticket, Verdict};
-use ollin_protocol::gossip::{Topic, unwrap_message};
+use ollin_p2p::{GossipVerdict, Penalty, PublishError, ReceivedGossip, Ticket};
+use ollin_protocol::gossip::{GossipTopic, unwrap_message};
 use ollin_protocol::header::GlobalVariables;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::BlockNumber;
 use tokio::sync::{broadcast, mpsc};
 use tokio::time::MissedTickBehavior;
 
-use crate::gossip::Shared;
+use crate::gossip::GossipState;
 
 /// The longest time that the verdict on a peer's transaction is delayed while its anchor block (the block whose state it read)
 /// has not arrived.
-const ANCHOR_PATIENCE: Duration = Duration::from_secs(2);
+const ANCHOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time allowed for official nodes to execute a proposed block. Before that, they would reject a transaction anchored to the
 /// block and penalize this replica for sending it.
-const EXECUTION_ALLOWANCE: Duration = Duration::from_secs(2);
+const PEER_EXECUTION_DELAY: Duration = Duration::from_secs(2);
 /// The maximum number and total size of the transactions that wait for their anchor block to arrive.
 const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
 /// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
 const MAX_HELD_BACK: usize = 4096;
 /// The interval at which waiting transactions are checked again.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of transaction gossip: the transactions that wait to enter the pool or to be sent to peers.
 struct Relay<'a> {
-    shared: &'a Shared,
-    unanchored: Vec<Unanchored>,
-    held_back: Vec<Outgoing>,
-    shown: ShownBlocks,
+    shared: &'a GossipState,
+    unanchored: Vec<UnanchoredTx>,
+    held_back: Vec<OutgoingTx>,
+    shown: ProposedBlockTimes,
 }
 
 /// A peer's transaction whose anchor block is ahead of this replica's chain. This can happen because official nodes expose empty
 /// proposed blocks, and Ollin does not.
-struct Unanchored {
+struct UnanchoredTx {
     tx: CheckedTx,
-    heard_at: Instant,
-    /// The ticket for the pending gossip verdict. After `ANCHOR_PATIENCE` it is dropped, so the transaction is not forwarded,
+    received_at: Instant,
+    /// The ticket for the pending gossip verdict. After `ANCHOR_TIMEOUT` it is dropped, so the transaction is not forwarded,
     /// although it may still enter the pool.
     ticket: Option<Ticket>,
 }
 
 /// A transaction in the pool that is waiting to be sent to peers.
-struct Outgoing {
+struct OutgoingTx {
     hash: TxHash,
     anchor: BlockNumber,
-    way: Way,
+    method: SendMethod,
 }
 
-enum Way {
+enum SendMethod {
     /// The transaction came from a peer. Accepting its gossip message forwards it.
     Forward(Ticket),
     /// A wallet submitted the transaction to this replica, which publishes it.
@@ -70,20 +70,20 @@ enum Way {
 
 /// The time at which this replica's proposed tip reached each block that is not yet on L1.
 #[derive(Debug, Default)]
-struct ShownBlocks(VecDeque<(BlockNumber, Instant)>);
+struct ProposedBlockTimes(VecDeque<(BlockNumber, Instant)>);
 
 /// Runs the transaction gossip loop, which validates peers' transactions one at a time and publishes wallets' transactions.
-pub(crate) async fn run(shared: &Shared, mut heard: mpsc::Receiver<Heard>, mut delegated: mpsc::Receiver<TxHash>) {
-    let mut relay = Relay { shared, unanchored: Vec::new(), held_back: Vec::new(), shown: ShownBlocks::default() };
+pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<ReceivedGossip>, mut delegated: mpsc::Receiver<TxHash>) {
+    let mut relay = Relay { shared, unanchored: Vec::new(), held_back: Vec::new(), shown: ProposedBlockTimes::default() };
     let mut from_wallets = shared.parts.mempool.announcements();
-    let mut tick = tokio::time::interval(CHECK_EVERY);
+    let mut tick = tokio::time::interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
-            Some(message) = heard.recv() => relay.judge(message).await,
-            Some(hash) = delegated.recv() => relay.announce(hash, Way::PublishForReplica).await,
+            Some(message) = heard.recv() => relay.validate(message).await,
+            Some(hash) = delegated.recv() => relay.announce(hash, SendMethod::PublishForReplica).await,
             announced = from_wallets.recv() => match announced {
-                Ok(hash) => relay.announce(hash, Way::Publish).await,
+                Ok(hash) => relay.announce(hash, SendMethod::Publish).await,
                 Err(broadcast::error::RecvError::Lagged(count)) => tracing::warn!(count, "transactions came faster than they are gossiped"),
                 Err(broadcast::error::RecvError::Closed) => return,
             },
@@ -93,20 +93,20 @@ pub(crate) async fn run(shared: &Shared, mut heard: mpsc::Receiver<Heard>, mut d
 }
 
 impl Relay<'_> {
-    async fn judge(&mut self, Heard { bytes, ticket, .. }: Heard) {
+    async fn validate(&mut self, ReceivedGossip { bytes, ticket, .. }: ReceivedGossip) {
         match self.shared.parts.mempool.blocking(move |pool| Ok(read(pool, &bytes))).await {
-            Ok(Ok(tx)) => self.admit(Unanchored { tx, heard_at: Instant::now(), ticket: Some(ticket) }).await,
-            Err(_) => ticket.judge(Verdict::Ignore),
+            Ok(Ok(tx)) => self.admit(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
+            Err(_) => ticket.report(GossipVerdict::Ignore),
             Ok(Err(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_transaction").increment(1);
-                ticket.judge(Verdict::Reject(penalty));
+                ticket.report(GossipVerdict::Reject(penalty));
             }
         }
     }
 
     /// Offers a peer's transaction to the pool, or queues it until its anchor block arrives. Dropping the ticket gives the
     /// message the verdict `Ignore`.
-    async fn admit(&mut self, mut waiting: Unanchored) {
+    async fn admit(&mut self, mut waiting: UnanchoredTx) {
         let (hash, GlobalVariables { block_number: anchor, slot, .. }) = (waiting.tx.hash, anchor_of(&waiting.tx));
         if anchor > self.tips().proposed.block {
             // The anchor may still arrive in the following slot, because its checkpoint can reach L1 at the very end of its own
@@ -114,22 +114,22 @@ impl Relay<'_> {
             let may_come = slot_to_build(&self.shared.schedule).is_some_and(|now| slot <= now && now <= slot.saturating_add(1));
             let bytes = self.unanchored.iter().chain([&waiting]).map(|one| one.tx.size()).sum::<usize>();
             if may_come && self.unanchored.len() < MAX_UNANCHORED && bytes <= MAX_UNANCHORED_BYTES {
-                waiting.ticket = waiting.ticket.filter(|_| waiting.heard_at.elapsed() < ANCHOR_PATIENCE);
+                waiting.ticket = waiting.ticket.filter(|_| waiting.received_at.elapsed() < ANCHOR_TIMEOUT);
                 self.unanchored.push(waiting);
             }
             return;
         }
-        let Unanchored { tx, ticket, .. } = waiting;
+        let UnanchoredTx { tx, ticket, .. } = waiting;
         let is_new = self.shared.parts.mempool.blocking(move |pool| pool.admit(&tx)).await;
         if let (Ok(true), Some(ticket)) = (is_new, ticket) {
-            self.pass_on(Outgoing { hash, anchor, way: Way::Forward(ticket) }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket) }).await;
         }
     }
 
-    async fn announce(&mut self, hash: TxHash, way: Way) {
+    async fn announce(&mut self, hash: TxHash, way: SendMethod) {
         failpoint::reach("before-announcing", slot_to_build(&self.shared.schedule).unwrap_or_default()).await;
         if let Ok(Some(tx)) = self.shared.parts.mempool.blocking(move |pool| Ok(pool.body(hash))).await {
-            self.pass_on(Outgoing { hash, anchor: anchor_of(&tx).block_number, way }).await;
+            self.send_to_peers(OutgoingTx { hash, anchor: anchor_of(&tx).block_number, method: way }).await;
         }
     }
 
@@ -139,13 +139,13 @@ impl Relay<'_> {
             self.admit(waiting).await;
         }
         for outgoing in std::mem::take(&mut self.held_back) {
-            self.pass_on(outgoing).await;
+            self.send_to_peers(outgoing).await;
         }
     }
 
     /// Sends a transaction to peers, or delays it until official nodes should have executed its anchor block. Does nothing if the
     /// transaction is no longer pending.
-    async fn pass_on(&mut self, outgoing: Outgoing) {
+    async fn send_to_peers(&mut self, outgoing: OutgoingTx) {
         let (parts, tips, hash) = (&self.shared.parts, self.tips(), outgoing.hash);
         if outgoing.anchor > tips.proposed.block || !parts.mempool.pool().is_pending(hash) {
             return;
@@ -153,26 +153,26 @@ impl Relay<'_> {
         if outgoing.anchor > tips.checkpointed.block && !self.shown.is_executed_elsewhere(outgoing.anchor, Instant::now()) {
             return self.held_back.extend((self.held_back.len() < MAX_HELD_BACK).then_some(outgoing));
         }
-        let may_delegate = match outgoing.way {
-            Way::Forward(ticket) => return ticket.judge(Verdict::Accept),
-            Way::Publish => true,
-            Way::PublishForReplica => false,
+        let may_delegate = match outgoing.method {
+            SendMethod::Forward(ticket) => return ticket.report(GossipVerdict::Accept),
+            SendMethod::Publish => true,
+            SendMethod::PublishForReplica => false,
         };
         let Ok(Some(bytes)) = parts.mempool.blocking(move |pool| Ok(pool.bytes(hash))).await else { return };
-        match parts.network.publish(Topic::Tx, &bytes).await {
+        match parts.network.publish(GossipTopic::Tx, &bytes).await {
             Ok(()) => {}
             Err(PublishError::NoPeers) if may_delegate => self.shared.mirror.delegate(self.shared, hash).await,
             Err(error) => tracing::debug!(%hash, %error, "a transaction is not gossiped"),
         }
     }
 
-    fn tips(&self) -> Tips {
+    fn tips(&self) -> ArchiverTips {
         self.shared.parts.archiver.view().borrow().tips
     }
 }
 
-impl ShownBlocks {
-    fn follow(&mut self, tips: &Tips, now: Instant) {
+impl ProposedBlockTimes {
+    fn follow(&mut self, tips: &ArchiverTips, now: Instant) {
         let (on_l1, proposed) = (tips.checkpointed.block, tips.proposed.block);
         self.0.retain(|(block, _)| on_l1 < *block && *block <= proposed);
         if proposed > on_l1 && self.0.back().is_none_or(|(block, _)| *block < proposed) {
@@ -182,7 +182,7 @@ impl ShownBlocks {
 
     /// Checks whether this replica has had a proposed block for long enough to assume that official nodes have executed it too.
     fn is_executed_elsewhere(&self, block: BlockNumber, now: Instant) -> bool {
-        self.0.iter().find(|(shown, _)| *shown >= block).is_some_and(|(_, at)| now >= *at + EXECUTION_ALLOWANCE)
+        self.0.iter().find(|(shown, _)| *shown >= block).is_some_and(|(_, at)| now >= *at + PEER_EXECUTION_DELAY)
     }
 }
 
@@ -204,14 +204,15 @@ mod tests {
 
     #[test]
     fn a_proposed_block_counts_as_known_elsewhere_two_seconds_after_it_was_shown() {
-        let (mut shown, start) = (ShownBlocks::default(), Instant::now());
+        let (mut shown, start) = (ProposedBlockTimes::default(), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let tips = |on_l1, proposed| {
             let tip = |block| Tip { block: BlockNumber::new(block), ..Tip::genesis() };
-            Tips { checkpointed: tip(on_l1), proposed: tip(proposed), ..Tips::genesis() }
+            ArchiverTips { checkpointed: tip(on_l1), proposed: tip(proposed), ..ArchiverTips::genesis() }
         };
-        let known =
-            |shown: &ShownBlocks, second| [6, 7, 8].map(|block| shown.is_executed_elsewhere(BlockNumber::new(block), at(second)));
+        let known = |shown: &ProposedBlockTimes, second| {
+            [6, 7, 8].map(|block| shown.is_executed_elsewhere(BlockNumber::new(block), at(second)))
+        };
         [(7, 0), (7, 1), (8, 1)].into_iter().for_each(|(proposed, second)| shown.follow(&tips(5, proposed), at(second)));
         assert_eq!([1, 2, 3].map(|second| known(&shown, second)), [[false; 3], [true, true, false], [true; 3]]);
         // The slot's blocks are discarded, and the next slot proposes different blocks with the same numbers.

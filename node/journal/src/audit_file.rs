@@ -18,9 +18,9 @@ use ollin_consensus::audit::{AuditHead, AuditPage};
 use tokio_util::sync::CancellationToken;
 
 /// The size in bytes at which a new segment file is started.
-const SEGMENT_BYTES: u64 = 8 << 20;
+const MAX_SEGMENT_BYTES: u64 = 8 << 20;
 /// The maximum number of segment files. The oldest is deleted first.
-const SEGMENTS: usize = 8;
+const MAX_SEGMENTS: usize = 8;
 
 /// The writer of one replica's audit files.
 pub struct AuditFiles {
@@ -45,7 +45,7 @@ impl AuditFiles {
     pub fn open(directory: PathBuf, cluster: String, replica: u64) -> anyhow::Result<Self> {
         fs::create_dir_all(&directory).with_context(|| format!("making {}", directory.display()))?;
         let last = last_segment(&directory)?;
-        let mut files = Self { directory, cluster, replica, segment_bytes: SEGMENT_BYTES, open: None };
+        let mut files = Self { directory, cluster, replica, segment_bytes: MAX_SEGMENT_BYTES, open: None };
         match last.map(|path| resume(&path, &files.cluster)).transpose() {
             Ok(open) => files.open = open,
             Err(fault) => files.set_aside(&format!("{fault:#}"))?,
@@ -135,7 +135,7 @@ impl AuditFiles {
         let file = write().with_context(|| format!("the audit's segment {}", path.display()))?;
         self.open = Some(Segment { file, bytes: u64::try_from(line.len()).unwrap_or(u64::MAX), head: base });
         let mut all = segments(&self.directory)?;
-        while all.len() > SEGMENTS {
+        while all.len() > MAX_SEGMENTS {
             fs::remove_file(all.remove(0)).context("removing an old audit segment")?;
         }
         Ok(())
@@ -163,7 +163,7 @@ fn resume(path: &Path, cluster: &str) -> anyhow::Result<Segment> {
     if header.cluster != cluster {
         bail!("the audit in {} belongs to cluster {}, but this is cluster {cluster}", path.display(), header.cluster);
     }
-    let (head, whole) = file::end(&text).with_context(damaged)?;
+    let (head, whole) = file::find_segment_end(&text).with_context(damaged)?;
     let bytes = u64::try_from(whole).unwrap_or(u64::MAX);
     let file = OpenOptions::new().append(true).open(path)?;
     // Cut off a partial last line left by a crash. Its record will be written again.

@@ -6,10 +6,10 @@ use ollin_consensus::Binding;
 use ollin_consensus::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
-use ollin_schema::view::{AttesterStanding, AuditPosition, DutyList, DutyWord, ListedDuty};
+use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty};
 
 /// A copy of one replica's signing state, from which the list of duties is built.
-pub struct Held {
+pub struct SigningStateView {
     /// The cluster's id.
     pub cluster_id: String,
     /// The replica that this state was read from.
@@ -32,7 +32,7 @@ pub struct Held {
     pub duties: Vec<(Duty, SigningRoot)>,
 }
 
-impl Held {
+impl SigningStateView {
     /// Lists up to `limit` duties, newest first, optionally filtered by `attester` and `slot`. A duty's signing root is included
     /// only if `shows_root` returns true for its slot.
     pub fn list(
@@ -47,7 +47,7 @@ impl Held {
         });
         let total = duties.len();
         let newest = duties.iter().rev().take(limit);
-        let standing = |(address, state): (Address, AttesterState)| AttesterStanding {
+        let standing = |(address, state): (Address, AttesterState)| AttesterSummary {
             address,
             drop_in: state.usage == Usage::DropIn,
             key: has_key(&address),
@@ -75,18 +75,18 @@ impl Held {
 }
 
 /// Converts a duty kind into the name and block index that the status output uses.
-pub fn words(kind: DutyKind) -> (DutyWord, Option<BlockIndex>) {
+pub fn duty_name(kind: DutyKind) -> (DutyName, Option<BlockIndex>) {
     match kind {
-        DutyKind::BlockProposal { index } => (DutyWord::BlockProposal, Some(index)),
-        DutyKind::CheckpointProposal => (DutyWord::CheckpointProposal, None),
-        DutyKind::Attestation => (DutyWord::Attestation, None),
-        DutyKind::AttestationsAndSigners => (DutyWord::AttestationsAndSigners, None),
-        DutyKind::GovernanceVote => (DutyWord::GovernanceVote, None),
-        DutyKind::SlashingVote => (DutyWord::SlashingVote, None),
+        DutyKind::BlockProposal { index } => (DutyName::BlockProposal, Some(index)),
+        DutyKind::CheckpointProposal => (DutyName::CheckpointProposal, None),
+        DutyKind::Attestation => (DutyName::Attestation, None),
+        DutyKind::AttestationsAndSigners => (DutyName::AttestationsAndSigners, None),
+        DutyKind::GovernanceVote => (DutyName::GovernanceVote, None),
+        DutyKind::SlashingVote => (DutyName::SlashingVote, None),
     }
 }
 
 fn listed(duty: &Duty, root: Option<&SigningRoot>) -> ListedDuty {
-    let (kind, index) = words(duty.kind);
+    let (kind, index) = duty_name(duty.kind);
     ListedDuty { slot: duty.slot, kind, index, attester: duty.attester, root: root.map(|root| *root.get()) }
 }

@@ -9,10 +9,10 @@
 //! After downtime, the skipped slots are evaluated an epoch at a time, with two L1 calls and one record per reason. Duties of
 //! drop-in attesters are evaluated without an archiver, and only as far back as the log has records.
 
-mod book;
-mod judge;
+mod evaluation;
+mod file;
+mod observation;
 mod official;
-mod seen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -21,33 +21,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy_primitives::Address;
-use ollin_archiver::{ArchiverView, InSlot};
+use ollin_archiver::{ArchiverView, SlotLookup};
 use ollin_clock::{current_slot, slot_to_build};
-use ollin_consensus::{DutyKind, Phase, SigningLog};
+use ollin_consensus::{DutyKind, SetupPhase, SigningLog};
 use ollin_l1::{L1, L1Error};
-use ollin_lead::Chain;
+use ollin_lead::ChainHandles;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
-use ollin_schema::view::{FitnessWord, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
-use ollin_validator::Unattested;
+use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-pub use book::read_missed;
-use book::{Book, folded};
-use judge::{SlotFacts, judge};
-use seen::{Look, Seen};
+use evaluation::{FinishedSlot, missed_native_duties};
+pub use file::read_missed;
+use file::{MissedDutyFile, merge_by_reason};
+use observation::{ClusterObservation, ObservationLog};
 
 /// The interval at which the recorder samples the replica's state and checks for slots to evaluate.
-const EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The capacity of each channel that carries reports to the recorder.
-const REPORTS: usize = 64;
+const REPORT_QUEUE_CAPACITY: usize = 64;
 /// The number of recent slots that are evaluated one by one. Older slots are evaluated an epoch at a time, because the log may
 /// have dropped their records and its floor may have moved since.
-const JUDGED_ALONE: u64 = 32;
+const RECENT_SLOTS: u64 = 32;
 /// The number of L1 slots to wait after a slot ends before evaluating it. This leaves time for the slot's last L1 block and the
 /// publisher's final report.
 const SETTLING_L1_SLOTS: u64 = 2;
@@ -58,37 +58,37 @@ const STALE_L1_SLOTS: u64 = 4;
 pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
 
 /// Returns an empty feed, for a replica that has no duties.
-pub fn nothing(replica: ReplicaId) -> MissedFeed {
+pub fn empty_feed(replica: ReplicaId) -> MissedFeed {
     watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
 }
 
 /// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
-pub struct Reports {
+pub struct MissReporters {
     /// The channel for the sequencer's reports about our own slots.
     pub sequencer: mpsc::Sender<SlotReport>,
     /// The channel for the validator's reports about slots that it did not attest.
-    pub validator: mpsc::Sender<Unattested>,
+    pub validator: mpsc::Sender<UnattestedSlot>,
     /// The channel for the publisher's reports about sending checkpoints to L1.
     pub publisher: mpsc::Sender<PublishReport>,
 }
 
 /// The data sources that the recorder of missed duties reads.
-pub struct Sources {
+pub struct RecorderSources {
     /// The signing log, which shows the bound duties.
     pub log: SigningLog,
     /// The handles for reading each slot's proposer and committee, the checkpoints on L1, and this replica's keys.
-    pub chain: Chain,
+    pub chain: ChainHandles,
     /// The leadership status, which includes this replica's fitness to lead.
     pub leadership: watch::Receiver<LeadershipSection>,
 }
 
 /// A task that detects and records missed duties on one replica.
-pub struct Recorder {
-    sources: Sources,
-    book: Book,
-    seen: Seen,
+pub struct MissedDutyRecorder {
+    sources: RecorderSources,
+    file: MissedDutyFile,
+    seen: ObservationLog,
     sequencer: mpsc::Receiver<SlotReport>,
-    validator: mpsc::Receiver<Unattested>,
+    validator: mpsc::Receiver<UnattestedSlot>,
     publisher: mpsc::Receiver<PublishReport>,
     feed: watch::Sender<Arc<MissedDuties>>,
     /// Our recent slots whose checkpoint is on L1, each with the record to write if a reorg removes the checkpoint.
@@ -99,23 +99,23 @@ pub struct Recorder {
     next: Option<Slot>,
 }
 
-impl Recorder {
+impl MissedDutyRecorder {
     /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feed
     /// of its results.
     ///
     /// # Errors
     /// If the file cannot be read or written.
-    pub fn open(sources: Sources, data_directory: &Path) -> anyhow::Result<(Self, Reports, MissedFeed)> {
-        let book = Book::open(data_directory)?;
+    pub fn open(sources: RecorderSources, data_directory: &Path) -> anyhow::Result<(Self, MissReporters, MissedFeed)> {
+        let book = MissedDutyFile::open(data_directory)?;
         let next = book.until().and_then(Slot::next);
-        let (to_sequencer, sequencer) = mpsc::channel(REPORTS);
-        let (to_validator, validator) = mpsc::channel(REPORTS);
-        let (to_publisher, publisher) = mpsc::channel(REPORTS);
+        let (to_sequencer, sequencer) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        let (to_validator, validator) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        let (to_publisher, publisher) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let (feed, view) = watch::channel(Arc::new(book.view(sources.log.replica())));
         let recorder = Self {
             sources,
-            book,
-            seen: Seen::default(),
+            file: book,
+            seen: ObservationLog::default(),
             sequencer,
             validator,
             publisher,
@@ -124,7 +124,7 @@ impl Recorder {
             compared: None,
             next,
         };
-        Ok((recorder, Reports { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
+        Ok((recorder, MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
     }
 
     /// Records missed duties until `shutdown` is cancelled.
@@ -132,7 +132,7 @@ impl Recorder {
     /// # Errors
     /// If the file cannot be written.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let mut tick = tokio::time::interval(EVERY);
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             tokio::select! {
@@ -142,9 +142,9 @@ impl Recorder {
                 Some(report) = self.publisher.recv() => self.seen.publisher(report),
                 _ = tick.tick() => {
                     let archiver = self.sources.chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
-                    self.look(archiver.as_deref());
-                    self.taken_back()?;
-                    if let Err(error) = self.judge_next(archiver.as_deref()).await? {
+                    self.observe(archiver.as_deref());
+                    self.record_reorged()?;
+                    if let Err(error) = self.evaluate_next(archiver.as_deref()).await? {
                         tracing::debug!(%error, "cannot check a slot for missed duties yet, will retry");
                     }
                 }
@@ -152,17 +152,17 @@ impl Recorder {
         }
     }
 
-    fn look(&mut self, archiver: Option<&ArchiverView>) {
-        let (schedule, now) = (self.sources.chain.outline.schedule(), ollin_clock::now().as_secs());
+    fn observe(&mut self, archiver: Option<&ArchiverView>) {
+        let (schedule, now) = (self.sources.chain.rollup.schedule(), ollin_clock::now().as_secs());
         let view = self.sources.log.view();
         let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
         // Count this replica as the leader only while a quorum responds to it.
         let acts = self.sources.log.role().borrow().active_term().is_some();
-        let look = Look {
+        let look = ClusterObservation {
             leader: view.leader.filter(|leader| *leader != view.replica || acts),
             unfit: self.unfit(),
             halted: view.halted,
-            open: view.phase == Phase::Open,
+            open: view.phase == SetupPhase::Open,
             l1_answers: archiver.is_none_or(|archiver| archiver.fault.is_none())
                 && self.sources.chain.head.latest().is_some_and(|head| !stale(head.timestamp)),
         };
@@ -174,7 +174,7 @@ impl Recorder {
             self.next = slots.last().and_then(|slot| slot.next());
         }
         for slot in slots {
-            self.seen.look(slot, &look);
+            self.seen.observe(slot, &look);
         }
     }
 
@@ -182,15 +182,15 @@ impl Recorder {
     fn unfit(&self) -> Option<String> {
         let section = self.sources.leadership.borrow();
         let own = section.replicas.iter().find(|replica| replica.id == self.sources.log.replica())?;
-        (own.class == Some(FitnessWord::Unable)).then(|| own.reasons.join("; "))
+        (own.class == Some(FitnessName::Unable)).then(|| own.reasons.join("; "))
     }
 
     /// Evaluates the next slot, once it is over and L1 has been read past its end. A slot far in the past is evaluated together
     /// with the rest of its epoch.
-    async fn judge_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
-        let (Some(next), schedule) = (self.next, self.sources.chain.outline.schedule()) else { return Ok(Ok(())) };
+    async fn evaluate_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
+        let (Some(next), schedule) = (self.next, self.sources.chain.rollup.schedule()) else { return Ok(Ok(())) };
         let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
-        let alone_from = current.saturating_sub(JUDGED_ALONE);
+        let alone_from = current.saturating_sub(RECENT_SLOTS);
         let last = stretch_end(&schedule, next, alone_from);
         let settled = schedule.slot_end(last).saturating_add(SETTLING_L1_SLOTS * schedule.ethereum_slot_duration);
         let read_to = match archiver {
@@ -200,7 +200,7 @@ impl Recorder {
         if ollin_clock::now().as_secs() < settled || read_to < Some(schedule.slot_end(last)) || !self.knows_official_duties() {
             return Ok(Ok(()));
         }
-        let missed = match self.judge_all(next..=last, alone_from).await {
+        let missed = match self.evaluate_range(next..=last, alone_from).await {
             Ok(missed) => missed,
             Err(error) => return Ok(Err(error)),
         };
@@ -214,30 +214,31 @@ impl Recorder {
     /// from the log, so a replica that is cut off or catching up must wait.
     fn knows_official_duties(&self) -> bool {
         let view = self.sources.log.view();
-        view.family.is_none() || (self.sources.log.drop_in().led().is_some() && view.applied >= view.committed)
+        view.family.is_none()
+            || (self.sources.log.drop_in().time_since_leader_contact().is_some() && view.applied >= view.committed)
     }
 
     /// Returns the duties missed in `slots`, which is either a single slot at or after `alone_from` or a range of older slots.
-    async fn judge_all(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+    async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
         let mut official = Vec::new();
         for slot in
             (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| view.family.is_some() && view.watermark < Some(*slot))
         {
-            official.extend(self.judge_official(slot).await?);
+            official.extend(self.evaluate_drop_in(slot).await?);
         }
         let native = match chain.l1.filter(|_| chain.archiver.is_some()) {
-            Some(l1) if first >= alone_from => self.judge_slot(&l1, first).await?,
-            Some(l1) => self.judge_stretch(&l1, slots).await?,
+            Some(l1) if first >= alone_from => self.evaluate_slot(&l1, first).await?,
+            Some(l1) => self.evaluate_old_slots(&l1, slots).await?,
             None => Vec::new(),
         };
-        Ok([native, folded(official)].concat())
+        Ok([native, merge_by_reason(official)].concat())
     }
 
-    async fn judge_official(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
-        let Sources { log, chain: Chain { outline, head, .. }, .. } = &self.sources;
-        let (proposer, committee) = match outline.turn(slot).await {
-            Err(error) if error.is_contracts_refusal() => {
+    async fn evaluate_drop_in(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let RecorderSources { log, chain: ChainHandles { rollup: outline, head, .. }, .. } = &self.sources;
+        let (proposer, committee) = match outline.proposer_and_committee(slot).await {
+            Err(error) if error.is_revert_or_missing_contract() => {
                 tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
                 (None, Vec::new())
             }
@@ -245,8 +246,8 @@ impl Recorder {
         };
         let facts = self.facts(slot, proposer, committee);
         let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
-        missed.extend(official::unasked(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
-        let unattested = official::unasked(&facts, DutyKind::Attestation, &facts.committee);
+        missed.extend(official::unrequested(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
+        let unattested = official::unrequested(&facts, DutyKind::Attestation, &facts.committee);
         // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
         // missing.
         if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
@@ -260,18 +261,18 @@ impl Recorder {
         Ok(missed)
     }
 
-    async fn judge_slot(&mut self, l1: &L1, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+    async fn evaluate_slot(&mut self, l1: &L1, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let facts = self.facts(slot, l1.proposer(slot).await?, l1.committee(slot).await?);
         if facts.signers.is_some()
             && let Some(duty) = facts.lost_to_reorg()
         {
             self.landed.insert(slot, duty);
         }
-        Ok(judge(&facts))
+        Ok(missed_native_duties(&facts))
     }
 
     /// Returns the duties missed in a range of old slots within one epoch.
-    async fn judge_stretch(&self, l1: &L1, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
+    async fn evaluate_old_slots(&self, l1: &L1, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
         let epoch = match l1.past_epoch(l1.schedule().epoch_of(*slots.start())).await {
             // A retry would revert in the same way, so skip these slots.
             Err(error) if error.revert().is_some() => {
@@ -281,29 +282,29 @@ impl Recorder {
             epoch => epoch?,
         };
         let slots = (slots.start().get()..=slots.end().get()).map(Slot::new);
-        Ok(folded(slots.flat_map(|slot| {
+        Ok(merge_by_reason(slots.flat_map(|slot| {
             let facts = self.facts(slot, epoch.proposer(slot), epoch.committee.clone());
             // Ignore the current floor and closed slot, which may have moved since. Only observations from that time can explain
             // the miss.
-            judge(&SlotFacts { floor: None, closed: None, ..facts })
+            missed_native_duties(&FinishedSlot { floor: None, closed: None, ..facts })
         })))
     }
 
-    fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> SlotFacts {
-        let Sources { log, chain: Chain { keystore, archiver, peers, .. }, .. } = &self.sources;
+    fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> FinishedSlot {
+        let RecorderSources { log, chain: ChainHandles { keystore, archiver, peers, .. }, .. } = &self.sources;
         let view = log.view();
-        let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(InSlot::Nothing);
-        SlotFacts {
+        let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(SlotLookup::Nothing);
+        FinishedSlot {
             slot,
             replica: log.replica(),
             proposer,
             committee,
             keys: keystore.attesters().map(|entry| entry.address).collect(),
-            standings: log.attesters().into_iter().collect(),
+            attester_states: log.attesters().into_iter().collect(),
             floor: view.floor,
             closed: log.closed(),
             bound: log.duties_in_slot(slot).into_iter().collect(),
-            is_pruned: in_slot == InSlot::Pruned,
+            is_pruned: in_slot == SlotLookup::Pruned,
             is_forgotten: view.watermark >= Some(slot),
             signers: signers(in_slot),
             has_p2p: peers.is_some(),
@@ -312,21 +313,21 @@ impl Recorder {
     }
 
     /// Records a missed duty for each of our checkpoints that a reorg has removed from L1.
-    fn taken_back(&mut self) -> anyhow::Result<()> {
+    fn record_reorged(&mut self) -> anyhow::Result<()> {
         let Some(archiver) = &self.sources.chain.archiver else { return Ok(()) };
         let tip = Some(archiver.view().borrow().tips.checkpointed.checkpoint_hash);
         if self.compared == tip {
             return Ok(());
         }
         self.compared = tip;
-        let is_gone = |slot: &Slot| archiver.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == InSlot::Nothing);
+        let is_gone = |slot: &Slot| archiver.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == SlotLookup::Nothing);
         let gone: Vec<Slot> = self.landed.keys().copied().filter(is_gone).collect();
         for slot in gone {
             if let Some(duty) = self.landed.remove(&slot) {
                 self.record(slot..=slot, vec![duty])?;
             }
         }
-        let keep = usize::try_from(JUDGED_ALONE).unwrap_or(usize::MAX);
+        let keep = usize::try_from(RECENT_SLOTS).unwrap_or(usize::MAX);
         while self.landed.len() > keep {
             self.landed.pop_first();
         }
@@ -341,10 +342,10 @@ impl Recorder {
             } else {
                 tracing::warn!(%slot, ?kind, attesters = attesters.len(), ?reason, detail, "duty missed");
             }
-            metrics::counter!("ollin_duties_missed_total", "reason" => judge::word(*reason)).increment(*count);
+            metrics::counter!("ollin_duties_missed_total", "reason" => evaluation::reason_name(*reason)).increment(*count);
         }
-        self.book.record(slots, missed)?;
-        self.feed.send_replace(Arc::new(self.book.view(self.sources.log.replica())));
+        self.file.record(slots, missed)?;
+        self.feed.send_replace(Arc::new(self.file.view(self.sources.log.replica())));
         Ok(())
     }
 }
@@ -357,10 +358,10 @@ fn stretch_end(schedule: &Schedule, next: Slot, alone_from: Slot) -> Slot {
 }
 
 /// Returns the signers of the slot's checkpoint, or `None` if the slot has no checkpoint.
-fn signers(in_slot: InSlot) -> Option<Vec<Address>> {
+fn signers(in_slot: SlotLookup) -> Option<Vec<Address>> {
     match in_slot {
-        InSlot::Checkpoint(checkpoint) => Some(checkpoint.signers),
-        InSlot::Nothing | InSlot::Pruned => None,
+        SlotLookup::Checkpoint(checkpoint) => Some(checkpoint.signers),
+        SlotLookup::Nothing | SlotLookup::Pruned => None,
     }
 }
 
@@ -371,7 +372,7 @@ mod tests {
     #[test]
     fn every_slot_is_judged_once_and_a_long_absence_by_the_epoch() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
-        let (current, alone_from) = (Slot::new(10_000), Slot::new(10_000 - JUDGED_ALONE));
+        let (current, alone_from) = (Slot::new(10_000), Slot::new(10_000 - RECENT_SLOTS));
         let (mut next, mut steps, mut alone) = (Slot::new(1_007), 0, 0);
         while next <= current {
             let last = stretch_end(&schedule, next, alone_from);
@@ -383,6 +384,6 @@ mod tests {
         }
         assert_eq!(next, Slot::new(10_001), "none is left out");
         assert!(steps < 9_000 / 32 + 40, "{steps} looks at L1");
-        assert_eq!(alone, JUDGED_ALONE + 1, "the present one too");
+        assert_eq!(alone, RECENT_SLOTS + 1, "the present one too");
     }
 }

@@ -63,7 +63,7 @@ impl BlsKey {
     }
 
     pub(crate) fn proof_of_possession(&self) -> G1Point {
-        self.times(digest(&self.public_g1()))
+        self.times(registration_digest(&self.public_g1()))
     }
 
     fn times(&self, base: G1Affine) -> G1Point {
@@ -76,14 +76,14 @@ impl BlsKey {
 pub(crate) fn proves_possession(public_g1: &G1Point, public_g2: &G2Point, proof: &G1Point) -> bool {
     let (Some(first), Some(second), Some(proof)) = (in_g1(public_g1), in_g2(public_g2), in_g1(proof)) else { return false };
     let is_multiple = |point, base: G1Affine| Bn254::multi_pairing([point, -base], [G2Affine::generator(), second]).is_zero();
-    is_multiple(first, G1Affine::generator()) && is_multiple(proof, digest(public_g1))
+    is_multiple(first, G1Affine::generator()) && is_multiple(proof, registration_digest(public_g1))
 }
 
 /// Hashes a public key to the curve point that its proof of possession signs, as the contract's `GSE.getRegistrationDigest` does.
 ///
 /// The key is hashed with a rising counter until the hash is a valid x coordinate. A further hash selects one of the two y
 /// coordinates.
-fn digest(public: &G1Point) -> G1Affine {
+fn registration_digest(public: &G1Point) -> G1Affine {
     let (domain, message) = (B256::right_padding_from(POSSESSION_DOMAIN), Bytes::from(public.abi_encode()));
     let hash = |counter: U256| U256::from_be_bytes(keccak256((domain, message.clone(), counter).abi_encode_params()).0);
     let is_greater = hash(U256::MAX).bit(0);

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use ollin_keystore::{Fault, Keystore, KeystoreError};
+use ollin_keystore::{Keystore, KeystoreError, KeystoreFault};
 use serde_json::{Value, json};
 
 use crate::error::KeysError;
 use crate::new_files::NewFiles;
 
 /// The exit code for a keystore that a replica would reject.
-const INVALID: u8 = 3;
+const INVALID_EXIT_CODE: u8 = 3;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CheckArgs {
@@ -38,19 +38,19 @@ pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysErr
         });
         lines.join("\n")
     };
-    NewFiles::default().announce(&answer)?;
-    Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(INVALID) })
+    NewFiles::default().print_and_keep(&answer)?;
+    Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(INVALID_EXIT_CODE) })
 }
 
 /// Adds a generic suggested fix to a fault that has none. The keystore loader omits the fix when the expected value makes it
 /// obvious.
-fn with_remedy(mut fault: Fault) -> Fault {
+fn with_remedy(mut fault: KeystoreFault) -> KeystoreFault {
     if fault.remedy.is_empty() {
         fault.remedy = "change it to what is expected".to_owned();
     }
     fault
 }
 
-fn as_json(Fault { file, field, found, expected, remedy }: &Fault) -> Value {
+fn as_json(KeystoreFault { file, field, found, expected, remedy }: &KeystoreFault) -> Value {
     json!({"file": file.to_string_lossy(), "field": field, "found": found, "expected": expected, "remedy": remedy})
 }

@@ -3,13 +3,13 @@
 use ollin_fuzz::Fuzz;
 
 use crate::bls::BlsKey;
-use crate::key_file::{Password, open_bls};
+use crate::key_file::{Password, decrypt_bls};
 use crate::mnemonic::Mnemonic;
 use crate::registration::Registration;
 
 #[test]
 fn a_mnemonic_is_taken_word_for_word_or_refused_without_its_words() {
-    Fuzz::new("mnemonic").seeds([format!("{}wrong", "zoo ".repeat(11)).into_bytes()]).words(&["zoo ", "\n"]).run(|bytes| {
+    Fuzz::new("mnemonic").seeds([format!("{}wrong", "zoo ".repeat(11)).into_bytes()]).dictionary(&["zoo ", "\n"]).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         match Mnemonic::parse(&text) {
             Ok(mnemonic) => assert!(mnemonic.phrase().split(' ').eq(text.to_lowercase().split_whitespace())),
@@ -22,9 +22,9 @@ fn a_mnemonic_is_taken_word_for_word_or_refused_without_its_words() {
 fn a_bls_key_file_gives_its_own_key_or_none() {
     let (password, key) = (Password::random(), BlsKey::from_bytes(&[7; 32]).unwrap());
     let file = password.bls_file(&key, 0).to_string();
-    let open = |text: &str| open_bls(text, &password.text, 2048).ok().map(|key| *key.to_bytes());
+    let open = |text: &str| decrypt_bls(text, &password.text, 2048).ok().map(|key| *key.to_bytes());
     assert_eq!(open(&file), Some([7; 32]));
-    Fuzz::new("bls-key-file").seeds([file.into_bytes()]).longest(4096).run(|bytes| {
+    Fuzz::new("bls-key-file").seeds([file.into_bytes()]).max_input_bytes(4096).run(|bytes| {
         assert!(open(&String::from_utf8_lossy(bytes)).is_none_or(|key| key == [7; 32]));
     });
 }
@@ -33,7 +33,7 @@ fn a_bls_key_file_gives_its_own_key_or_none() {
 fn a_staker_output_is_taken_only_with_the_points_of_its_key() {
     let key = BlsKey::from_bytes(&[7; 32]).unwrap();
     let file = serde_json::to_vec(&[Registration::of([0xab; 20].into(), &key)]).unwrap();
-    Fuzz::new("staker-output").seeds([file]).longest(4096).run(|bytes| {
+    Fuzz::new("staker-output").seeds([file]).max_input_bytes(4096).run(|bytes| {
         for taken in Registration::parse_all(&String::from_utf8_lossy(bytes)).unwrap_or_default() {
             assert_eq!(taken, Registration::of(taken.attester, &key));
         }

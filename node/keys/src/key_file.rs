@@ -21,10 +21,10 @@ pub(crate) const FLAG: &str = "--password-file";
 const CIPHER: &str = "aes-128-ctr";
 const PRF: &str = "hmac-sha256";
 /// The number of PBKDF2 rounds for a password that a person chose. The value is from EIP-2335.
-const ROUNDS_CHOSEN: NonZeroU32 = NonZeroU32::new(262_144).expect("not zero");
+const CHOSEN_PASSWORD_ROUNDS: NonZeroU32 = NonZeroU32::new(262_144).expect("not zero");
 /// The number of PBKDF2 rounds for a generated password. It is low because 256 random bits need no stretching, and a replica runs
 /// these rounds for every key at every start.
-const ROUNDS_RANDOM: NonZeroU32 = NonZeroU32::new(1024).expect("not zero");
+const RANDOM_PASSWORD_ROUNDS: NonZeroU32 = NonZeroU32::new(1024).expect("not zero");
 /// The maximum number of PBKDF2 rounds. A key file that specifies more is rejected.
 pub(crate) const ROUNDS_MAX: u32 = 10_000_000;
 
@@ -36,7 +36,7 @@ pub(crate) struct Password {
 
 /// An error from decrypting a BLS key file.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenError {
+pub(crate) enum BlsFileError {
     #[error("is not an EIP-2335 file with pbkdf2 and {CIPHER}")]
     Form,
     #[error("the password does not open")]
@@ -44,7 +44,7 @@ pub(crate) enum OpenError {
 }
 
 /// An encrypted key and its encryption parameters, before they are formatted as a key file.
-struct Sealed {
+struct EncryptedKey {
     parameters: Value,
     iv: String,
     ciphertext: String,
@@ -54,22 +54,22 @@ struct Sealed {
 
 impl Password {
     pub(crate) fn random() -> Self {
-        Self { text: Zeroizing::new(hex::encode(rand::random::<[u8; 32]>())), rounds: ROUNDS_RANDOM }
+        Self { text: Zeroizing::new(hex::encode(rand::random::<[u8; 32]>())), rounds: RANDOM_PASSWORD_ROUNDS }
     }
 
     /// Validates a password that the operator chose. It must be one line of at least 12 printable ASCII characters, because tools
     /// that read key files normalise other characters in different ways.
-    pub(crate) fn chosen(text: &str) -> Result<Self, KeysError> {
+    pub(crate) fn from_operator(text: &str) -> Result<Self, KeysError> {
         let text = text.trim_end_matches(['\r', '\n']);
         if text.len() < 12 || !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             let expected = "one line of at least 12 ASCII characters: leave the flag out for a random password";
             return Err(KeysError::Content { flag: FLAG, found: "holds no usable password".to_owned(), expected });
         }
-        Ok(Self { text: Zeroizing::new(text.to_owned()), rounds: ROUNDS_CHOSEN })
+        Ok(Self { text: Zeroizing::new(text.to_owned()), rounds: CHOSEN_PASSWORD_ROUNDS })
     }
 
     pub(crate) fn account_file(&self, account: &PrivateKeySigner) -> Value {
-        let Sealed { parameters, iv, ciphertext, authenticated } = self.seal(account.to_bytes().0);
+        let EncryptedKey { parameters, iv, ciphertext, authenticated } = self.encrypt(account.to_bytes().0);
         let crypto = json!({
             "kdf": "pbkdf2", "kdfparams": parameters,
             "cipher": CIPHER, "cipherparams": {"iv": iv}, "ciphertext": ciphertext,
@@ -79,7 +79,7 @@ impl Password {
     }
 
     pub(crate) fn bls_file(&self, key: &BlsKey, index: u32) -> Value {
-        let Sealed { parameters, iv, ciphertext, authenticated } = self.seal(*key.to_bytes());
+        let EncryptedKey { parameters, iv, ciphertext, authenticated } = self.encrypt(*key.to_bytes());
         let checksum = hex::encode(digest::digest(&digest::SHA256, &authenticated));
         let crypto = json!({
             "kdf": {"function": "pbkdf2", "params": parameters, "message": ""},
@@ -89,39 +89,39 @@ impl Password {
         json!({"version": 4, "uuid": uuid(), "path": BlsKey::path(index), "pubkey": key.public_compressed(), "crypto": crypto})
     }
 
-    fn seal(&self, mut key: [u8; 32]) -> Sealed {
+    fn encrypt(&self, mut key: [u8; 32]) -> EncryptedKey {
         let (salt, iv): ([u8; 32], [u8; 16]) = rand::random();
         let derived = derive(&self.text, &salt, self.rounds);
         apply_cipher(&derived, iv, &mut key);
-        Sealed {
+        EncryptedKey {
             parameters: json!({"c": self.rounds, "dklen": 32, "prf": PRF, "salt": hex::encode(salt)}),
             iv: hex::encode(iv),
             ciphertext: hex::encode(key),
-            authenticated: authenticated(&derived, &key),
+            authenticated: mac_input(&derived, &key),
         }
     }
 }
 
 /// Decrypts the BLS key in an EIP-2335 file. The format's checksum does not cover the IV, so the result is also checked against
 /// the public key in the file.
-pub(crate) fn open_bls(text: &str, password: &str, rounds_max: u32) -> Result<BlsKey, OpenError> {
-    fn bytes<T: TryFrom<Vec<u8>>>(value: &Value) -> Result<T, OpenError> {
-        value.as_str().and_then(|text| hex::decode(text).ok()?.try_into().ok()).ok_or(OpenError::Form)
+pub(crate) fn decrypt_bls(text: &str, password: &str, rounds_max: u32) -> Result<BlsKey, BlsFileError> {
+    fn bytes<T: TryFrom<Vec<u8>>>(value: &Value) -> Result<T, BlsFileError> {
+        value.as_str().and_then(|text| hex::decode(text).ok()?.try_into().ok()).ok_or(BlsFileError::Form)
     }
-    let file: Value = serde_json::from_str(text).map_err(|_| OpenError::Form)?;
+    let file: Value = serde_json::from_str(text).map_err(|_| BlsFileError::Form)?;
     let [kdf, cipher, checksum] = ["kdf", "cipher", "checksum"].map(|module| &file["crypto"][module]);
     let is_known = kdf["function"] == "pbkdf2" && kdf["params"]["prf"] == PRF && cipher["function"] == CIPHER;
     let rounds = kdf["params"]["c"].as_u64().and_then(|rounds| NonZeroU32::new(rounds.try_into().ok()?));
-    let rounds = rounds.filter(|rounds| is_known && rounds.get() <= rounds_max).ok_or(OpenError::Form)?;
+    let rounds = rounds.filter(|rounds| is_known && rounds.get() <= rounds_max).ok_or(BlsFileError::Form)?;
     let password = Zeroizing::new(password.nfkd().collect::<String>());
     let derived = derive(&password, &bytes::<Vec<u8>>(&kdf["params"]["salt"])?, rounds);
     let mut key = Zeroizing::new(bytes::<[u8; 32]>(&cipher["message"])?);
-    if digest::digest(&digest::SHA256, &authenticated(&derived, &key)).as_ref() != bytes::<[u8; 32]>(&checksum["message"])? {
-        return Err(OpenError::Password);
+    if digest::digest(&digest::SHA256, &mac_input(&derived, &key)).as_ref() != bytes::<[u8; 32]>(&checksum["message"])? {
+        return Err(BlsFileError::Password);
     }
     apply_cipher(&derived, bytes(&cipher["params"]["iv"])?, &mut key);
     let public: [u8; 32] = bytes(&file["pubkey"])?;
-    BlsKey::from_bytes(&key).filter(|key| key.public_compressed() == public).ok_or(OpenError::Form)
+    BlsKey::from_bytes(&key).filter(|key| key.public_compressed() == public).ok_or(BlsFileError::Form)
 }
 
 fn derive(password: &str, salt: &[u8], rounds: NonZeroU32) -> Zeroizing<[u8; 32]> {
@@ -134,7 +134,7 @@ fn apply_cipher(derived: &[u8; 32], iv: [u8; 16], text: &mut [u8; 32]) {
     ctr::Ctr128BE::<aes::Aes128>::new(derived[..16].into(), &iv.into()).apply_keystream(text);
 }
 
-fn authenticated(derived: &[u8; 32], ciphertext: &[u8; 32]) -> Zeroizing<Vec<u8>> {
+fn mac_input(derived: &[u8; 32], ciphertext: &[u8; 32]) -> Zeroizing<Vec<u8>> {
     Zeroizing::new([&derived[16..], ciphertext].concat())
 }
 

@@ -42,18 +42,18 @@ pub use registration::Registration;
 #[derive(Debug, clap::Args)]
 pub struct KeysArgs {
     #[command(subcommand)]
-    command: Command,
+    command: KeysCommand,
     /// Print the result, or the reason for a refusal, as one JSON object
     #[arg(long, global = true)]
     pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum KeysCommand {
     /// Generate a mnemonic and create a keystore with attester and publisher keys derived from it
     New(new::NewArgs),
     /// List the attesters and publishers of a keystore, without showing any secret
-    List(list::ListArgs),
+    List(list::KeysListArgs),
     /// Validate a keystore, and report each problem with its file, field and fix
     Check(check::CheckArgs),
 }
@@ -64,8 +64,8 @@ enum Command {
 /// [`KeysError`] if an input is invalid, or a file cannot be read or written.
 pub fn run(arguments: &KeysArgs) -> Result<ExitCode, KeysError> {
     match &arguments.command {
-        Command::New(new) => new::run(new, arguments.json).map(|()| ExitCode::SUCCESS),
-        Command::List(list) => list::run(list, arguments.json).map(|()| ExitCode::SUCCESS),
-        Command::Check(check) => check::run(check, arguments.json),
+        KeysCommand::New(new) => new::run(new, arguments.json).map(|()| ExitCode::SUCCESS),
+        KeysCommand::List(list) => list::run(list, arguments.json).map(|()| ExitCode::SUCCESS),
+        KeysCommand::Check(check) => check::run(check, arguments.json),
     }
 }

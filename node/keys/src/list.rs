@@ -14,7 +14,7 @@ use crate::registration::Registration;
 use crate::{input, key_file};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
+pub(crate) struct KeysListArgs {
     /// Keystore file, or directory of keystore files
     #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
     keystore: PathBuf,
@@ -23,7 +23,7 @@ pub(crate) struct ListArgs {
     staker_output: Option<PathBuf>,
 }
 
-pub(crate) fn run(arguments: &ListArgs, json: bool) -> Result<(), KeysError> {
+pub(crate) fn run(arguments: &KeysListArgs, json: bool) -> Result<(), KeysError> {
     let (keystore, mut files) = (Keystore::load(&arguments.keystore)?, NewFiles::default());
     if let Some(path) = &arguments.staker_output {
         let all = keystore.attesters().map(|entry| Ok(Registration::of(entry.address, &bls_key(&keystore, entry.address)?)));
@@ -32,10 +32,10 @@ pub(crate) fn run(arguments: &ListArgs, json: bool) -> Result<(), KeysError> {
     let written = arguments.staker_output.as_ref().map(|path| path.to_string_lossy());
     if json {
         let attesters: Vec<_> = keystore.attesters().map(|entry| as_json(&keystore, entry)).collect();
-        return files.announce(&json!({"attesters": attesters, "staker_output": written}).to_string());
+        return files.print_and_keep(&json!({"attesters": attesters, "staker_output": written}).to_string());
     }
     let parts = keystore.attesters().map(|entry| as_text(&keystore, entry)).chain(written.map(|path| format!("wrote {path}")));
-    files.announce(&parts.collect::<Vec<_>>().join("\n\n"))
+    files.print_and_keep(&parts.collect::<Vec<_>>().join("\n\n"))
 }
 
 fn bls_key(keystore: &UnboundKeystore, attester: Address) -> Result<BlsKey, KeysError> {
@@ -46,7 +46,7 @@ fn bls_key(keystore: &UnboundKeystore, attester: Address) -> Result<BlsKey, Keys
             let fault = |what: &str| fault(&format!("is in {}, which {what}", path.display()));
             let password = password.as_ref().ok_or_else(|| fault("has no password in the keystore"))?;
             let text = File::open(path).and_then(input::read).map_err(|error| fault(&format!("cannot be read ({error})")))?;
-            key_file::open_bls(&text, password, key_file::ROUNDS_MAX).map_err(|error| fault(&error.to_string()))
+            key_file::decrypt_bls(&text, password, key_file::ROUNDS_MAX).map_err(|error| fault(&error.to_string()))
         }
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct Mnemonic(coins_bip39::Mnemonic<English>);
 
 impl Mnemonic {
     /// Generates a 24-word mnemonic with a cryptographic random generator that the operating system seeds.
-    pub(crate) fn fresh() -> Self {
+    pub(crate) fn generate() -> Self {
         Self(coins_bip39::Mnemonic::new_from_entropy(rand::random::<[u8; 32]>().into()))
     }
 

@@ -15,10 +15,10 @@ use crate::mnemonic::{self, Mnemonic};
 use crate::new_files::NewFiles;
 use crate::registration::Registration;
 
-const KEYSTORE: &str = "keystore.json";
+const KEYSTORE_FILE: &str = "keystore.json";
 /// The subdirectory for encrypted key files. They cannot be next to the keystore, because an official node loads every `*.json`
 /// file there as a keystore.
-const ENCRYPTED: &str = "encrypted";
+const ENCRYPTED_DIRECTORY: &str = "encrypted";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NewArgs {
@@ -56,16 +56,16 @@ pub(crate) struct NewArgs {
 pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
     let mnemonic = match &arguments.from_mnemonic {
         Some(file) => Mnemonic::parse(&input::text(mnemonic::FLAG, file)?)?,
-        None => Mnemonic::fresh(),
+        None => Mnemonic::generate(),
     };
     let password = match &arguments.password_file {
-        Some(file) => Some(Password::chosen(&input::text(key_file::FLAG, file)?)?),
+        Some(file) => Some(Password::from_operator(&input::text(key_file::FLAG, file)?)?),
         None => arguments.encrypted.then(Password::random),
     };
     // Derive all attesters first and then their publishers, in the same order as the official tool.
     let accounts = mnemonic.accounts(2 * arguments.count)?;
     let (attesters, publishers) = accounts.split_at(accounts.len() / 2);
-    let mut writer = Writer { arguments, password, files: NewFiles::default() };
+    let mut writer = KeyEntryWriter { arguments, password, files: NewFiles::default() };
     let (mut validators, mut registrations, mut made) = (Vec::new(), Vec::new(), Vec::new());
     for (index, (attester, publisher)) in (0..).zip(attesters.iter().zip(publishers)) {
         let mut identity = writer.account(attester)?;
@@ -82,24 +82,24 @@ pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
         }));
         made.push((attester.address(), publisher.address()));
     }
-    writer.files.write(&arguments.out.join(KEYSTORE), &json!({"schemaVersion": 1, "validators": validators}))?;
+    writer.files.write(&arguments.out.join(KEYSTORE_FILE), &json!({"schemaVersion": 1, "validators": validators}))?;
     if let Some(path) = &arguments.staker_output {
         Registration::write_all(&registrations, path, &arguments.out, &mut writer.files)?;
     }
     let fresh = arguments.from_mnemonic.is_none().then(|| mnemonic.phrase());
     let answer = if json { as_json } else { as_text };
-    writer.files.announce(&answer(arguments, &made, fresh.as_deref().map(String::as_str)))
+    writer.files.print_and_keep(&answer(arguments, &made, fresh.as_deref().map(String::as_str)))
 }
 
 /// A writer of the keystore's key entries. An entry is the key in hex or, if a password is set, a reference to an encrypted key
 /// file that this type writes.
-struct Writer<'a> {
+struct KeyEntryWriter<'a> {
     arguments: &'a NewArgs,
     password: Option<Password>,
     files: NewFiles,
 }
 
-impl Writer<'_> {
+impl KeyEntryWriter<'_> {
     fn account(&mut self, account: &PrivateKeySigner) -> Result<Value, KeysError> {
         self.key(&account.to_bytes().0, &format!("{}.json", account.address()), |password| password.account_file(account))
     }
@@ -111,10 +111,10 @@ impl Writer<'_> {
     fn key(&mut self, key: &[u8; 32], name: &str, file: impl Fn(&Password) -> Value) -> Result<Value, KeysError> {
         let Some(password) = &self.password else { return Ok(hex::encode_prefixed(key).into()) };
         let NewArgs { out, mounted_at, .. } = self.arguments;
-        self.files.write(&out.join(ENCRYPTED).join(name), &file(password))?;
+        self.files.write(&out.join(ENCRYPTED_DIRECTORY).join(name), &file(password))?;
         // Store an absolute path, because a node resolves a relative path against its working directory and not against the
         // keystore.
-        let seen = std::path::absolute(mounted_at.as_ref().unwrap_or(out).join(ENCRYPTED).join(name));
+        let seen = std::path::absolute(mounted_at.as_ref().unwrap_or(out).join(ENCRYPTED_DIRECTORY).join(name));
         let seen = seen.and_then(|path| Ok(serde_json::to_value(path)?)).map_err(|error| KeysError::Write(out.clone(), error))?;
         Ok(json!({"path": seen, "password": password.text.as_str()}))
     }
@@ -123,7 +123,7 @@ impl Writer<'_> {
 fn as_json(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>) -> String {
     let made: Vec<_> = made.iter().map(|(attester, publisher)| json!({"address": attester, "publishers": [publisher]})).collect();
     let staker_output = arguments.staker_output.as_ref().map(|path| path.to_string_lossy());
-    let keystore = arguments.out.join(KEYSTORE);
+    let keystore = arguments.out.join(KEYSTORE_FILE);
     json!({"keystore": keystore.to_string_lossy(), "staker_output": staker_output, "attesters": made, "mnemonic": fresh})
         .to_string()
 }
@@ -135,11 +135,11 @@ fn as_text(arguments: &NewArgs, made: &[(Address, Address)], fresh: Option<&str>
     );
     let mut lines = Vec::from_iter(fresh.map(|phrase| format!("{once}\n\n{phrase}\n")));
     lines.extend(made.iter().map(|(attester, publisher)| format!("attester {attester}  publisher {publisher}")));
-    lines.push(format!("wrote {}: copy it to every replica", arguments.out.join(KEYSTORE).display()));
+    lines.push(format!("wrote {}: copy it to every replica", arguments.out.join(KEYSTORE_FILE).display()));
     lines.extend(
         arguments
             .encrypted
-            .then(|| format!("wrote {}: copy it together with the keystore", arguments.out.join(ENCRYPTED).display())),
+            .then(|| format!("wrote {}: copy it together with the keystore", arguments.out.join(ENCRYPTED_DIRECTORY).display())),
     );
     lines.extend(arguments.staker_output.iter().map(|path| format!("wrote {}, for `ollin sequencer register`", path.display())));
     lines.push("send each publisher at least 0.1 ETH".to_owned());

@@ -31,7 +31,7 @@ impl NewFiles {
 
     /// Prints the command's result, and keeps the files only if printing succeeds. Otherwise an operator could stake on keys
     /// whose mnemonic was never shown.
-    pub(crate) fn announce(mut self, answer: &str) -> Result<(), KeysError> {
+    pub(crate) fn print_and_keep(mut self, answer: &str) -> Result<(), KeysError> {
         writeln!(io::stdout(), "{answer}").map_err(|error| KeysError::Write("standard output".into(), error))?;
         self.0.clear();
         Ok(())

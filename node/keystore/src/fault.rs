@@ -16,16 +16,16 @@ pub enum KeystoreError {
     #[error("{} holds no *.json file, expected at least one keystore file", path.display())]
     Empty { path: PathBuf },
     /// The files failed validation.
-    #[error("the keystore has {} fault(s){}", faults.len(), Listed(faults))]
+    #[error("the keystore has {} fault(s){}", faults.len(), FaultListDisplay(faults))]
     Invalid {
         /// All faults that were found, ordered by file and field. The list is never empty.
-        faults: Vec<Fault>,
+        faults: Vec<KeystoreFault>,
     },
 }
 
 /// One validation failure in a keystore file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct KeystoreFault {
     /// The path of the invalid file.
     pub file: PathBuf,
     /// The path of the invalid field, such as `validators[0].attester[1]`. It is empty if the fault concerns the whole file.
@@ -38,7 +38,7 @@ pub struct Fault {
     pub remedy: String,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for KeystoreFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { file, field, found, expected, remedy } = self;
         write!(f, "{}: ", file.display())?;
@@ -50,9 +50,9 @@ impl fmt::Display for Fault {
     }
 }
 
-struct Listed<'a>(&'a [Fault]);
+struct FaultListDisplay<'a>(&'a [KeystoreFault]);
 
-impl fmt::Display for Listed<'_> {
+impl fmt::Display for FaultListDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|fault| write!(f, "\n  - {fault}"))
     }
@@ -60,12 +60,12 @@ impl fmt::Display for Listed<'_> {
 
 /// A location in a keystore file, given as the file's path and a JSON field path. Faults and warnings refer to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct FieldLocation {
     file: PathBuf,
     field: String,
 }
 
-impl Place {
+impl FieldLocation {
     /// Returns the location that refers to the whole file.
     pub(crate) fn file(file: &Path) -> Self {
         Self { file: file.to_owned(), field: String::new() }
@@ -88,13 +88,18 @@ impl Place {
     }
 
     /// Creates a fault at this location.
-    pub(crate) fn fault(&self, found: impl Into<String>, expected: impl Into<String>, remedy: impl Into<String>) -> Fault {
+    pub(crate) fn fault(
+        &self,
+        found: impl Into<String>,
+        expected: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> KeystoreFault {
         let (found, expected, remedy) = (found.into(), expected.into(), remedy.into());
-        Fault { file: self.file.clone(), field: self.field.clone(), found, expected, remedy }
+        KeystoreFault { file: self.file.clone(), field: self.field.clone(), found, expected, remedy }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FieldLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} in {}", self.field, self.file.display())
     }

@@ -17,7 +17,7 @@ pub(crate) struct Key {
 
 /// An error from signing with a local key, or from verifying the resulting signature.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KeyError {
+pub(crate) enum LocalKeyError {
     #[error("the key did not sign")]
     Ecdsa(#[from] k256::ecdsa::Error),
     #[error("the signature is not in the form that L1 takes")]
@@ -45,7 +45,7 @@ impl Key {
     }
 
     /// Signs deterministically (RFC 6979), then checks that the signature recovers to this key's address (safety rule R18).
-    pub(crate) fn sign(&self, root: &SigningRoot) -> Result<Signature, KeyError> {
+    pub(crate) fn sign(&self, root: &SigningRoot) -> Result<Signature, LocalKeyError> {
         let (signature, recovery) = self.secret.sign_prehash_recoverable(root.get().as_slice())?;
         let (r, s) = signature.split_bytes();
         // If the nonce point's x coordinate exceeds the curve order (probability 2^-127), `v` is 29 or 30, which `Signature::new`
@@ -53,7 +53,7 @@ impl Key {
         let signature = Signature::new(B256::from_slice(&r), B256::from_slice(&s), recovery.to_byte().saturating_add(27))?;
         let (expected, recovered) = (self.address, recover(root, &signature)?);
         if recovered != expected && !planted(Fault::SignerUnchecked) {
-            return Err(KeyError::Signer { expected, recovered });
+            return Err(LocalKeyError::Signer { expected, recovered });
         }
         Ok(signature)
     }
@@ -91,7 +91,7 @@ mod tests {
     fn a_signature_that_recovers_to_another_address_is_not_used() {
         let key = Key { address: Address::repeat_byte(7), ..Key::from_bytes(&SECRET).unwrap() };
         let signed = key.sign(&SigningRoot::new(B256::repeat_byte(1)));
-        assert!(matches!(signed, Err(KeyError::Signer { expected, .. }) if expected == key.address()), "{signed:?}");
+        assert!(matches!(signed, Err(LocalKeyError::Signer { expected, .. }) if expected == key.address()), "{signed:?}");
     }
 
     /// Compares with a signature made by viem, the npm library that the official node uses. See `fixtures/README.md`.

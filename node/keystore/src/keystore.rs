@@ -8,7 +8,9 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use futures::future::join_all;
-use ollin_consensus::{Accounted, AttemptGrant, CommandError, Duty, Grant, NoDuty, RecordedAttempt, Waiver};
+use ollin_consensus::{
+    AccountedSignature, AttemptGrant, CommandError, Duty, Grant, NonDutyGrant, NonDutyMessage, RecordedAttempt,
+};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;
@@ -18,14 +20,14 @@ use parking_lot::Mutex;
 use crate::attester::AttesterEntry;
 use crate::fault::KeystoreError;
 use crate::file::{self, UnboundKeystore};
-use crate::key::{Key, KeyError};
-use crate::outlet::{OutletContext, OutletError, OutletRecord, Outlets, TransactionPlace};
-use crate::remote::{self, Asking, RemoteError, RemoteSigner};
+use crate::key::{Key, LocalKeyError};
+use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
+use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
 use crate::signer::Signer;
-use crate::transaction::{self, Bound, SignedTransaction, TransactionError, TransactionParts, Unsigned};
+use crate::transaction::{self, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction};
 
 /// The minimum number of signatures for each extra thread in a batch. Fewer do not justify starting a thread.
-const SHARE_MIN: usize = 16;
+const SIGNATURES_PER_THREAD_MIN: usize = 16;
 
 /// The attester and publisher keys of one replica. Every signing method requires a grant from the signing log.
 #[derive(Debug)]
@@ -37,12 +39,12 @@ pub struct Keystore {
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
-    pub(crate) outlets: Outlets,
+    pub(crate) outlets: OutletWriter,
 }
 
 /// A signature for a duty, together with the root and payload that it covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Signed {
+pub struct SignedDuty {
     /// The duty that was signed.
     pub duty: Duty,
     /// The root that was signed.
@@ -54,9 +56,9 @@ pub struct Signed {
 }
 
 /// One item of a signing batch: its index in the batch, the grant, and the local key to sign with.
-type Placed<'a> = (usize, Grant, &'a Key);
+type BatchItem<'a> = (usize, Grant, &'a Key);
 
-/// An error from signing. A retry can succeed only if [`SignError::may_pass`] returns true.
+/// An error from signing. A retry can succeed only if [`SignError::is_transient`] returns true.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SignError {
@@ -106,7 +108,7 @@ pub enum SignError {
 
 impl SignError {
     /// Checks whether the error is transient, so that the caller may claim and sign the duty again.
-    pub const fn may_pass(&self) -> bool {
+    pub const fn is_transient(&self) -> bool {
         matches!(self, Self::NoAnswer { .. } | Self::Unrecorded(_))
     }
 }
@@ -116,7 +118,7 @@ impl UnboundKeystore {
     /// transaction is written to it before being returned.
     pub fn bind(self, replica: ReplicaId, chain_id: u64, rollup: Address, record: Option<OutletRecord>) -> Keystore {
         let context = OutletContext { replica, chain_id, rollup };
-        let outlets = Outlets { context, record };
+        let outlets = OutletWriter { context, record };
         Keystore {
             attesters: self.attesters,
             publishers: self.publishers,
@@ -174,8 +176,8 @@ impl Keystore {
     ///
     /// # Errors
     /// [`SignError`], in which case no signature has been released.
-    pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<Signed, SignError> {
-        self.sign_as_asked(grant, None, deadline).await
+    pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<SignedDuty, SignError> {
+        self.sign_with_typed_data(grant, None, deadline).await
     }
 
     /// Signs a granted duty for an official node, like [`Keystore::sign`].
@@ -185,10 +187,15 @@ impl Keystore {
     ///
     /// # Errors
     /// [`SignError`], in which case no signature has been released.
-    pub async fn sign_as_asked(&self, grant: Grant, typed_data: Option<&str>, deadline: Instant) -> Result<Signed, SignError> {
+    pub async fn sign_with_typed_data(
+        &self,
+        grant: Grant,
+        typed_data: Option<&str>,
+        deadline: Instant,
+    ) -> Result<SignedDuty, SignError> {
         match self.signer(grant.duty().attester)? {
-            Signer::Deterministic(key) => self.sign_here(key, &grant),
-            Signer::Varying(remote) => self.sign_there(remote, &grant, typed_data, deadline).await,
+            Signer::Deterministic(key) => self.sign_locally(key, &grant),
+            Signer::Varying(remote) => self.sign_remotely(remote, &grant, typed_data, deadline).await,
         }
     }
 
@@ -196,16 +203,24 @@ impl Keystore {
     ///
     /// # Errors
     /// [`SignError`], in which case no signature has been released.
-    pub async fn sign_waived(&self, waiver: Waiver, typed_data: Option<&str>, deadline: Instant) -> Result<Signature, SignError> {
-        let Bound { chain_id, rollup } = self.bound();
-        let message @ (NoDuty::Authentication(hash) | NoDuty::Transactions(hash)) = waiver.message();
+    pub async fn sign_non_duty(
+        &self,
+        waiver: NonDutyGrant,
+        typed_data: Option<&str>,
+        deadline: Instant,
+    ) -> Result<Signature, SignError> {
+        let TargetRollup { chain_id, rollup } = self.target_rollup();
+        let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = waiver.message();
         let root = message.root(chain_id, rollup);
         match self.signer(waiver.attester())? {
-            Signer::Deterministic(key) => key.sign(&root).map_err(|error| failed(key, &error)),
+            Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
             Signer::Varying(remote) => {
-                let signed =
-                    remote.sign_waived(self.client.get_or_init(remote::client), Asking { root, hash, typed_data }, deadline);
-                signed.await.map_err(|error| not_signed(remote.address, &error))
+                let signed = remote.sign_non_duty(
+                    self.client.get_or_init(remote::client),
+                    RemoteSignRequest { root, hash, typed_data },
+                    deadline,
+                );
+                signed.await.map_err(|error| remote_sign_error(remote.address, &error))
             }
         }
     }
@@ -214,7 +229,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`OutletError`], in which case the signature must not be sent.
-    pub fn record_gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
+    pub fn record_gossip(&self, accounted: &AccountedSignature) -> Result<(), OutletError> {
         self.outlets.gossip(accounted)
     }
 
@@ -222,7 +237,7 @@ impl Keystore {
     ///
     /// Local keys sign in parallel on all cores, and requests to remote signers run concurrently. The calling thread is blocked
     /// during local signing, which takes about 0.1 ms of one core for each signature.
-    pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<Signed, SignError>> {
+    pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<SignedDuty, SignError>> {
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
             match self.signer(grant.duty().attester) {
@@ -231,21 +246,21 @@ impl Keystore {
                 Err(error) => answers.push((place, Err(error))),
             }
         }
-        answers.extend(self.sign_all_here(here));
+        answers.extend(self.sign_all_locally(here));
         let asked = there
             .into_iter()
-            .map(|(place, grant, remote)| async move { (place, self.sign_there(remote, &grant, None, deadline).await) });
+            .map(|(place, grant, remote)| async move { (place, self.sign_remotely(remote, &grant, None, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
         answers.into_iter().map(|(_, answer)| answer).collect()
     }
 
-    fn sign_all_here(&self, grants: Vec<Placed<'_>>) -> Vec<(usize, Result<Signed, SignError>)> {
-        let sign_each = |grants: Vec<Placed<'_>>| -> Vec<_> {
-            grants.into_iter().map(|(place, grant, key)| (place, self.sign_here(key, &grant))).collect()
+    fn sign_all_locally(&self, grants: Vec<BatchItem<'_>>) -> Vec<(usize, Result<SignedDuty, SignError>)> {
+        let sign_each = |grants: Vec<BatchItem<'_>>| -> Vec<_> {
+            grants.into_iter().map(|(place, grant, key)| (place, self.sign_locally(key, &grant))).collect()
         };
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let share = grants.len().div_ceil(cores).max(SHARE_MIN);
+        let share = grants.len().div_ceil(cores).max(SIGNATURES_PER_THREAD_MIN);
         let mut grants = grants.into_iter();
         std::thread::scope(|scope| {
             let mut shares = Vec::new();
@@ -268,31 +283,31 @@ impl Keystore {
 
     /// Signs a grant with a local key. If the log already holds a signature that another replica obtained from a remote signer,
     /// returns that signature instead (safety rule R18).
-    fn sign_here(&self, key: &Key, grant: &Grant) -> Result<Signed, SignError> {
+    fn sign_locally(&self, key: &Key, grant: &Grant) -> Result<SignedDuty, SignError> {
         self.check(grant)?;
         let signature = match grant.recorded() {
             Some(recorded) => recorded,
-            None => key.sign(grant.root()).map_err(|error| failed(key, &error))?,
+            None => key.sign(grant.root()).map_err(|error| local_sign_error(key, &error))?,
         };
         self.release(grant, signature)
     }
 
     /// Returns the signature that the log holds for the duty. If there is none yet, first requests a signature from the remote
     /// signer and records it in the log.
-    async fn sign_there(
+    async fn sign_remotely(
         &self,
         remote: &RemoteSigner,
         grant: &Grant,
         typed_data: Option<&str>,
         deadline: Instant,
-    ) -> Result<Signed, SignError> {
+    ) -> Result<SignedDuty, SignError> {
         self.check(grant)?;
         let recorded = match grant.recorded() {
             Some(recorded) => recorded,
             None => {
                 let client = self.client.get_or_init(remote::client);
                 let signed = remote.sign(client, grant, typed_data, deadline).await;
-                let unrecorded = signed.map_err(|error| not_signed(remote.address, &error))?;
+                let unrecorded = signed.map_err(|error| remote_sign_error(remote.address, &error))?;
                 let recorded = unrecorded.record(deadline).await;
                 recorded.map_err(|error| SignError::Unrecorded(Box::new(error)))?
             }
@@ -312,17 +327,17 @@ impl Keystore {
     }
 
     /// Writes the signature to the outlet record and then returns it, so that no signature leaves the keystore unrecorded.
-    fn release(&self, grant: &Grant, signature: Signature) -> Result<Signed, SignError> {
+    fn release(&self, grant: &Grant, signature: Signature) -> Result<SignedDuty, SignError> {
         let (duty, root) = (*grant.duty(), *grant.root());
         let recorded = self.outlets.signature(&duty, &root, &signature);
         recorded.or_else(|error| if planted(Fault::OutletUnrecorded) { Ok(()) } else { Err(error) })?;
-        Ok(Signed { duty, root, signature, payload: Arc::clone(grant.payload()) })
+        Ok(SignedDuty { duty, root, signature, payload: Arc::clone(grant.payload()) })
     }
 
     /// Rejects a vote for a different chain or rollup than the keystore is bound to. Only vote payloads state these explicitly,
     /// so all other payloads pass.
     fn check_chain(&self, payload: &DutyPayload) -> Result<(), SignError> {
-        let Bound { chain_id, rollup } = self.bound();
+        let TargetRollup { chain_id, rollup } = self.target_rollup();
         let (found, instance) = match payload {
             DutyPayload::GovernanceVote(signal) => (signal.chain_id, signal.instance),
             DutyPayload::SlashingVote(vote) => (vote.chain_id, rollup),
@@ -346,7 +361,7 @@ impl Keystore {
     /// # Errors
     /// [`SignError`], in which case no transaction has been released.
     pub fn sign_attempt(&self, grant: AttemptGrant, parts: TransactionParts) -> Result<SignedTransaction, SignError> {
-        let unsigned = transaction::of_bundle(self.bound(), grant.attempt(), grant.bundle(), parts)?;
+        let unsigned = transaction::build_bundle(self.target_rollup(), grant.attempt(), grant.bundle(), parts)?;
         self.sign_transaction(grant.attempt(), unsigned)
     }
 
@@ -356,16 +371,16 @@ impl Keystore {
     /// # Errors
     /// [`SignError`], in which case no transaction has been released.
     pub fn sign_cancellation(&self, grant: AttemptGrant) -> Result<SignedTransaction, SignError> {
-        let unsigned = transaction::of_cancellation(self.bound(), grant.attempt())?;
+        let unsigned = transaction::build_cancellation(self.target_rollup(), grant.attempt())?;
         self.sign_transaction(grant.attempt(), unsigned)
     }
 
-    fn sign_transaction(&self, attempt: &RecordedAttempt, unsigned: Unsigned) -> Result<SignedTransaction, SignError> {
+    fn sign_transaction(&self, attempt: &RecordedAttempt, unsigned: UnsignedTransaction) -> Result<SignedTransaction, SignError> {
         let request = &attempt.request;
         let key = self.publishers.get(&request.publisher).ok_or(SignError::NoKey { address: request.publisher })?;
-        let signature = key.sign(&unsigned.root()).map_err(|error| failed(key, &error))?;
+        let signature = key.sign(&unsigned.root()).map_err(|error| local_sign_error(key, &error))?;
         let signed = unsigned.signed(&signature, attempt);
-        let place = TransactionPlace {
+        let place = AttemptIdentity {
             publisher: request.publisher,
             nonce: request.nonce,
             attempt: attempt.number,
@@ -377,16 +392,16 @@ impl Keystore {
         Ok(signed)
     }
 
-    fn bound(&self) -> Bound {
-        Bound { chain_id: self.outlets.context.chain_id, rollup: self.outlets.context.rollup }
+    fn target_rollup(&self) -> TargetRollup {
+        TargetRollup { chain_id: self.outlets.context.chain_id, rollup: self.outlets.context.rollup }
     }
 }
 
-fn failed(key: &Key, error: &KeyError) -> SignError {
+fn local_sign_error(key: &Key, error: &LocalKeyError) -> SignError {
     SignError::Signer { address: key.address(), reason: error.to_string() }
 }
 
-fn not_signed(address: Address, error: &RemoteError) -> SignError {
+fn remote_sign_error(address: Address, error: &RemoteError) -> SignError {
     let reason = error.to_string();
     match error {
         RemoteError::Vote | RemoteError::Form(_) | RemoteError::Signer(_) => SignError::Signer { address, reason },

@@ -9,11 +9,11 @@
 //! 3. If the log already holds a signature for the duty, that signature is used. Otherwise a local `Key` or a `RemoteSigner`
 //!    signs, and the signer's address is recovered and checked.
 //! 4. A new signature from a remote signer is recorded in the log. If there are several, the first record wins.
-//! 5. A line is appended to the [`OutletRecord`], if one is configured, and the caller receives a [`Signed`].
+//! 5. A line is appended to the [`OutletRecord`], if one is configured, and the caller receives a [`SignedDuty`].
 //!
 //! Invariants:
 //! - A guarded key can be used only with a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
-//!   [`ollin_consensus::Waiver`]. No function signs a root that could belong to a duty unless that root was claimed (safety rules
+//!   [`ollin_consensus::NonDutyGrant`]. No function signs a root that could belong to a duty unless that root was claimed (safety rules
 //!   R26, R27).
 //! - The keystore recomputes the root before signing, and recovers the signer afterwards (R18).
 //! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for a remote signer only
@@ -34,14 +34,14 @@ mod json;
 mod key;
 mod keystore;
 mod outlet;
-mod reach;
 mod remote;
 mod signer;
+mod signer_health;
 mod transaction;
 
 pub use attester::AttesterEntry;
-pub use fault::{Fault, KeystoreError};
-pub use file::{BlsSource, UnboundKeystore, Warning};
-pub use keystore::{Keystore, SignError, Signed};
+pub use fault::{KeystoreError, KeystoreFault};
+pub use file::{BlsSource, KeystoreWarning, UnboundKeystore};
+pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use transaction::{SignedTransaction, TransactionError, TransactionParts};

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{Accounted, Duty, DutyKind};
+use ollin_consensus::{AccountedSignature, Duty, DutyKind};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
@@ -24,11 +24,11 @@ use serde::Serialize;
 pub struct OutletRecord {
     path: PathBuf,
     /// The open file and its state. The lock is held while one line is written.
-    open: Mutex<Open>,
+    open: Mutex<OutletFile>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct OutletFile {
     /// The file handle, which is reopened if the file was moved away.
     file: File,
     /// True if the file ends with a partially written line.
@@ -52,7 +52,7 @@ impl OutletRecord {
     /// # Errors
     /// [`OutletError`] if the file cannot be opened or read.
     pub fn open(path: &Path) -> Result<Self, OutletError> {
-        let open = || Ok(Open { file: append_to(path)?, is_torn: ends_in_a_line(path)?, fault: None });
+        let open = || Ok(OutletFile { file: append_to(path)?, is_torn: ends_with_partial_line(path)?, fault: None });
         let open = open().map_err(|source| OutletError { path: path.to_owned(), source })?;
         Ok(Self { path: path.to_owned(), open: Mutex::new(open) })
     }
@@ -72,14 +72,14 @@ impl OutletRecord {
     }
 
     /// Returns the error message of the latest write if it failed, which means that signing is currently blocked. A successful
-    /// `try_again` clears the error.
+    /// `retry_if_failed` clears the error.
     pub(crate) fn fault(&self) -> Option<String> {
         self.open.lock().fault.clone()
     }
 
     /// Writes an empty line if the latest write failed, to detect that the file is writable again. The operator may have freed
     /// disk space in the meantime.
-    pub(crate) fn try_again(&self) {
+    pub(crate) fn retry_if_failed(&self) {
         if self.fault().is_some() {
             // The result can be ignored here, because `write` stores it for `fault` to report.
             let _ = self.write(b"");
@@ -87,7 +87,7 @@ impl OutletRecord {
     }
 }
 
-impl Open {
+impl OutletFile {
     fn write(&mut self, path: &Path, line: &[u8]) -> io::Result<()> {
         if !is_at(&self.file, path)? {
             (self.file, self.is_torn) = (append_to(path)?, false);
@@ -103,7 +103,7 @@ impl Open {
 }
 
 /// Checks whether the file ends with a partial line, that is, without a final newline.
-fn ends_in_a_line(path: &Path) -> io::Result<bool> {
+fn ends_with_partial_line(path: &Path) -> io::Result<bool> {
     let mut file = File::open(path)?;
     if file.metadata()?.len() == 0 {
         return Ok(false);
@@ -134,7 +134,7 @@ pub(crate) struct OutletContext {
 
 /// The writer of this process's lines in the outlet record. It does nothing if no record is configured.
 #[derive(Debug)]
-pub(crate) struct Outlets {
+pub(crate) struct OutletWriter {
     pub(crate) context: OutletContext,
     pub(crate) record: Option<OutletRecord>,
 }
@@ -170,7 +170,7 @@ struct TransactionLine<'a> {
 }
 
 /// The fields that identify a transaction's recorded attempt in the signing log.
-pub(crate) struct TransactionPlace<'a> {
+pub(crate) struct AttemptIdentity<'a> {
     pub(crate) publisher: Address,
     pub(crate) nonce: u64,
     pub(crate) attempt: u32,
@@ -178,14 +178,14 @@ pub(crate) struct TransactionPlace<'a> {
     pub(crate) root: Option<&'a SigningRoot>,
 }
 
-impl Outlets {
+impl OutletWriter {
     /// Writes a line for a signature that the keystore is about to return.
     pub(crate) fn signature(&self, duty: &Duty, root: &SigningRoot, signature: &Signature) -> Result<(), OutletError> {
         self.signature_at("keystore", duty, root, signature)
     }
 
     /// Writes a line for a signature that is about to be gossiped.
-    pub(crate) fn gossip(&self, accounted: &Accounted) -> Result<(), OutletError> {
+    pub(crate) fn gossip(&self, accounted: &AccountedSignature) -> Result<(), OutletError> {
         self.signature_at("gossip", accounted.duty(), accounted.root(), &accounted.signature())
     }
 
@@ -197,7 +197,7 @@ impl Outlets {
         signature: &Signature,
     ) -> Result<(), OutletError> {
         let Some(record) = &self.record else { return Ok(()) };
-        let (kind, index) = words(&duty.kind);
+        let (kind, index) = kind_name_and_index(&duty.kind);
         record.append(&SignatureLine {
             time_ms: now_ms(),
             outlet,
@@ -212,7 +212,7 @@ impl Outlets {
     }
 
     /// Writes a line for a signed L1 transaction.
-    pub(crate) fn transaction(&self, place: &TransactionPlace<'_>, transaction: B256) -> Result<(), OutletError> {
+    pub(crate) fn transaction(&self, place: &AttemptIdentity<'_>, transaction: B256) -> Result<(), OutletError> {
         let Some(record) = &self.record else { return Ok(()) };
         record.append(&TransactionLine {
             time_ms: now_ms(),
@@ -228,7 +228,7 @@ impl Outlets {
     }
 }
 
-fn words(kind: &DutyKind) -> (&'static str, Option<u64>) {
+fn kind_name_and_index(kind: &DutyKind) -> (&'static str, Option<u64>) {
     match kind {
         DutyKind::BlockProposal { index } => ("block_proposal", Some(index.get())),
         DutyKind::CheckpointProposal => ("checkpoint_proposal", None),
@@ -264,10 +264,10 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "2\n3\n");
         fs::remove_dir_all(place.path()).unwrap();
         assert!(record.append(&4).is_err(), "nothing leaves without its line");
-        record.try_again();
+        record.retry_if_failed();
         assert!(record.fault().is_some(), "the replica says so, and another one leads");
         fs::create_dir_all(place.path()).unwrap();
-        record.try_again();
+        record.retry_if_failed();
         assert_eq!(record.fault(), None);
     }
 

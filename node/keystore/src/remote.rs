@@ -19,11 +19,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// The maximum size of a response to a signing request. A valid response is much smaller.
-const ANSWER_BYTES_MAX: usize = 4096;
+const SIGN_RESPONSE_BYTES_MAX: usize = 4096;
 /// The maximum size of an `eth_accounts` response, enough for 20,000 accounts.
 const ACCOUNTS_BYTES_MAX: usize = 1 << 20;
 /// The timeout of an `eth_accounts` request to a remote signer.
-const ACCOUNTS_WAIT: Duration = Duration::from_secs(2);
+const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An account whose key is held by a remote signer. The URL may contain credentials, so it is never printed.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) struct RemoteSigner {
 /// A request to a remote signer. It holds the expected signing root, and the message hash or EIP-712 typed data from which the
 /// signer computes that root.
 #[derive(Clone, Copy)]
-pub(crate) struct Asking<'a> {
+pub(crate) struct RemoteSignRequest<'a> {
     pub(crate) root: SigningRoot,
     pub(crate) hash: B256,
     pub(crate) typed_data: Option<&'a str>,
@@ -63,13 +63,13 @@ pub(crate) enum RemoteError {
 }
 
 #[derive(Deserialize)]
-struct Answer<T> {
+struct RemoteSignerResponse<T> {
     result: Option<T>,
-    error: Option<Refused>,
+    error: Option<RemoteSignerRpcError>,
 }
 
 #[derive(Deserialize)]
-struct Refused {
+struct RemoteSignerRpcError {
     code: i64,
     message: String,
 }
@@ -92,30 +92,36 @@ impl RemoteSigner {
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<UnrecordedSignature, RemoteError> {
-        let asking = Asking { root: *grant.root(), hash: grant.payload().message_hash(), typed_data };
-        Ok(UnrecordedSignature::verified(grant, self.ask(client, asking, deadline).await?)?)
+        let asking = RemoteSignRequest { root: *grant.root(), hash: grant.payload().message_hash(), typed_data };
+        Ok(UnrecordedSignature::verified(grant, self.request_signature(client, asking, deadline).await?)?)
     }
 
     /// Requests a signature of a message that is not a duty, and checks that it recovers to this account's address.
-    pub(crate) async fn sign_waived(
+    pub(crate) async fn sign_non_duty(
         &self,
         client: &Client,
-        asking: Asking<'_>,
+        asking: RemoteSignRequest<'_>,
         deadline: Instant,
     ) -> Result<Signature, RemoteError> {
-        let signature = self.ask(client, asking, deadline).await?;
+        let signature = self.request_signature(client, asking, deadline).await?;
         let (expected, recovered) = (self.address, recover(&asking.root, &signature)?);
         if recovered == expected { Ok(signature) } else { Err(SignerError::Other { expected, recovered }.into()) }
     }
 
-    async fn ask(&self, client: &Client, asking: Asking<'_>, deadline: Instant) -> Result<Signature, RemoteError> {
+    async fn request_signature(
+        &self,
+        client: &Client,
+        asking: RemoteSignRequest<'_>,
+        deadline: Instant,
+    ) -> Result<Signature, RemoteError> {
         let (method, params) = if eip191(asking.hash) == asking.root {
             ("eth_sign", json!([self.address, asking.hash]))
         } else {
             ("eth_signTypedData", json!([self.address, asking.typed_data.ok_or(RemoteError::Vote)?]))
         };
         let deadline = if planted(Fault::SignerWithoutDeadline) { deadline + Duration::from_secs(3600) } else { deadline };
-        let asked = tokio::time::timeout_at(deadline.into(), call::<String>(client, &self.url, method, params, ANSWER_BYTES_MAX));
+        let asked =
+            tokio::time::timeout_at(deadline.into(), call::<String>(client, &self.url, method, params, SIGN_RESPONSE_BYTES_MAX));
         Ok(asked.await.unwrap_or(Err(RemoteError::Timeout))?.parse()?)
     }
 }
@@ -124,7 +130,7 @@ impl RemoteSigner {
 /// large.
 pub(crate) async fn accounts(client: &Client, url: &Url) -> Result<Option<Vec<Address>>, RemoteError> {
     let asked = call(client, url, "eth_accounts", json!([]), ACCOUNTS_BYTES_MAX);
-    match tokio::time::timeout(ACCOUNTS_WAIT, asked).await.unwrap_or(Err(RemoteError::Timeout)) {
+    match tokio::time::timeout(ACCOUNTS_TIMEOUT, asked).await.unwrap_or(Err(RemoteError::Timeout)) {
         Ok(accounts) => Ok(Some(accounts)),
         // These errors do not mean that the signer is down. A proxy in front of it may allow only the signing methods.
         Err(RemoteError::Refused { .. } | RemoteError::NoJsonRpc { status: 400..=499 } | RemoteError::TooLarge { .. }) => {
@@ -157,9 +163,11 @@ async fn call<T: DeserializeOwned>(
 /// Parses the body of a JSON-RPC response and returns its result. `status` is the HTTP status, used in the error.
 pub(crate) fn read<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, RemoteError> {
     match serde_json::from_slice(body) {
-        Ok(Answer { error: Some(Refused { code, message }), .. }) => Err(RemoteError::Refused { code, message }),
-        Ok(Answer { result: Some(result), error: None }) => Ok(result),
-        Ok(Answer { result: None, error: None }) | Err(_) => Err(RemoteError::NoJsonRpc { status }),
+        Ok(RemoteSignerResponse { error: Some(RemoteSignerRpcError { code, message }), .. }) => {
+            Err(RemoteError::Refused { code, message })
+        }
+        Ok(RemoteSignerResponse { result: Some(result), error: None }) => Ok(result),
+        Ok(RemoteSignerResponse { result: None, error: None }) | Err(_) => Err(RemoteError::NoJsonRpc { status }),
     }
 }
 

@@ -9,7 +9,7 @@ use alloy::eips::eip7594::{BlobTransactionSidecarVariant, CELLS_PER_EXT_BLOB};
 use alloy_primitives::{Address, B256, Bytes, Signature as AlloySignature, TxKind, U256};
 use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_planted::{Fault, planted};
-use ollin_protocol::blob::{BlobCommitment, BlobError, decode_blob_input};
+use ollin_protocol::blob::{BlobCodecError, BlobCommitment, decode_blob_input};
 use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::payload::{BundlePayload, DutyPayload, encode_bundle_calldata};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
@@ -34,7 +34,7 @@ pub struct TransactionParts {
 /// always gives the same bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedTransaction {
-    envelope: Envelope,
+    envelope: SignedEnvelope,
     /// The transaction hash. It covers the blob commitments but not their proofs.
     pub hash: B256,
     /// The account that signed the transaction and pays for it.
@@ -44,7 +44,7 @@ pub struct SignedTransaction {
 }
 
 #[derive(Clone, PartialEq, Eq)]
-enum Envelope {
+enum SignedEnvelope {
     Blob(Signed<TxEip4844>),
     Plain(Signed<TxEip1559>),
 }
@@ -52,7 +52,7 @@ enum Envelope {
 impl SignedTransaction {
     /// Checks whether this is a blob transaction (EIP-4844).
     pub fn holds_blobs(&self) -> bool {
-        matches!(self.envelope, Envelope::Blob(_))
+        matches!(self.envelope, SignedEnvelope::Blob(_))
     }
 
     /// Encodes the transaction for `eth_sendRawTransaction`. `blobs` must hold the blobs that the transaction commits to, with
@@ -63,12 +63,14 @@ impl SignedTransaction {
     /// is not verified here, as the L1 transaction pool does that.
     pub fn raw(&self, blobs: Option<BlobTransactionSidecarVariant>) -> Result<Vec<u8>, TransactionError> {
         match (&self.envelope, blobs) {
-            (Envelope::Plain(signed), None) => Ok(encode(signed)),
-            (Envelope::Plain(_), Some(sidecar)) => Err(TransactionError::Sidecar { found: sidecar.blobs().len(), expected: 0 }),
-            (Envelope::Blob(signed), sidecar) => {
+            (SignedEnvelope::Plain(signed), None) => Ok(encode(signed)),
+            (SignedEnvelope::Plain(_), Some(sidecar)) => {
+                Err(TransactionError::Sidecar { found: sidecar.blobs().len(), expected: 0 })
+            }
+            (SignedEnvelope::Blob(signed), sidecar) => {
                 let (tx, sidecar) = (signed.tx().clone(), sidecar.unwrap_or_default());
                 let expected = tx.blob_versioned_hashes.len();
-                if !is_whole(&sidecar) || !sidecar.versioned_hashes().eq(tx.blob_versioned_hashes.iter().copied()) {
+                if !is_complete(&sidecar) || !sidecar.versioned_hashes().eq(tx.blob_versioned_hashes.iter().copied()) {
                     return Err(TransactionError::Sidecar { found: sidecar.blobs().len(), expected });
                 }
                 let whole = TxEip4844WithSidecar { tx, sidecar };
@@ -79,7 +81,7 @@ impl SignedTransaction {
 }
 
 /// Checks whether the sidecar has one blob and the right number of proofs for each commitment.
-fn is_whole(sidecar: &BlobTransactionSidecarVariant) -> bool {
+fn is_complete(sidecar: &BlobTransactionSidecarVariant) -> bool {
     let (blobs, commitments) = (sidecar.blobs().len(), sidecar.commitments().len());
     let (proofs, expected) = match sidecar {
         BlobTransactionSidecarVariant::Eip4844(sidecar) => (sidecar.proofs.len(), blobs),
@@ -136,7 +138,7 @@ pub enum TransactionError {
     Signature(#[from] SignatureError),
     /// The bundle's `blob_input`, which holds the blob commitments, cannot be decoded.
     #[error("the bundle's blob input cannot be decoded")]
-    BlobInput(#[from] BlobError),
+    BlobInput(#[from] BlobCodecError),
     /// The blob sidecar does not match the blobs that the transaction commits to.
     #[error("the sidecar holds {found} blob(s), expected the {expected} that the transaction commits to, with their proofs")]
     Sidecar {
@@ -149,12 +151,12 @@ pub enum TransactionError {
 
 /// An L1 transaction that is built but not yet signed.
 #[derive(Debug)]
-pub(crate) enum Unsigned {
+pub(crate) enum UnsignedTransaction {
     Blob(TxEip4844),
     Plain(TxEip1559),
 }
 
-impl Unsigned {
+impl UnsignedTransaction {
     /// Returns the hash that the publisher's key must sign.
     pub(crate) fn root(&self) -> SigningRoot {
         SigningRoot::new(match self {
@@ -170,11 +172,11 @@ impl Unsigned {
         let (hash, envelope) = match self {
             Self::Blob(transaction) => {
                 let signed = transaction.into_signed(signature);
-                (*signed.hash(), Envelope::Blob(signed))
+                (*signed.hash(), SignedEnvelope::Blob(signed))
             }
             Self::Plain(transaction) => {
                 let signed = transaction.into_signed(signature);
-                (*signed.hash(), Envelope::Plain(signed))
+                (*signed.hash(), SignedEnvelope::Plain(signed))
             }
         };
         SignedTransaction { envelope, hash, publisher: attempt.request.publisher, nonce: attempt.request.nonce }
@@ -189,19 +191,19 @@ fn encode<T: RlpEcdsaEncodableTx>(signed: &Signed<T>) -> Vec<u8> {
 
 /// The L1 chain and rollup that the keystore is bound to and builds transactions for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bound {
+pub(crate) struct TargetRollup {
     pub(crate) chain_id: u64,
     pub(crate) rollup: Address,
 }
 
 /// Builds the blob transaction that publishes a bundle by calling `aggregate3([propose])` on Multicall3. It first validates
 /// `bundle` and `parts` against the recorded attempt.
-pub(crate) fn of_bundle(
-    bound: Bound,
+pub(crate) fn build_bundle(
+    bound: TargetRollup,
     attempt: &RecordedAttempt,
     bundle: Option<&Arc<BundlePayload>>,
     parts: TransactionParts,
-) -> Result<Unsigned, TransactionError> {
+) -> Result<UnsignedTransaction, TransactionError> {
     let (AttemptContent::Bundle { duty }, Some(bundle)) = (attempt.request.content, bundle) else {
         return Err(TransactionError::Content { found: "a cancellation", expected: "a bundle" });
     };
@@ -226,15 +228,18 @@ pub(crate) fn of_bundle(
 
 /// Builds a cancellation, which is a zero-value transfer from the publisher to itself. It carries a blob of zeros if the
 /// transaction that it replaces had blobs, because L1 pools replace a blob transaction only with another blob transaction.
-pub(crate) fn of_cancellation(bound: Bound, attempt: &RecordedAttempt) -> Result<Unsigned, TransactionError> {
+pub(crate) fn build_cancellation(
+    bound: TargetRollup,
+    attempt: &RecordedAttempt,
+) -> Result<UnsignedTransaction, TransactionError> {
     if !matches!(attempt.request.content, AttemptContent::Cancellation) {
         return Err(TransactionError::Content { found: "a bundle", expected: "a cancellation" });
     }
     let (request, fees) = (&attempt.request, &attempt.request.fees);
     if attempt.holds_blobs && !planted(Fault::CancellationWithoutBlob) {
-        return Ok(blob_transaction(bound.chain_id, attempt, request.publisher, Bytes::new(), &[BlobCommitment::OF_ZEROS]));
+        return Ok(blob_transaction(bound.chain_id, attempt, request.publisher, Bytes::new(), &[BlobCommitment::ZERO_BLOB]));
     }
-    Ok(Unsigned::Plain(TxEip1559 {
+    Ok(UnsignedTransaction::Plain(TxEip1559 {
         chain_id: bound.chain_id,
         nonce: request.nonce,
         gas_limit: request.gas_limit,
@@ -253,9 +258,9 @@ fn blob_transaction(
     to: Address,
     input: Bytes,
     commitments: &[BlobCommitment],
-) -> Unsigned {
+) -> UnsignedTransaction {
     let (request, fees) = (&attempt.request, &attempt.request.fees);
-    Unsigned::Blob(TxEip4844 {
+    UnsignedTransaction::Blob(TxEip4844 {
         chain_id,
         nonce: request.nonce,
         gas_limit: request.gas_limit,
@@ -270,7 +275,7 @@ fn blob_transaction(
     })
 }
 
-fn check_targets(bound: Bound, parts: &TransactionParts) -> Result<(), TransactionError> {
+fn check_targets(bound: TargetRollup, parts: &TransactionParts) -> Result<(), TransactionError> {
     if parts.chain_id != bound.chain_id {
         return Err(TransactionError::Chain { found: parts.chain_id, expected: bound.chain_id });
     }

@@ -16,10 +16,10 @@ use alloy_primitives::{Address, B256, address, hex};
 use axum::routing::post;
 use axum::{Json, Router};
 use ollin_consensus::{
-    AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, Hold, Holder, NoDuty,
-    SigningLog, certificates,
+    AttemptContent, AttemptRequest, Binding, ClaimRequest, ConsensusConfig, Duty, DutyKind, Fees, Grant, HoldRequest, Holder,
+    NonDutyMessage, SigningLog, certificates,
 };
-use ollin_keystore::{Keystore, OutletRecord, SignError, Signed, TransactionParts};
+use ollin_keystore::{Keystore, OutletRecord, SignError, SignedDuty, TransactionParts};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -45,13 +45,13 @@ const CHAIN: u64 = 31337;
 const SLOT: Slot = Slot::new(10);
 
 /// A test cluster of one replica, with a keystore and an outlet record.
-struct World {
+struct KeystoreFixture {
     directory: TempDir,
     log: SigningLog,
     keystore: Keystore,
 }
 
-impl World {
+impl KeystoreFixture {
     async fn created() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
@@ -83,7 +83,7 @@ impl World {
         answers.into_iter().next().unwrap().unwrap()
     }
 
-    async fn sign(&self, grant: Grant) -> Result<Signed, SignError> {
+    async fn sign(&self, grant: Grant) -> Result<SignedDuty, SignError> {
         self.keystore.sign(grant, deadline()).await
     }
 
@@ -185,7 +185,7 @@ fn attempt(content: AttemptContent, wei: u128) -> AttemptRequest {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grant_becomes_one_signature_however_often_it_is_given() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let payload = attestation();
     let first = world.sign(world.claim(ATTESTER, &payload, DutyKind::Attestation).await).await.unwrap();
     let again = world.sign(world.claim(ATTESTER, &payload, DutyKind::Attestation).await).await.unwrap();
@@ -211,7 +211,7 @@ async fn a_grant_becomes_one_signature_however_often_it_is_given() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let duty = |slot, attester| Duty { attester, slot: Slot::new(slot), kind: DutyKind::Attestation };
     // Use enough duties to need several signing threads. Every seventh slot has an attester whose key is missing.
     let duties: Vec<Duty> = (10..60).map(|slot| duty(slot, if slot % 7 == 0 { STRANGER } else { ATTESTER })).collect();
@@ -239,7 +239,7 @@ async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recorded_attempt_becomes_the_same_bytes_when_it_is_given_again() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let signed = world.sign(world.claim(ATTESTER, &bundle(), DutyKind::AttestationsAndSigners).await).await.unwrap();
     let content = AttemptContent::Bundle { duty: signed.duty };
     let deadline = Instant::now() + Duration::from_secs(20);
@@ -269,7 +269,7 @@ fn signal(chain_id: u64, instance: Address) -> DutyPayload {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vote_of_each_round_is_signed_over_its_typed_data() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let vote = SlashingVote { chain_id: CHAIN, verifying_contract: Address::repeat_byte(2), votes: vec![1], slot: SLOT };
     let votes = [(signal(CHAIN, ROLLUP), DutyKind::GovernanceVote), (DutyPayload::SlashingVote(vote), DutyKind::SlashingVote)];
     for (payload, kind) in votes {
@@ -286,7 +286,7 @@ async fn a_vote_of_each_round_is_signed_over_its_typed_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vote_of_another_chain_or_rollup_is_not_signed() {
     for payload in [signal(CHAIN + 1, ROLLUP), signal(CHAIN, STRANGER)] {
-        let world = World::created().await;
+        let world = KeystoreFixture::created().await;
         let refused = world.sign(world.claim(ATTESTER, &payload, DutyKind::GovernanceVote).await).await;
         assert!(matches!(refused, Err(SignError::OtherChain { .. })), "{refused:?}");
         assert_eq!(world.outlets().len(), 0);
@@ -296,7 +296,7 @@ async fn a_vote_of_another_chain_or_rollup_is_not_signed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_be_signed_or_recorded_does_not_leave() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let refused = world.sign(world.claim(STRANGER, &attestation(), DutyKind::Attestation).await).await;
     assert!(matches!(refused, Err(SignError::NoKey { address: STRANGER })));
     assert_eq!(world.outlets().len(), 0);
@@ -319,7 +319,7 @@ async fn what_cannot_be_signed_or_recorded_does_not_leave() {
 /// each time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_ever_after() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let signer = VaryingSigner::start(KEY_0).await;
     let (one, other) = (world.with_signer(&signer.url), world.with_signer(&signer.url));
     let payload = attestation();
@@ -342,7 +342,7 @@ async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_eve
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     let payload = attestation();
     let grant = async || world.claim(ATTESTER, &payload, DutyKind::Attestation).await;
     let stranger = VaryingSigner::start(KEY_1).await;
@@ -361,24 +361,24 @@ async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
-    let world = World::created().await;
+    let world = KeystoreFixture::created().await;
     // The kernel accepts connections to this listener, but no response is ever sent.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let keystore = world.with_signer(&format!("http://{}", silent.local_addr().unwrap()));
     let grant = world.claim(ATTESTER, &attestation(), DutyKind::Attestation).await;
     let signed = keystore.sign(grant, Instant::now() + Duration::from_millis(300));
     let signed = tokio::time::timeout(Duration::from_secs(10), signed).await;
-    let passing = matches!(&signed, Ok(Err(error @ SignError::NoAnswer { .. })) if error.may_pass());
+    let passing = matches!(&signed, Ok(Err(error @ SignError::NoAnswer { .. })) if error.is_transient());
     assert!(passing, "it is waited for beyond the deadline: {signed:?}");
     world.log.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_remote_signer_gets_an_official_nodes_typed_data_and_only_a_signature_of_the_permitted_root_is_taken() {
-    let (world, signer, attester) = (World::created().await, VaryingSigner::start(KEY_1).await, PUBLISHER);
+    let (world, signer, attester) = (KeystoreFixture::created().await, VaryingSigner::start(KEY_1).await, PUBLISHER);
     let log = world.log.drop_in();
     world.log.upgrade().await.unwrap();
-    log.declare(Family::V5).await.unwrap();
+    log.declare_family(Family::V5).await.unwrap();
     log.add_attester(attester, Slot::new(5), deadline()).await.unwrap();
     let validators = json!([{"attester": {"address": attester, "remoteSignerUrl": signer.url}, "publisher": [KEY_0]}]);
     let path = world.directory.path().join("keystore.json");
@@ -387,17 +387,27 @@ async fn a_remote_signer_gets_an_official_nodes_typed_data_and_only_a_signature_
 
     let (hash, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
     let holder = Holder { node: "node".to_owned().try_into().unwrap(), token: "a".to_owned().try_into().unwrap(), since_ms: 0 };
-    let hold =
-        Hold { duty: Duty { attester, slot: SLOT, kind: DutyKind::Attestation }, hash, holder: Some(holder), replaces: None };
+    let hold = HoldRequest {
+        duty: Duty { attester, slot: SLOT, kind: DutyKind::Attestation },
+        hash,
+        holder: Some(holder),
+        replaces: None,
+    };
     let sign = async |typed: B256| {
-        keystore.sign_as_asked(log.hold(hold.clone(), deadline()).await.unwrap(), Some(&typed.to_string()), deadline()).await
+        keystore
+            .sign_with_typed_data(log.hold(hold.clone(), deadline()).await.unwrap(), Some(&typed.to_string()), deadline())
+            .await
     };
     assert!(matches!(sign(other).await, Err(SignError::Signer { .. })));
     assert_eq!(sign(hash).await.unwrap(), sign(hash).await.unwrap(), "the same request gets the same bytes");
 
-    let waived =
-        async |message| keystore.sign_waived(log.waive(attester, message).unwrap(), Some(&other.to_string()), deadline()).await;
-    assert_eq!(recover(&eip191(hash), &waived(NoDuty::Authentication(hash)).await.unwrap()), Ok(attester));
-    assert!(matches!(waived(NoDuty::Transactions(hash)).await, Err(SignError::Signer { .. })), "it may be a duty's digest");
+    let waived = async |message| {
+        keystore.sign_non_duty(log.grant_non_duty(attester, message).unwrap(), Some(&other.to_string()), deadline()).await
+    };
+    assert_eq!(recover(&eip191(hash), &waived(NonDutyMessage::Authentication(hash)).await.unwrap()), Ok(attester));
+    assert!(
+        matches!(waived(NonDutyMessage::Transactions(hash)).await, Err(SignError::Signer { .. })),
+        "it may be a duty's digest"
+    );
     world.log.shutdown().await;
 }

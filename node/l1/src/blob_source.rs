@@ -7,13 +7,13 @@ pub(crate) mod file_store;
 
 use alloy::primitives::{B256, Bytes, hex};
 use alloy::providers::Provider;
-use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobError as DecodingError};
+use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobCodecError as DecodingError};
 
 use crate::client::L1;
 use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
-use crate::reader::{L1Block, answer};
+use crate::reader::{L1Block, name_call_error};
 use crate::redaction::redact;
 
 use beacon::BeaconNode;
@@ -33,7 +33,7 @@ pub struct SourceFailure {
 
 /// An error from downloading a checkpoint's blobs.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum BlobError {
+pub enum BlobFetchError {
     /// No source has some of the blobs, at least not yet.
     #[error("{} of the checkpoint's blobs not found, first {}: {}", .missing.len(), first(.missing), list(.sources))]
     Missing {
@@ -81,11 +81,11 @@ pub(crate) enum SourceError {
 }
 
 /// The requested versioned hashes in order, each with its blob once that has been found.
-struct Wanted {
+struct WantedBlobs {
     blobs: Vec<(B256, Option<Blob>)>,
 }
 
-impl Wanted {
+impl WantedBlobs {
     fn missing(&self) -> Vec<B256> {
         self.blobs.iter().filter(|(_, blob)| blob.is_none()).map(|(hash, _)| *hash).collect()
     }
@@ -117,14 +117,14 @@ impl Wanted {
 }
 
 /// The progress of one search for a checkpoint's blobs, which tries the sources one after another.
-struct Search {
-    wanted: Wanted,
+struct BlobSearch {
+    wanted: WantedBlobs,
     failures: Vec<SourceFailure>,
 }
 
-impl Search {
+impl BlobSearch {
     /// Records the response of one source. Returns all blobs once none is missing.
-    async fn settle(&mut self, source: String, fetched: Result<Vec<Blob>, SourceError>) -> Option<Vec<Blob>> {
+    async fn record_response(&mut self, source: String, fetched: Result<Vec<Blob>, SourceError>) -> Option<Vec<Blob>> {
         let reason = match fetched {
             Ok(candidates) => match self.wanted.take(candidates).await {
                 0 => "some blobs are missing".to_owned(),
@@ -142,37 +142,37 @@ impl L1 {
     /// block that carried them.
     ///
     /// # Errors
-    /// [`BlobError`] if the blobs are not found. A later retry may succeed, because the checkpoint's publisher may not have
+    /// [`BlobCodecError`] if the blobs are not found. A later retry may succeed, because the checkpoint's publisher may not have
     /// uploaded them to a file store yet.
     ///
     /// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.
-    pub async fn blobs(&self, block: &L1Block, versioned_hashes: &[B256]) -> Result<Vec<Blob>, BlobError> {
+    pub async fn blobs(&self, block: &L1Block, versioned_hashes: &[B256]) -> Result<Vec<Blob>, BlobFetchError> {
         let config = &self.inner.config;
         let on_development_chain = self.constants().chain_id == DEVELOPMENT_CHAIN;
         if config.blob_file_store_urls.is_empty() && config.consensus_urls.is_empty() && !on_development_chain {
-            return Err(BlobError::NoSource);
+            return Err(BlobFetchError::NoSource);
         }
-        let wanted = Wanted { blobs: versioned_hashes.iter().map(|hash| (*hash, None)).collect() };
-        let mut search = Search { wanted, failures: Vec::new() };
+        let wanted = WantedBlobs { blobs: versioned_hashes.iter().map(|hash| (*hash, None)).collect() };
+        let mut search = BlobSearch { wanted, failures: Vec::new() };
         for url in &config.blob_file_store_urls {
-            let fetched = self.ask_store(url, &search.wanted.missing()).await;
-            if let Some(blobs) = search.settle(redact(url), fetched).await {
+            let fetched = self.fetch_from_store(url, &search.wanted.missing()).await;
+            if let Some(blobs) = search.record_response(redact(url), fetched).await {
                 return Ok(blobs);
             }
         }
         for beacon in &config.consensus_urls {
-            let fetched = self.ask_beacon(beacon, block, &search.wanted.missing()).await;
-            if let Some(blobs) = search.settle(redact(&beacon.url), fetched).await {
+            let fetched = self.fetch_from_beacon(beacon, block, &search.wanted.missing()).await;
+            if let Some(blobs) = search.record_response(redact(&beacon.url), fetched).await {
                 return Ok(blobs);
             }
         }
         if on_development_chain {
-            let fetched = self.ask_anvil(&search.wanted.missing()).await;
-            if let Some(blobs) = search.settle("anvil_getBlobByHash".to_owned(), fetched).await {
+            let fetched = self.fetch_from_anvil(&search.wanted.missing()).await;
+            if let Some(blobs) = search.record_response("anvil_getBlobByHash".to_owned(), fetched).await {
                 return Ok(blobs);
             }
         }
-        Err(BlobError::Missing { missing: search.wanted.missing(), sources: search.failures })
+        Err(BlobFetchError::Missing { missing: search.wanted.missing(), sources: search.failures })
     }
 
     /// Downloads blobs from the first source that returns as many as were requested. The caller must check their commitments.
@@ -180,12 +180,12 @@ impl L1 {
         let complete =
             |fetched: Result<Vec<Blob>, SourceError>| fetched.ok().filter(|blobs| blobs.len() == versioned_hashes.len());
         for url in &self.inner.config.blob_file_store_urls {
-            if let Some(blobs) = complete(self.ask_store(url, versioned_hashes).await) {
+            if let Some(blobs) = complete(self.fetch_from_store(url, versioned_hashes).await) {
                 return Some(blobs);
             }
         }
         for beacon in &self.inner.config.consensus_urls {
-            if let Some(blobs) = complete(self.ask_beacon(beacon, block, versioned_hashes).await) {
+            if let Some(blobs) = complete(self.fetch_from_beacon(beacon, block, versioned_hashes).await) {
                 return Some(blobs);
             }
         }
@@ -194,30 +194,35 @@ impl L1 {
 
     /// Requests a checkpoint's blobs from every configured source separately. Returns, for each source, its name if it has all
     /// the blobs, or else its failure.
-    pub async fn blobs_at_each(&self, block: &L1Block, hashes: &[B256]) -> Vec<Result<String, SourceFailure>> {
+    pub async fn check_blob_sources(&self, block: &L1Block, hashes: &[B256]) -> Vec<Result<String, SourceFailure>> {
         let (config, mut answers) = (&self.inner.config, Vec::new());
         let mut judge = async |source: String, fetched| {
-            let wanted = Wanted { blobs: hashes.iter().map(|hash| (*hash, None)).collect() };
-            let mut search = Search { wanted, failures: Vec::new() };
-            let lacks_some = search.settle(source.clone(), fetched).await.is_none();
+            let wanted = WantedBlobs { blobs: hashes.iter().map(|hash| (*hash, None)).collect() };
+            let mut search = BlobSearch { wanted, failures: Vec::new() };
+            let lacks_some = search.record_response(source.clone(), fetched).await.is_none();
             answers.push(search.failures.pop().filter(|_| lacks_some).map_or(Ok(source), Err));
         };
         for url in &config.blob_file_store_urls {
-            judge(redact(url), self.ask_store(url, hashes).await).await;
+            judge(redact(url), self.fetch_from_store(url, hashes).await).await;
         }
         for beacon in &config.consensus_urls {
-            judge(redact(&beacon.url), self.ask_beacon(beacon, block, hashes).await).await;
+            judge(redact(&beacon.url), self.fetch_from_beacon(beacon, block, hashes).await).await;
         }
         answers
     }
 
-    async fn ask_store(&self, base: &url::Url, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
+    async fn fetch_from_store(&self, base: &url::Url, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
         let constants = self.constants();
         let folder = file_store::folder(constants.chain_id, constants.rollup_version, self.contracts().rollup);
         FileStore { http: &self.inner.http, base, timeout: self.inner.config.request_timeout }.blobs(&folder, hashes).await
     }
 
-    async fn ask_beacon(&self, endpoint: &BeaconEndpoint, block: &L1Block, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
+    async fn fetch_from_beacon(
+        &self,
+        endpoint: &BeaconEndpoint,
+        block: &L1Block,
+        hashes: &[B256],
+    ) -> Result<Vec<Blob>, SourceError> {
         let config = &self.inner.config;
         let node = BeaconNode { http: &self.inner.http, endpoint, timeout: config.request_timeout };
         // Anvil has no beacon chain, so it expects a block number in place of a beacon slot.
@@ -229,11 +234,11 @@ impl L1 {
         node.blobs(id, hashes).await
     }
 
-    async fn ask_anvil(&self, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
+    async fn fetch_from_anvil(&self, hashes: &[B256]) -> Result<Vec<Blob>, SourceError> {
         const CALL: &str = "anvil_getBlobByHash";
         let mut found = Vec::new();
         for hash in hashes {
-            let blob: Option<Bytes> = answer(CALL, self.provider().raw_request(CALL.into(), (hash,)).await)?;
+            let blob: Option<Bytes> = name_call_error(CALL, self.provider().raw_request(CALL.into(), (hash,)).await)?;
             if let Some(bytes) = blob {
                 found.push(Blob::from_bytes(&bytes)?);
             }
@@ -262,7 +267,7 @@ mod tests {
         other[31] = 1;
         let other = Blob::from_bytes(&other).unwrap();
         let hash = zero.versioned_hash().unwrap();
-        let mut wanted = Wanted { blobs: vec![(hash, None)] };
+        let mut wanted = WantedBlobs { blobs: vec![(hash, None)] };
         assert_eq!(wanted.take(vec![other]).await, 1);
         assert_eq!((wanted.missing(), wanted.complete()), (vec![hash], None));
         assert_eq!(wanted.take(vec![zero]).await, 0);

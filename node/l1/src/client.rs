@@ -17,15 +17,15 @@ use parking_lot::Mutex;
 
 use crate::committee_cache::CommitteeCache;
 use crate::compatibility::{Incompatible, check_compatibility};
-use crate::config::L1Config;
+use crate::config::L1ClientConfig;
 use crate::contract::{Call3, CallResult, IMulticall3};
-use crate::discovery::{Contracts, RollupConstants, Surroundings, discover, surroundings};
+use crate::discovery::{RelatedContracts, RollupConstants, RollupContracts, discover, read_related_contracts};
 use crate::endpoint::EndpointStatus;
 use crate::error::L1Error;
-use crate::outline::Outline;
 use crate::probe::Prober;
-use crate::reader::{Reader, answer, decode_returned};
-use crate::revert::Revert;
+use crate::reader::{ContractReader, decode_returned, name_call_error};
+use crate::revert::RevertReason;
+use crate::rollup_basics::RollupBasics;
 
 /// The newest block of L1 that an endpoint knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,10 +52,10 @@ pub struct L1 {
 
 #[derive(Debug)]
 pub(crate) struct Inner {
-    pub(crate) reader: Reader,
+    pub(crate) reader: ContractReader,
     pub(crate) http: reqwest::Client,
-    pub(crate) config: Arc<L1Config>,
-    pub(crate) contracts: Contracts,
+    pub(crate) config: Arc<L1ClientConfig>,
+    pub(crate) contracts: RollupContracts,
     pub(crate) constants: RollupConstants,
     /// The newest head seen by [`L1::head`]. It is behind a lock because every clone of the handle may update it. The lock is
     /// held only to copy the value.
@@ -75,8 +75,8 @@ impl L1 {
     /// # Errors
     /// [`L1Error::Setup`], [`L1Error::NoContract`], [`L1Error::NotARegistry`] or [`L1Error::NoSuchRollup`] if the configuration
     /// is wrong. [`L1Error::StillSyncing`] while the endpoint is far behind. Any other error from reading L1.
-    pub async fn connect(config: L1Config) -> Result<Self, L1Error> {
-        Self::of(Outline::connect(config, None).await?).await
+    pub async fn connect(config: L1ClientConfig) -> Result<Self, L1Error> {
+        Self::from_basics(RollupBasics::connect(config, None).await?).await
     }
 
     /// Creates the full handle from `outline`, by reading the remaining addresses and constants of a 4.1.2 rollup through the
@@ -84,9 +84,9 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`] if a read fails. A rollup of another release may lack the functions that are called.
-    pub async fn of(outline: Outline) -> Result<Self, L1Error> {
+    pub async fn from_basics(outline: RollupBasics) -> Result<Self, L1Error> {
         let (contracts, constants) = discover(&outline).await?;
-        let Outline { reader, http, config, prober, .. } = outline;
+        let RollupBasics { reader, http, config, prober, .. } = outline;
         let inner = Inner {
             reader,
             http,
@@ -102,7 +102,7 @@ impl L1 {
     }
 
     /// Returns the addresses of the rollup's contracts.
-    pub fn contracts(&self) -> &Contracts {
+    pub fn contracts(&self) -> &RollupContracts {
         &self.inner.contracts
     }
 
@@ -115,8 +115,8 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read or a contract is not there.
-    pub async fn surroundings(&self) -> Result<Surroundings, L1Error> {
-        surroundings(&self.inner.reader, &self.inner.contracts).await
+    pub async fn related_contracts(&self) -> Result<RelatedContracts, L1Error> {
+        read_related_contracts(&self.inner.reader, &self.inner.contracts).await
     }
 
     /// Checks that this release supports the rollup, and that L1 is the chain that the operator expects.
@@ -154,7 +154,7 @@ impl L1 {
         if let Some(known) = known.filter(|known| known.hash == block.header.hash) {
             return Ok(known);
         }
-        let blob_base_fee_wei = answer("eth_blobBaseFee", self.provider().get_blob_base_fee().await)?;
+        let blob_base_fee_wei = name_call_error("eth_blobBaseFee", self.provider().get_blob_base_fee().await)?;
         let head = L1Head {
             number: L1BlockNumber::new(block.header.number),
             hash: block.header.hash,
@@ -168,7 +168,7 @@ impl L1 {
 
     /// Fetches a block without its transaction bodies.
     pub(crate) async fn block(&self, id: BlockId) -> Result<Option<Block>, L1Error> {
-        answer("eth_getBlock", self.provider().get_block(id).await)
+        name_call_error("eth_getBlock", self.provider().get_block(id).await)
     }
 
     pub(crate) fn provider(&self) -> &RootProvider<Ethereum> {
@@ -190,7 +190,7 @@ impl L1 {
         call: C,
         block: B256,
     ) -> Result<C::Return, L1Error> {
-        let (Contracts { rollup, multicall, .. }, block) = (self.inner.contracts, BlockId::hash(block));
+        let (RollupContracts { rollup, multicall, .. }, block) = (self.inner.contracts, BlockId::hash(block));
         let Some(invalidation) = invalidation else {
             return self.inner.reader.call_at(name, rollup, call, block).await;
         };
@@ -204,7 +204,7 @@ impl L1 {
         match results.into_iter().nth(1) {
             Some(CallResult { success: true, returnData }) => decode_returned::<C>(name, &returnData),
             Some(CallResult { success: false, returnData }) => {
-                Err(L1Error::Reverted { call: name, revert: Revert::decode(&returnData) })
+                Err(L1Error::Reverted { call: name, revert: RevertReason::decode(&returnData) })
             }
             None => Err(L1Error::Malformed { call: name, reason: "fewer results than calls".to_owned() }),
         }

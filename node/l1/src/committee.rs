@@ -6,10 +6,10 @@ use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::units::{CheckpointNumber, Epoch, Slot};
 
 use crate::client::L1;
-use crate::committee_cache::Basis;
+use crate::committee_cache::CacheValidity;
 use crate::contract::IRollup;
 use crate::error::L1Error;
-use crate::reader::small;
+use crate::reader::to_u64;
 
 /// The rollup's confirmation that it would accept a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,13 +50,13 @@ impl L1 {
     /// committee is not determined yet.
     pub async fn committee(&self, slot: Slot) -> Result<Vec<Address>, L1Error> {
         let epoch = self.schedule().epoch_of(slot);
-        let basis = self.basis(epoch).await?;
-        if let Some(known) = self.inner.committees.lock().enter(epoch, basis).committee.clone() {
+        let basis = self.cache_validity(epoch).await?;
+        if let Some(known) = self.inner.committees.lock().select(epoch, basis).committee.clone() {
             return Ok(known);
         }
         let call = IRollup::getEpochCommitteeCall { epoch: U256::from(epoch.get()) };
-        let committee = unless_too_few(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
-        self.inner.committees.lock().enter(epoch, basis).committee = Some(committee.clone());
+        let committee = allow_missing_committee(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
+        self.inner.committees.lock().select(epoch, basis).committee = Some(committee.clone());
         Ok(committee)
     }
 
@@ -67,14 +67,14 @@ impl L1 {
     pub async fn proposer(&self, slot: Slot) -> Result<Option<Address>, L1Error> {
         let schedule = self.schedule();
         let epoch = schedule.epoch_of(slot);
-        let basis = self.basis(epoch).await?;
-        if let Some(known) = self.inner.committees.lock().enter(epoch, basis).proposers.get(&slot).copied() {
+        let basis = self.cache_validity(epoch).await?;
+        if let Some(known) = self.inner.committees.lock().select(epoch, basis).proposers.get(&slot).copied() {
             return Ok(known);
         }
         let call = IRollup::getProposerAtCall { ts: U256::from(schedule.slot_start(slot)) };
-        let proposer = unless_too_few(self.call_rollup("Rollup.getProposerAt", call).await)?;
+        let proposer = allow_missing_committee(self.call_rollup("Rollup.getProposerAt", call).await)?;
         let proposer = proposer.filter(|address| *address != Address::ZERO);
-        self.inner.committees.lock().enter(epoch, basis).proposers.insert(slot, proposer);
+        self.inner.committees.lock().select(epoch, basis).proposers.insert(slot, proposer);
         Ok(proposer)
     }
 
@@ -85,7 +85,7 @@ impl L1 {
     /// The same as for [`Self::committee`].
     pub async fn past_epoch(&self, epoch: Epoch) -> Result<PastEpoch, L1Error> {
         let call = IRollup::getEpochCommitteeCall { epoch: U256::from(epoch.get()) };
-        let committee = unless_too_few(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
+        let committee = allow_missing_committee(self.call_rollup("Rollup.getEpochCommittee", call).await)?.unwrap_or_default();
         let schedule = self.schedule();
         let call = IRollup::getSampleSeedAtCall { ts: U256::from(schedule.slot_start(schedule.epoch_start(epoch))) };
         let seed = self.call_rollup("Rollup.getSampleSeedAt", call).await?;
@@ -111,8 +111,8 @@ impl L1 {
         let call = IRollup::canProposeAtTimeCall { ts: U256::from(timestamp), archive, who };
         let answer = self.call_rollup_after(invalidation, CALL, call, block).await?;
         Ok(Proposable {
-            slot: Slot::new(small(CALL, answer.slot)?),
-            checkpoint: CheckpointNumber::new(small(CALL, answer.checkpointNumber)?),
+            slot: Slot::new(to_u64(CALL, answer.slot)?),
+            checkpoint: CheckpointNumber::new(to_u64(CALL, answer.checkpointNumber)?),
         })
     }
 
@@ -131,7 +131,7 @@ impl L1 {
 
     /// Returns the condition under which the epoch's committee may be cached. It depends on whether the epoch has begun as of the
     /// last known L1 head.
-    async fn basis(&self, epoch: Epoch) -> Result<Basis, L1Error> {
+    async fn cache_validity(&self, epoch: Epoch) -> Result<CacheValidity, L1Error> {
         let known = *self.inner.last_head.lock();
         let head = match known {
             Some(head) => head,
@@ -139,13 +139,13 @@ impl L1 {
         };
         let schedule = self.schedule();
         let current = schedule.slot_at(head.timestamp).map(|slot| schedule.epoch_of(slot));
-        Ok(if current.is_some_and(|current| epoch <= current) { Basis::Current } else { Basis::Head(head.hash) })
+        Ok(if current.is_some_and(|current| epoch <= current) { CacheValidity::Current } else { CacheValidity::Head(head.hash) })
     }
 }
 
 /// Converts the rollup's "insufficient validator set" revert into `None`. A rollup with fewer attesters than its committee size
 /// has no committee.
-pub(crate) fn unless_too_few<T>(answer: Result<T, L1Error>) -> Result<Option<T>, L1Error> {
+pub(crate) fn allow_missing_committee<T>(answer: Result<T, L1Error>) -> Result<Option<T>, L1Error> {
     match answer {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.revert().is_some_and(|revert| revert.is("ValidatorSelection__InsufficientValidatorSetSize")) => {

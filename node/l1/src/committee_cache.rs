@@ -10,14 +10,14 @@ use ollin_protocol::units::{Epoch, Slot};
 #[derive(Debug, Default)]
 pub(crate) struct CommitteeCache {
     epoch: Option<Epoch>,
-    basis: Option<Basis>,
+    basis: Option<CacheValidity>,
     pub(crate) committee: Option<Vec<Address>>,
     pub(crate) proposers: BTreeMap<Slot, Option<Address>>,
 }
 
 /// The condition under which a cached committee remains valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Basis {
+pub(crate) enum CacheValidity {
     /// The epoch had already begun on L1 when it was read, so its seed and its attester set are fixed.
     Current,
     /// The epoch is in the future, so its seed and attester set may still change. The cached values are valid only for the L1
@@ -27,7 +27,7 @@ pub(crate) enum Basis {
 
 impl CommitteeCache {
     /// Selects `epoch` and `basis` for the cache, clearing it first if it was filled for a different epoch or basis.
-    pub(crate) fn enter(&mut self, epoch: Epoch, basis: Basis) -> &mut Self {
+    pub(crate) fn select(&mut self, epoch: Epoch, basis: CacheValidity) -> &mut Self {
         if self.epoch != Some(epoch) || self.basis != Some(basis) {
             *self = Self { epoch: Some(epoch), basis: Some(basis), ..Self::default() };
         }
@@ -41,13 +41,13 @@ mod tests {
 
     #[test]
     fn a_committee_read_ahead_of_its_epoch_is_forgotten_with_the_head() {
-        let (epoch, head) = (Epoch::new(7), Basis::Head(B256::repeat_byte(1)));
+        let (epoch, head) = (Epoch::new(7), CacheValidity::Head(B256::repeat_byte(1)));
         let mut cache = CommitteeCache::default();
-        cache.enter(epoch, head).committee = Some(vec![Address::ZERO]);
-        assert!(cache.enter(epoch, head).committee.is_some());
-        assert_eq!(cache.enter(epoch, Basis::Head(B256::repeat_byte(2))).committee, None);
-        cache.enter(epoch, Basis::Current).committee = Some(Vec::new());
-        assert!(cache.enter(epoch, Basis::Current).committee.is_some());
-        assert_eq!(cache.enter(Epoch::new(8), Basis::Current).committee, None);
+        cache.select(epoch, head).committee = Some(vec![Address::ZERO]);
+        assert!(cache.select(epoch, head).committee.is_some());
+        assert_eq!(cache.select(epoch, CacheValidity::Head(B256::repeat_byte(2))).committee, None);
+        cache.select(epoch, CacheValidity::Current).committee = Some(Vec::new());
+        assert!(cache.select(epoch, CacheValidity::Current).committee.is_some());
+        assert_eq!(cache.select(Epoch::new(8), CacheValidity::Current).committee, None);
     }
 }

@@ -17,7 +17,7 @@ pub struct BeaconEndpoint {
 
 /// The settings of the L1 client. The caller has already merged, parsed and validated them.
 #[derive(Clone, Debug)]
-pub struct L1Config {
+pub struct L1ClientConfig {
     /// The JSON-RPC endpoints of L1, in order of preference (`ETHEREUM_HOSTS`). There must be at least one.
     pub rpc_urls: Vec<Url>,
     /// Additional JSON-RPC endpoints that are used only for transaction traces (`ETHEREUM_DEBUG_HOSTS`).

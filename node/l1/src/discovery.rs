@@ -8,13 +8,13 @@ use ollin_protocol::units::L1BlockNumber;
 
 use crate::contract::{IGovernance, IOwned, IRegistry, IRollup};
 use crate::error::L1Error;
-use crate::outline::Outline;
-use crate::reader::{Reader, field, small};
+use crate::reader::{ContractReader, to_field, to_u64};
 use crate::registry::RollupId;
+use crate::rollup_basics::RollupBasics;
 
 /// The contract addresses of one rollup deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Contracts {
+pub struct RollupContracts {
     /// The configured registry contract.
     pub registry: Address,
     /// The rollup contract.
@@ -60,19 +60,19 @@ pub struct RollupConstants {
 /// Reads the rollup's contract addresses and constants, which never change.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/rollup.ts`.
-pub(crate) async fn discover(outline: &Outline) -> Result<(Contracts, RollupConstants), L1Error> {
+pub(crate) async fn discover(outline: &RollupBasics) -> Result<(RollupContracts, RollupConstants), L1Error> {
     let (reader, registry, rollup) = (&outline.reader, outline.config.registry, outline.rollup().address);
     let (inbox, outbox) = futures::try_join!(
         reader.call("Rollup.getInbox", rollup, IRollup::getInboxCall {}),
         reader.call("Rollup.getOutbox", rollup, IRollup::getOutboxCall {}),
     )?;
-    let contracts = Contracts { registry, rollup, inbox, outbox, multicall: MULTICALL3 };
+    let contracts = RollupContracts { registry, rollup, inbox, outbox, multicall: MULTICALL3 };
     Ok((contracts, constants(outline).await?))
 }
 
 /// The addresses of contracts related to the rollup. No duty needs them, but `node_getNodeInfo` reports them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct RelatedContracts {
     /// The token in which L2 fees are paid (Fee Juice).
     pub fee_asset: Address,
     /// The asset that attesters stake.
@@ -93,7 +93,10 @@ pub struct Surroundings {
 
 /// Reads the addresses of the contracts related to the rollup (see `l1-contracts/src/core/Rollup.sol` and
 /// `governance/Registry.sol`).
-pub(crate) async fn surroundings(reader: &Reader, contracts: &Contracts) -> Result<Surroundings, L1Error> {
+pub(crate) async fn read_related_contracts(
+    reader: &ContractReader,
+    contracts: &RollupContracts,
+) -> Result<RelatedContracts, L1Error> {
     let rollup = contracts.rollup;
     let (fee_asset, staking_asset, fee_asset_portal, reward_distributor, gse, governance) = futures::try_join!(
         reader.call("Rollup.getFeeAsset", rollup, IRollup::getFeeAssetCall {}),
@@ -107,7 +110,7 @@ pub(crate) async fn surroundings(reader: &Reader, contracts: &Contracts) -> Resu
         reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}),
         reader.call("FeeAsset.owner", fee_asset, IOwned::ownerCall {}),
     )?;
-    Ok(Surroundings {
+    Ok(RelatedContracts {
         fee_asset,
         staking_asset,
         fee_asset_portal,
@@ -119,7 +122,7 @@ pub(crate) async fn surroundings(reader: &Reader, contracts: &Contracts) -> Resu
     })
 }
 
-async fn constants(outline: &Outline) -> Result<RollupConstants, L1Error> {
+async fn constants(outline: &RollupBasics) -> Result<RollupConstants, L1Error> {
     let (reader, RollupId { chain_id, address: rollup }) = (&outline.reader, outline.rollup());
     let (version, proof_epochs, committee, start, mana_limit, genesis_archive) = futures::try_join!(
         reader.call("Rollup.getVersion", rollup, IRollup::getVersionCall {}),
@@ -129,19 +132,19 @@ async fn constants(outline: &Outline) -> Result<RollupConstants, L1Error> {
         reader.call("Rollup.getManaLimit", rollup, IRollup::getManaLimitCall {}),
         reader.call("Rollup.archiveAt", rollup, IRollup::archiveAtCall { checkpointNumber: U256::ZERO }),
     )?;
-    let [vk_tree_root, protocol_contracts_hash] = outline.circuits.map(|word| field("eth_getStorageAt", word));
+    let [vk_tree_root, protocol_contracts_hash] = outline.circuits.map(|word| to_field("eth_getStorageAt", word));
     let Schedule { genesis_time, slot_duration, epoch_duration, .. } = outline.schedule();
     Ok(RollupConstants {
         chain_id,
-        rollup_version: small("Rollup.getVersion", version)?,
+        rollup_version: to_u64("Rollup.getVersion", version)?,
         genesis_time,
         slot_duration,
         epoch_duration,
-        proof_submission_epochs: small("Rollup.getProofSubmissionEpochs", proof_epochs)?,
-        target_committee_size: small("Rollup.getTargetCommitteeSize", committee)?,
-        l1_start_block: L1BlockNumber::new(small("Rollup.L1_BLOCK_AT_GENESIS", start)?),
+        proof_submission_epochs: to_u64("Rollup.getProofSubmissionEpochs", proof_epochs)?,
+        target_committee_size: to_u64("Rollup.getTargetCommitteeSize", committee)?,
+        l1_start_block: L1BlockNumber::new(to_u64("Rollup.L1_BLOCK_AT_GENESIS", start)?),
         mana_limit: u128::try_from(mana_limit).unwrap_or(u128::MAX),
-        genesis_archive_root: field("Rollup.archiveAt", genesis_archive)?,
+        genesis_archive_root: to_field("Rollup.archiveAt", genesis_archive)?,
         vk_tree_root: vk_tree_root?,
         protocol_contracts_hash: protocol_contracts_hash?,
     })

@@ -11,18 +11,18 @@ use crate::log_limits::LogLimits;
 use crate::redaction::redact;
 
 /// The backoff before a failed endpoint is first probed again. It doubles with each further failure.
-const BACK_OFF_FIRST: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff between probes of a failed endpoint.
-const BACK_OFF_LONGEST: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The longest time for which a pause requested by an endpoint (such as `Retry-After`) is honoured when no other endpoint
 /// responds. It is short because a slot may depend on the request.
-pub(crate) const LAST_RESORT_REST: Duration = Duration::from_secs(1);
+pub(crate) const LAST_RESORT_BACKOFF: Duration = Duration::from_secs(1);
 /// The number of blocks by which an endpoint's head may trail the best head before the endpoint counts as lagging.
-pub(crate) const LAG_BLOCKS: u64 = 4;
+pub(crate) const MAX_LAG_BLOCKS: u64 = 4;
 /// A second lag threshold for chains with slow blocks, as (blocks, seconds). An endpoint that trails by at least both amounts
 /// counts as lagging. One block is tolerated because blocks reach endpoints at different times, but an L2 slot can begin within
 /// two blocks.
-const LAG_SLOW: (u64, u64) = (2, 20);
+const SLOW_CHAIN_LAG_THRESHOLD: (u64, u64) = (2, 20);
 
 /// The status of an endpoint, as the status page shows it. It contains no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -46,35 +46,35 @@ pub(crate) struct EndpointHead {
 
 /// The health of one endpoint. The methods take the current time as an argument instead of reading a clock.
 #[derive(Debug, Default)]
-pub(crate) struct Health {
+pub(crate) struct EndpointHealth {
     failures: u32,
     probe_at: Option<Instant>,
     /// The end of a pause that the endpoint requested, for example with `Retry-After`.
-    rests_until: Option<Instant>,
+    paused_until: Option<Instant>,
     last_error: Option<String>,
     head: Option<EndpointHead>,
     /// The result of checking the endpoint's chain id, or `None` until the endpoint has reported its chain id.
-    chain: Option<Served>,
+    chain: Option<ChainIdCheck>,
 }
 
 /// The result of comparing an endpoint's chain id with the expected chain id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Served {
+pub(crate) enum ChainIdCheck {
     /// The endpoint serves the expected chain.
     Ours,
     /// The endpoint serves a different chain.
     Other { found: u64, expected: u64 },
 }
 
-impl Served {
+impl ChainIdCheck {
     pub(crate) fn of(found: u64, expected: u64) -> Self {
         if found == expected { Self::Ours } else { Self::Other { found, expected } }
     }
 }
 
-impl Health {
+impl EndpointHealth {
     /// Records whether the endpoint serves the expected chain.
-    pub(crate) fn serves(&mut self, chain: Served) {
+    pub(crate) fn record_chain(&mut self, chain: ChainIdCheck) {
         self.chain = Some(chain);
     }
 
@@ -84,42 +84,42 @@ impl Health {
     }
 
     /// Checks whether the endpoint serves a different chain, which makes all its responses useless.
-    pub(crate) fn is_foreign(&self) -> bool {
-        matches!(self.chain, Some(Served::Other { .. }))
+    pub(crate) fn is_wrong_chain(&self) -> bool {
+        matches!(self.chain, Some(ChainIdCheck::Other { .. }))
     }
 
     /// Records a successful request. Returns `true` if the endpoint had been down.
-    pub(crate) fn answered(&mut self) -> bool {
+    pub(crate) fn record_success(&mut self) -> bool {
         let was_down = self.is_down();
         self.failures = 0;
-        (self.probe_at, self.rests_until) = (None, None);
+        (self.probe_at, self.paused_until) = (None, None);
         was_down
     }
 
     /// Records a failure at `now` and extends the backoff. Returns `true` if the endpoint had been up.
-    pub(crate) fn failed(&mut self, reason: String, now: Instant) -> bool {
+    pub(crate) fn record_failure(&mut self, reason: String, now: Instant) -> bool {
         let was_up = !self.is_down();
         let doublings = self.failures.min(5);
         self.failures = self.failures.saturating_add(1);
-        self.probe_at = Some(now + BACK_OFF_LONGEST.min(BACK_OFF_FIRST.saturating_mul(1 << doublings)));
+        self.probe_at = Some(now + MAX_BACKOFF.min(INITIAL_BACKOFF.saturating_mul(1 << doublings)));
         self.last_error = Some(reason);
         was_up
     }
 
-    /// Records that the endpoint requested a pause of length `asked`. Probes wait for at most `BACK_OFF_LONGEST`, and other
-    /// requests for at most `LAST_RESORT_REST`.
-    pub(crate) fn rest(&mut self, asked: Duration, now: Instant) {
-        self.probe_at = self.probe_at.max(Some(now + asked.min(BACK_OFF_LONGEST)));
-        self.rests_until = Some(now + asked.min(LAST_RESORT_REST));
+    /// Records that the endpoint requested a pause of length `asked`. Probes wait for at most `MAX_BACKOFF`, and other
+    /// requests for at most `LAST_RESORT_BACKOFF`.
+    pub(crate) fn record_pause(&mut self, asked: Duration, now: Instant) {
+        self.probe_at = self.probe_at.max(Some(now + asked.min(MAX_BACKOFF)));
+        self.paused_until = Some(now + asked.min(LAST_RESORT_BACKOFF));
     }
 
     /// Returns the endpoint's last error if the pause that the endpoint requested is still running.
-    pub(crate) fn resting(&self, now: Instant) -> Option<String> {
-        self.rests_until.filter(|until| now < *until).and_then(|_| self.last_error.clone())
+    pub(crate) fn pause_reason(&self, now: Instant) -> Option<String> {
+        self.paused_until.filter(|until| now < *until).and_then(|_| self.last_error.clone())
     }
 
     /// Records the newest block that the endpoint reported.
-    pub(crate) fn observed(&mut self, head: EndpointHead) {
+    pub(crate) fn record_head(&mut self, head: EndpointHead) {
         self.head = Some(head);
     }
 
@@ -146,21 +146,21 @@ pub(crate) fn lag(head: EndpointHead, best: EndpointHead, slot_duration: Option<
     let blocks = best.number.saturating_sub(head.number);
     let seconds = best.timestamp.saturating_sub(head.timestamp);
     let slot_behind = slot_duration.is_some_and(|slot| seconds > slot);
-    let is_slow = blocks >= LAG_SLOW.0 && seconds >= LAG_SLOW.1;
-    (blocks > LAG_BLOCKS || is_slow || (slot_behind && blocks > 0)).then_some(blocks)
+    let is_slow = blocks >= SLOW_CHAIN_LAG_THRESHOLD.0 && seconds >= SLOW_CHAIN_LAG_THRESHOLD.1;
+    (blocks > MAX_LAG_BLOCKS || is_slow || (slot_behind && blocks > 0)).then_some(blocks)
 }
 
 /// An L1 endpoint with its URL, its health and its limits on log queries. Each lock is held only for a field access, never across
 /// an await.
 #[derive(Debug)]
-pub(crate) struct Endpoint {
+pub(crate) struct PoolEndpoint {
     pub(crate) url: Url,
     pub(crate) redacted: String,
-    pub(crate) health: Mutex<Health>,
+    pub(crate) health: Mutex<EndpointHealth>,
     pub(crate) logs: Mutex<LogLimits>,
 }
 
-impl Endpoint {
+impl PoolEndpoint {
     pub(crate) fn new(url: Url) -> Self {
         let redacted = redact(&url);
         Self { url, redacted, health: Mutex::default(), logs: Mutex::default() }
@@ -171,9 +171,9 @@ impl Endpoint {
         let behind = health.head.zip(best).and_then(|(head, best)| lag(head, best, slot_duration));
         EndpointStatus {
             url_redacted: self.redacted.clone(),
-            healthy: !health.is_down() && !health.is_foreign() && behind.is_none(),
+            healthy: !health.is_down() && !health.is_wrong_chain() && behind.is_none(),
             last_error: match (health.chain, behind) {
-                (Some(Served::Other { found, expected }), _) => Some(format!("serves chain {found}, expected {expected}")),
+                (Some(ChainIdCheck::Other { found, expected }), _) => Some(format!("serves chain {found}, expected {expected}")),
                 (_, Some(blocks)) if !health.is_down() => Some(format!("{blocks} blocks behind the best endpoint")),
                 _ => health.last_error.clone(),
             },
@@ -189,16 +189,16 @@ mod tests {
     #[test]
     fn back_off_doubles_up_to_its_limit_and_ends_with_an_answer() {
         let start = Instant::now();
-        let mut health = Health::default();
-        assert!(health.failed("refused".into(), start), "it had been up");
+        let mut health = EndpointHealth::default();
+        assert!(health.record_failure("refused".into(), start), "it had been up");
         assert!(!health.is_due(start + Duration::from_millis(999)));
         assert!(health.is_due(start + Duration::from_secs(1)));
         for _ in 0..40 {
-            assert!(!health.failed("refused".into(), start), "it had been down");
+            assert!(!health.record_failure("refused".into(), start), "it had been down");
         }
         assert!(!health.is_due(start + Duration::from_secs(29)));
         assert!(health.is_due(start + Duration::from_secs(30)));
-        assert!(health.answered());
+        assert!(health.record_success());
         assert!(!health.is_down() && health.is_due(start));
     }
 

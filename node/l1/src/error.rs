@@ -4,7 +4,7 @@ use alloy::primitives::Address;
 use alloy::transports::{RpcError, TransportError};
 
 use crate::pool::PoolExhausted;
-use crate::revert::Revert;
+use crate::revert::RevertReason;
 
 /// An error from reading L1. The variants are split by how the caller should react.
 #[derive(Debug, thiserror::Error)]
@@ -19,7 +19,7 @@ pub enum L1Error {
         /// The name of the contract and function.
         call: &'static str,
         /// The decoded revert reason.
-        revert: Revert,
+        revert: RevertReason,
     },
     /// The endpoint returned a JSON-RPC error that is not a revert.
     #[error("L1 endpoint answered error {code}: {message}")]
@@ -84,7 +84,7 @@ pub enum L1Error {
 
 impl L1Error {
     /// Returns the decoded revert reason, if the contract reverted.
-    pub fn revert(&self) -> Option<&Revert> {
+    pub fn revert(&self) -> Option<&RevertReason> {
         match self {
             Self::Reverted { revert, .. } => Some(revert),
             Self::Unreachable(_)
@@ -101,7 +101,7 @@ impl L1Error {
 
     /// Checks whether the contract is missing or reverted the call, in which case a retry is useless. A contract that lacks the
     /// function reverts without data, which endpoints report only in the text of the error message.
-    pub fn is_contracts_refusal(&self) -> bool {
+    pub fn is_revert_or_missing_contract(&self) -> bool {
         matches!(self, Self::Reverted { .. } | Self::NoContract { .. })
             || matches!(self, Self::Rpc { message, .. } if message.contains("revert"))
     }
@@ -110,7 +110,7 @@ impl L1Error {
     pub(crate) fn from_transport(call: &'static str, error: TransportError) -> Self {
         match error {
             RpcError::ErrorResp(payload) => match payload.as_revert_data() {
-                Some(bytes) => Self::Reverted { call, revert: Revert::decode(&bytes) },
+                Some(bytes) => Self::Reverted { call, revert: RevertReason::decode(&bytes) },
                 None => Self::Rpc { code: payload.code, message: payload.message.into_owned() },
             },
             RpcError::Transport(kind) => match PoolExhausted::of(&kind) {

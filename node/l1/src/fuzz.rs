@@ -15,9 +15,9 @@ use crate::blob_source::file_store::parse_file;
 use crate::blob_source::parse_blob;
 use crate::contract::{CallResult, IInbox, IRollup, propose_position};
 use crate::probe::head_of;
-use crate::revert::Revert;
+use crate::revert::RevertReason;
 use crate::rollup::{CheckpointProposed, MessageSent};
-use crate::simulation::{BlockResult, inner_outcome, measured};
+use crate::simulation::{BlockResult, read_simulated_call, require_inner_success};
 use crate::vote::VoteCounted;
 
 fn fixture(path: &str) -> Value {
@@ -49,10 +49,10 @@ fn data_of_a_revert_is_always_said_in_few_words() {
     let seeds = reverts["reverts"].as_array().unwrap().iter().map(|revert| bytes(&revert["data"])).collect::<Vec<_>>();
     let selectors = reverts["selectors"].as_array().unwrap().iter().map(|known| bytes(&known["selector"])).collect::<Vec<_>>();
     // Decode once beforehand, so that the table of known errors is built before the fuzz run.
-    let _ = Revert::decode(&[0; 4]);
+    let _ = RevertReason::decode(&[0; 4]);
     let bare = selectors.iter().map(|selector| [selector.as_slice(), &[0; 128]].concat());
-    Fuzz::new("revert").seeds(seeds.into_iter().chain(bare)).longest(8192).free_bytes(64 << 10).run(|bytes| {
-        let revert = Revert::decode(bytes);
+    Fuzz::new("revert").seeds(seeds.into_iter().chain(bare)).max_input_bytes(8192).base_memory_bytes(64 << 10).run(|bytes| {
+        let revert = RevertReason::decode(bytes);
         assert!(revert.to_string().len() < 16_384, "{} bytes of text", revert.to_string().len());
     });
 }
@@ -64,7 +64,7 @@ fn a_log_that_is_accepted_is_that_event() {
     let topics: Vec<u8> = log["topics"].as_array().unwrap().iter().flat_map(bytes).collect();
     let message = [&topics[..], &[0; 64]].concat();
     let seeds = [[topics, bytes(&log["data"])].concat(), message];
-    Fuzz::new("event").seeds(seeds).longest(8192).free_bytes(64 << 10).run(|bytes| {
+    Fuzz::new("event").seeds(seeds).max_input_bytes(8192).base_memory_bytes(64 << 10).run(|bytes| {
         let (words, _) = bytes.as_chunks::<32>();
         let topics: Vec<B256> = words.iter().take(3).map(B256::from).collect();
         let data = bytes.get(32 * topics.len()..).unwrap_or_default();
@@ -88,7 +88,7 @@ fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
     let recorded = recorded();
     let (call, hash) = (recorded.input.to_vec(), recorded.attestations_hash);
     let expected = find_attestations(&call, 1, hash).unwrap();
-    Fuzz::new("attestations-in-calldata").seeds([call.clone()]).longest(4096).free_bytes(64 << 10).run(|bytes| {
+    Fuzz::new("attestations-in-calldata").seeds([call.clone()]).max_input_bytes(4096).base_memory_bytes(64 << 10).run(|bytes| {
         assert!(find_attestations(bytes, 1, hash).is_none_or(|found| found == expected));
         assert_eq!(find_attestations(bytes, 48, hash), None);
         assert_eq!(find_attestations(&[bytes, &call].concat(), 1, hash).as_ref(), Some(&expected));
@@ -101,7 +101,7 @@ fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
 fn a_committee_that_is_returned_takes_no_more_room_than_it_comes_in() {
     let committee = |members: usize| vec![Address::repeat_byte(7); members].abi_encode();
     let seeds = [committee(0), committee(48), vec![0; 32], vec![0xff; 32]];
-    Fuzz::new("returned").seeds(seeds).longest(4096).run(|bytes| {
+    Fuzz::new("returned").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         if let Ok(members) = IRollup::getEpochCommitteeCall::abi_decode_returns_validate(bytes) {
             assert!(members.len() <= bytes.len() / 32);
         }
@@ -129,14 +129,16 @@ fn results_of_a_bundle_take_no_more_room_than_they_come_in() {
         shared[64 + 32 * entry..96 + 32 * entry].copy_from_slice(&last);
     }
     let seeds = [vec![result(4)].abi_encode(), many, shared];
-    Fuzz::new("bundle-results").seeds(seeds).longest(32 << 10).free_bytes(64 << 10).bytes_per_byte(16).run(|bytes| {
-        for position in [0, 1, 200] {
-            if let Err(error) = inner_outcome(bytes, position) {
-                assert!(error.to_string().len() < 16_384);
+    Fuzz::new("bundle-results").seeds(seeds).max_input_bytes(32 << 10).base_memory_bytes(64 << 10).bytes_per_byte(16).run(
+        |bytes| {
+            for position in [0, 1, 200] {
+                if let Err(error) = require_inner_success(bytes, position) {
+                    assert!(error.to_string().len() < 16_384);
+                }
             }
-        }
-        let _ = propose_position(bytes, Address::ZERO);
-    });
+            let _ = propose_position(bytes, Address::ZERO);
+        },
+    );
 }
 
 #[test]
@@ -154,11 +156,11 @@ fn answers_of_endpoints_are_read_or_refused() {
     let seeds = [json!([{"calls": [call]}]), json!([{"calls": [failed]}]), head, json!([error]), log, receipt];
     let words = ["\"status\":\"0x1\"", "\"removed\":true", "\"error\":{", "\"0x", "null", "\"data\":\"0x"];
     let seeds = seeds.map(|answer| answer.to_string().into_bytes());
-    Fuzz::new("answer").seeds(seeds).words(&words).longest(8192).run(|bytes| {
+    Fuzz::new("answer").seeds(seeds).dictionary(&words).max_input_bytes(8192).run(|bytes| {
         if let Ok(blocks) = serde_json::from_slice::<Vec<BlockResult>>(bytes) {
             for call in blocks.into_iter().flat_map(|block| block.calls) {
-                if let Ok((returned, _)) = measured(call) {
-                    let _ = inner_outcome(&returned, 0);
+                if let Ok((returned, _)) = read_simulated_call(call) {
+                    let _ = require_inner_success(&returned, 0);
                 }
             }
         }
@@ -189,7 +191,7 @@ fn files_and_answers_with_blobs_are_read_or_refused() {
     ];
     let seeds = seeds.map(|answer| answer.to_string().into_bytes());
     // The inputs are kept short. A full blob, its hex digits and the file around it each take up to a quarter of a megabyte.
-    Fuzz::new("blob-file").seeds(seeds).words(&["\"blob\":\"", "\"data\":["]).longest(1024).run(|bytes| {
+    Fuzz::new("blob-file").seeds(seeds).dictionary(&["\"blob\":\"", "\"data\":["]).max_input_bytes(1024).run(|bytes| {
         assert!(parse_file(bytes).is_err(), "a file of {} bytes holds no blob", bytes.len());
         let _ = parse_genesis(bytes);
         for read in [parse_blobs, parse_sidecars] {

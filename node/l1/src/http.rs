@@ -7,10 +7,10 @@ use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
 use url::Url;
 
-use crate::redaction::clean;
+use crate::redaction::redact_message;
 
 /// The maximum number of bytes read from the body of an HTTP error response.
-const REFUSAL_LIMIT: usize = 16 << 10;
+const MAX_ERROR_BODY_BYTES: usize = 16 << 10;
 
 /// An error from an HTTP request. The message never contains the URL, which may hold credentials.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub(crate) enum HttpError {
     #[error("rate limited (JSON-RPC error {code}): {said}")]
     RateLimited { code: i64, said: String, rest: Option<Duration> },
     #[error("{said}")]
-    Resting { said: String },
+    Paused { said: String },
     #[error("body of more than {limit} bytes")]
     TooLarge { limit: usize },
 }
@@ -47,7 +47,10 @@ fn describe(error: &reqwest::Error) -> String {
 }
 
 /// Runs an HTTP request with a timeout of `limit`.
-pub(crate) async fn within<T>(limit: Duration, exchange: impl Future<Output = Result<T, HttpError>>) -> Result<T, HttpError> {
+pub(crate) async fn with_timeout<T>(
+    limit: Duration,
+    exchange: impl Future<Output = Result<T, HttpError>>,
+) -> Result<T, HttpError> {
     let answer = tokio::time::timeout(limit, exchange).await;
     answer.unwrap_or(Err(HttpError::Timeout { waited_ms: limit.as_millis() }))
 }
@@ -66,22 +69,23 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> Result<Ve
 
 /// Converts an unsuccessful response into an error that quotes the server's message. `url` and `headers` are those of the
 /// request, and any keys in them are removed from the quote.
-pub(crate) async fn refusal(response: Response, url: &Url, headers: &HeaderMap) -> HttpError {
+pub(crate) async fn status_error(response: Response, url: &Url, headers: &HeaderMap) -> HttpError {
     let status = response.status();
     let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    let body: Value = serde_json::from_slice(&read_body(response, REFUSAL_LIMIT).await.unwrap_or_default()).unwrap_or_default();
+    let body: Value =
+        serde_json::from_slice(&read_body(response, MAX_ERROR_BODY_BYTES).await.unwrap_or_default()).unwrap_or_default();
     let message = body["error"]["message"].as_str().or(body["message"].as_str()).unwrap_or_default();
     // HTTP 402 means that the provider's credits are used up until the next day, so use the longest pause.
     let spent = (status == StatusCode::PAYMENT_REQUIRED).then_some(Duration::MAX);
     HttpError::Status {
         status: status.as_u16(),
-        said: clean(message, url, headers.values().filter_map(|value| value.to_str().ok())),
-        rest: retry_after.map(Duration::from_secs).or(back_off(&body["error"]["data"])).or(spent),
+        said: redact_message(message, url, headers.values().filter_map(|value| value.to_str().ok())),
+        rest: retry_after.map(Duration::from_secs).or(requested_backoff(&body["error"]["data"])).or(spent),
     }
 }
 
 /// Returns the backoff that Infura requests in the `data` field of a JSON-RPC error.
-pub(crate) fn back_off(data: &Value) -> Option<Duration> {
+pub(crate) fn requested_backoff(data: &Value) -> Option<Duration> {
     data["backoff_seconds"].as_u64().or(data["rate"]["backoff_seconds"].as_u64()).map(Duration::from_secs)
 }
 
@@ -102,7 +106,7 @@ pub(crate) async fn fetch(
     match response.status() {
         StatusCode::NOT_FOUND => Ok(None),
         status if status.is_success() => read_body(response, limit).await.map(Some),
-        _ => Err(refusal(response, base, headers).await),
+        _ => Err(status_error(response, base, headers).await),
     }
 }
 

@@ -7,30 +7,30 @@
 //! A read of the rollup takes this path:
 //!
 //! 1. [`L1::connect`] creates the handle for a rollup of release 4.1.2. [`discovery`] finds the rollup and its constants from the
-//!    registry's address, and [`compatibility`] checks that this release supports them. [`Outline`] is a smaller handle that
+//!    registry's address, and [`compatibility`] checks that this release supports them. [`RollupBasics`] is a smaller handle that
 //!    works with a rollup of any release.
 //! 2. The caller uses a method of [`L1`]. The methods are grouped by purpose into [`rollup`], [`committee`], [`transaction`],
-//!    [`spent`], [`simulation`] and [`blob_source`].
+//!    [`spent_nonce`], [`simulation`] and [`blob_source`].
 //! 3. The method encodes its call with [`contract`], which declares only the functions and events that Ollin uses.
 //! 4. [`pool`] sends the request to the configured HTTP endpoints in order. It fails over after a transport failure, but not
-//!    after an ordinary JSON-RPC error. When one endpoint's response is not enough, [`L1::ask_each`] queries every endpoint
+//!    after an ordinary JSON-RPC error. When one endpoint's response is not enough, [`L1::query_each_endpoint`] queries every endpoint
 //!    separately.
 //! 5. The result is decoded. If the call reverted, [`revert`] decodes the custom error by its selector.
 //!
-//! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and [`checkup`]
+//! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and [`diagnostics`]
 //! serve operator commands, which read an attester's stake and check each endpoint separately.
 
 mod attestations;
 pub mod blob_source;
-pub mod checkup;
 mod client;
 pub mod committee;
 mod committee_cache;
 pub mod compatibility;
 mod config;
 pub mod contract;
+pub mod diagnostics;
 pub mod discovery;
-mod each;
+mod each_endpoint;
 mod endpoint;
 mod error;
 #[cfg(test)]
@@ -38,7 +38,6 @@ mod fuzz;
 mod http;
 mod log_limits;
 mod logs;
-mod outline;
 mod past_slot;
 pub mod pool;
 mod probe;
@@ -47,31 +46,32 @@ mod redaction;
 mod registry;
 pub mod revert;
 pub mod rollup;
+mod rollup_basics;
 pub mod simulation;
-pub mod spent;
+pub mod spent_nonce;
 pub mod staking;
 mod trace;
 pub mod transaction;
 mod vote;
 
 pub use attestations::find_attestations;
-pub use blob_source::{BlobError, SourceFailure};
+pub use blob_source::{BlobFetchError, SourceFailure};
 pub use client::{L1, L1Head};
 pub use committee::{PastEpoch, Proposable};
 pub use compatibility::{Incompatible, Mismatch, check_compatibility};
-pub use config::{BeaconEndpoint, L1Config};
-pub use discovery::{Contracts, RollupConstants, Surroundings};
-pub use each::EndpointAnswer;
+pub use config::{BeaconEndpoint, L1ClientConfig};
+pub use discovery::{RelatedContracts, RollupConstants, RollupContracts};
+pub use each_endpoint::EndpointResponse;
 pub use endpoint::EndpointStatus;
 pub use error::L1Error;
-pub use logs::{Scrutiny, Shown};
-pub use outline::Outline;
+pub use logs::{FoundEvents, LogCheck};
 pub use pool::{EndpointFailure, PoolExhausted};
 pub use reader::L1Block;
 pub use registry::RollupId;
-pub use revert::Revert;
+pub use revert::RevertReason;
 pub use rollup::{CheckpointProposed, InboxState, L1Transaction, MessageSent, RollupStatus};
+pub use rollup_basics::RollupBasics;
 pub use simulation::{SimulatedPropose, SimulationError, SimulationMethod};
-pub use spent::SpentNonce;
-pub use transaction::{MarketFees, Receipt, SendError};
+pub use spent_nonce::SpentNonce;
+pub use transaction::{L1Receipt, MarketFees, SendError};
 pub use vote::{VoteContracts, VoteCounted};

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// The time for which an observed limit is remembered. Limits expire because provider plans change, and because a temporary
 /// slowdown can look like a limit.
-const REMEMBERED: Duration = Duration::from_secs(300);
+const LIMIT_EXPIRY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The recently observed limits of one endpoint on log queries.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct LogLimits {
 
 impl LogLimits {
     pub(crate) fn span(&self) -> u64 {
-        self.span.filter(|(_, learnt)| learnt.elapsed() < REMEMBERED).map_or(u64::MAX, |(span, _)| span)
+        self.span.filter(|(_, learnt)| learnt.elapsed() < LIMIT_EXPIRY_TIMEOUT).map_or(u64::MAX, |(span, _)| span)
     }
 
     pub(crate) fn learn(&mut self, span: u64) {
@@ -26,6 +26,6 @@ impl LogLimits {
     }
 
     pub(crate) fn lacks_logs(&self) -> bool {
-        self.lacked_logs.is_some_and(|learnt| learnt.elapsed() < REMEMBERED)
+        self.lacked_logs.is_some_and(|learnt| learnt.elapsed() < LIMIT_EXPIRY_TIMEOUT)
     }
 }

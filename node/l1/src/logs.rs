@@ -10,14 +10,14 @@ use ollin_protocol::units::L1BlockNumber;
 use tokio::time::Instant;
 
 use crate::client::L1;
-use crate::endpoint::{Endpoint, LAST_RESORT_REST};
+use crate::endpoint::{LAST_RESORT_BACKOFF, PoolEndpoint};
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
-use crate::reader::answer;
+use crate::reader::name_call_error;
 
 const CALL: &str = "eth_getLogs";
 /// The number of consecutive successful requests after which a remembered range limit is tested by doubling the range.
-const WIDER_AFTER: u64 = 4;
+const WIDEN_AFTER_REQUESTS: u64 = 4;
 /// The number of consecutive blocks without any log after which a chain is treated as idle. No public chain has such a run.
 const QUIET_BLOCKS: u64 = 16;
 /// The number of blocks at the end of a range that are left out of the check for pruned logs. An endpoint may have a new block's
@@ -26,27 +26,27 @@ const UNSETTLED_BLOCKS: u64 = 2;
 
 /// The level of checking applied to an endpoint's response to a log query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scrutiny {
+pub enum LogCheck {
     /// The response is accepted unchecked. This suits a caller that can detect missing logs by itself.
-    Believe,
+    Trust,
     /// The response is accepted only if the endpoint still has logs for the oldest blocks of the range. Otherwise the next
     /// endpoint is tried.
-    Check,
+    DetectPruning,
 }
 
 /// The events found in a range of L1 blocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown<T> {
+pub struct FoundEvents<T> {
     /// The events that the endpoint returned.
     pub events: Vec<T>,
-    /// True if no endpoint passed [`Scrutiny::Check`]. `events` is then the longest list that any endpoint returned, and may be
+    /// True if no endpoint passed [`LogCheck::DetectPruning`]. `events` is then the longest list that any endpoint returned, and may be
     /// incomplete.
     pub is_partial: bool,
 }
 
-impl Shown<Log> {
-    pub(crate) fn read<T>(self, read: fn(&Log) -> Result<T, L1Error>) -> Result<Shown<T>, L1Error> {
-        Ok(Shown { events: self.events.iter().map(read).collect::<Result<_, _>>()?, is_partial: self.is_partial })
+impl FoundEvents<Log> {
+    pub(crate) fn read<T>(self, read: fn(&Log) -> Result<T, L1Error>) -> Result<FoundEvents<T>, L1Error> {
+        Ok(FoundEvents { events: self.events.iter().map(read).collect::<Result<_, _>>()?, is_partial: self.is_partial })
     }
 }
 
@@ -57,10 +57,10 @@ impl L1 {
         filter: Filter,
         from: L1BlockNumber,
         to: L1BlockNumber,
-        scrutiny: Scrutiny,
-    ) -> Result<Shown<Log>, L1Error> {
+        scrutiny: LogCheck,
+    ) -> Result<FoundEvents<Log>, L1Error> {
         let mut endpoints = self.inner.reader.pool.order();
-        let in_step = self.inner.reader.pool.in_step().min(endpoints.len());
+        let in_step = self.inner.reader.pool.healthy_count().min(endpoints.len());
         endpoints[..in_step].sort_by_cached_key(|endpoint| endpoint.logs.lock().lacks_logs());
         let (mut partial, mut refusal, mut failures) = (Vec::new(), None, Vec::new());
         for endpoint in endpoints {
@@ -81,36 +81,42 @@ impl L1 {
 
     async fn logs_at(
         &self,
-        endpoint: &Arc<Endpoint>,
+        endpoint: &Arc<PoolEndpoint>,
         filter: &Filter,
         from: u64,
         to: u64,
-        scrutiny: Scrutiny,
-    ) -> Result<Shown<Log>, L1Error> {
-        let one = self.through(endpoint);
-        let events = one.divided(endpoint, filter, from, to).await?;
+        scrutiny: LogCheck,
+    ) -> Result<FoundEvents<Log>, L1Error> {
+        let one = self.with_only_endpoint(endpoint);
+        let events = one.logs_in_chunks(endpoint, filter, from, to).await?;
         // Endpoints prune logs by age, so everything after the first returned log is complete. Only the blocks before it need
         // checking.
         let unproven = from..events
             .first()
             .and_then(|log| log.block_number)
             .unwrap_or(to.saturating_add(1).saturating_sub(UNSETTLED_BLOCKS));
-        let is_partial = scrutiny == Scrutiny::Check && !one.keeps_logs(unproven).await?;
+        let is_partial = scrutiny == LogCheck::DetectPruning && !one.keeps_logs(unproven).await?;
         if is_partial {
             endpoint.logs.lock().lacked_logs = Some(Instant::now());
         }
-        Ok(Shown { events, is_partial })
+        Ok(FoundEvents { events, is_partial })
     }
 
     /// Fetches logs from one endpoint, splitting the range into smaller requests as needed. Any JSON-RPC error halves the
     /// request's range, because providers use different error codes for their limits and change them.
-    async fn divided(&self, endpoint: &Endpoint, filter: &Filter, mut from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
+    async fn logs_in_chunks(
+        &self,
+        endpoint: &PoolEndpoint,
+        filter: &Filter,
+        mut from: u64,
+        to: u64,
+    ) -> Result<Vec<Log>, L1Error> {
         let (mut logs, mut span) = (Vec::new(), endpoint.logs.lock().span());
         let (mut in_a_row, mut was_refused) = (0, false);
         while from <= to {
             let (end, asked) = (from.saturating_add(span - 1).min(to), Instant::now());
             let half = (end - from) / 2 + 1;
-            match self.undivided(filter, from, end).await {
+            match self.logs_in_one_request(filter, from, end).await {
                 Ok(more) => {
                     logs.extend(more);
                     if end == to {
@@ -118,7 +124,7 @@ impl L1 {
                     }
                     endpoint.logs.lock().learn(span);
                     (from, in_a_row) = (end + 1, in_a_row + 1);
-                    if in_a_row >= WIDER_AFTER && !was_refused {
+                    if in_a_row >= WIDEN_AFTER_REQUESTS && !was_refused {
                         span = span.saturating_mul(2);
                     }
                 }
@@ -133,7 +139,7 @@ impl L1 {
                 // range would hit the limit at the same point.
                 Err(L1Error::Unreachable(_)) if in_a_row > 0 => {
                     in_a_row = 0;
-                    tokio::time::sleep(LAST_RESORT_REST).await;
+                    tokio::time::sleep(LAST_RESORT_BACKOFF).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -142,8 +148,8 @@ impl L1 {
     }
 
     /// Fetches the logs of `from..=to` in one request. A response with logs of other blocks or addresses is rejected.
-    async fn undivided(&self, filter: &Filter, from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
-        let logs = answer(CALL, self.provider().get_logs(&filter.clone().from_block(from).to_block(to)).await)?;
+    async fn logs_in_one_request(&self, filter: &Filter, from: u64, to: u64) -> Result<Vec<Log>, L1Error> {
+        let logs = name_call_error(CALL, self.provider().get_logs(&filter.clone().from_block(from).to_block(to)).await)?;
         let asked = |log: &Log| {
             log.block_number.is_some_and(|block| (from..=to).contains(&block)) && filter.address.matches(&log.address())
         };
@@ -159,19 +165,19 @@ impl L1 {
         for number in blocks.clone() {
             let Some(block) = self.block(BlockId::number(number)).await? else { return Ok(false) };
             if !block.header.logs_bloom.is_zero() {
-                return self.shows_logs(number).await;
+                return self.has_logs_in_block(number).await;
             }
             // A chain this idle may have had no logs for days. Test the rollup's deployment block instead, which is older and is
             // known to have logs.
-            if number - blocks.start == QUIET_BLOCKS && self.shows_logs(self.constants().l1_start_block.get()).await? {
+            if number - blocks.start == QUIET_BLOCKS && self.has_logs_in_block(self.constants().l1_start_block.get()).await? {
                 break;
             }
         }
         Ok(true)
     }
 
-    async fn shows_logs(&self, block: u64) -> Result<bool, L1Error> {
-        match self.undivided(&Filter::new(), block, block).await {
+    async fn has_logs_in_block(&self, block: u64) -> Result<bool, L1Error> {
+        match self.logs_in_one_request(&Filter::new(), block, block).await {
             // Some providers reject a filter without an address, so fall back to the block's receipts.
             Err(L1Error::Rpc { .. }) => {
                 let receipts = self.provider().get_block_receipts(BlockId::number(block)).await;

@@ -20,22 +20,22 @@ use tokio::time::Instant;
 use tower::Service;
 use url::Url;
 
-use crate::endpoint::{Endpoint, EndpointHead, EndpointStatus, lag};
-use crate::http::{HttpError, back_off, read_body, refusal, within};
-use crate::redaction::clean;
+use crate::endpoint::{EndpointHead, EndpointStatus, PoolEndpoint, lag};
+use crate::http::{HttpError, read_body, requested_backoff, status_error, with_timeout};
+use crate::redaction::redact_message;
 
 /// The maximum size of a JSON-RPC response, in bytes.
-const ANSWER_LIMIT: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// The JSON-RPC error code for a contract revert.
 const REVERTED: i64 = 3;
 /// The sort rank of an endpoint that serves another chain, which puts it after all other endpoints.
-const FOREIGN: u8 = 3;
+const WRONG_CHAIN_RANK: u8 = 3;
 /// The JSON-RPC error code for "limit exceeded" (EIP-1474). It usually means a rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
 /// The method that sends a transaction. It is tried even on an endpoint that has requested a pause, because a slot depends on it.
-const SEND: &str = "eth_sendRawTransaction";
+const SEND_METHOD: &str = "eth_sendRawTransaction";
 /// The methods for which Infura and Besu use "limit exceeded" to mean a limit on blocks, results or gas instead of a rate limit.
-const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND];
+const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND_METHOD];
 
 /// One endpoint's failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,13 +68,13 @@ impl PoolExhausted {
 
 /// The L1 endpoints, used as one transport with failover. The pool is cheap to clone, and all clones share the endpoints' health.
 #[derive(Clone, Debug)]
-pub struct Pool {
+pub struct EndpointPool {
     inner: Arc<Inner>,
 }
 
 #[derive(Debug)]
 struct Inner {
-    endpoints: Vec<Arc<Endpoint>>,
+    endpoints: Vec<Arc<PoolEndpoint>>,
     client: reqwest::Client,
     request_timeout: Duration,
     /// The id of the chain that every endpoint must serve, if it is known.
@@ -83,17 +83,17 @@ struct Inner {
     slot_duration: AtomicU64,
 }
 
-impl Pool {
+impl EndpointPool {
     /// Creates a pool of the endpoints `urls`, in order of preference. Each request to an endpoint times out after
     /// `request_timeout`. An endpoint that turns out to serve a chain other than `chain_id` is not used.
     pub fn new(urls: Vec<Url>, client: reqwest::Client, request_timeout: Duration, chain_id: Option<u64>) -> Self {
-        let endpoints = urls.into_iter().map(|url| Arc::new(Endpoint::new(url))).collect();
+        let endpoints = urls.into_iter().map(|url| Arc::new(PoolEndpoint::new(url))).collect();
         Self { inner: Arc::new(Inner { endpoints, client, request_timeout, chain_id, slot_duration: AtomicU64::new(0) }) }
     }
 
     /// Returns a pool that contains only `endpoint`, and therefore never fails over. The endpoint's health is shared with this
     /// pool.
-    pub(crate) fn only(&self, endpoint: &Arc<Endpoint>) -> Self {
+    pub(crate) fn only(&self, endpoint: &Arc<PoolEndpoint>) -> Self {
         let Inner { client, request_timeout, chain_id, .. } = self.inner.as_ref();
         let (client, slot_duration) = (client.clone(), AtomicU64::new(0));
         let endpoints = vec![Arc::clone(endpoint)];
@@ -108,7 +108,7 @@ impl Pool {
         self.endpoints().iter().map(|endpoint| endpoint.status(best, slot_duration)).collect()
     }
 
-    pub(crate) fn endpoints(&self) -> &[Arc<Endpoint>] {
+    pub(crate) fn endpoints(&self) -> &[Arc<PoolEndpoint>] {
         &self.inner.endpoints
     }
 
@@ -128,7 +128,7 @@ impl Pool {
     pub(crate) fn best_head(&self) -> Option<EndpointHead> {
         let heads = self.endpoints().iter().filter_map(|endpoint| {
             let health = endpoint.health.lock();
-            health.head().filter(|_| !health.is_down() && !health.is_foreign())
+            health.head().filter(|_| !health.is_down() && !health.is_wrong_chain())
         });
         heads.max_by_key(|head| head.number)
     }
@@ -136,39 +136,39 @@ impl Pool {
     /// Returns the endpoints in the order in which to try them: healthy, then lagging, then down. Endpoints that are down are
     /// included, because trying them is better than failing outright. Endpoints of another chain are included only if there are
     /// no others, so that their responses reveal the misconfiguration.
-    pub(crate) fn order(&self) -> Vec<&Arc<Endpoint>> {
+    pub(crate) fn order(&self) -> Vec<&Arc<PoolEndpoint>> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
-        let mut ordered: Vec<(u8, &Arc<Endpoint>)> = self
+        let mut ordered: Vec<(u8, &Arc<PoolEndpoint>)> = self
             .endpoints()
             .iter()
             .map(|endpoint| {
                 let health = endpoint.health.lock();
                 let behind = health.head().zip(best).is_some_and(|(head, best)| lag(head, best, slot_duration).is_some());
                 let rank = if health.is_down() { 2 } else { u8::from(behind) };
-                (if health.is_foreign() { FOREIGN } else { rank }, endpoint)
+                (if health.is_wrong_chain() { WRONG_CHAIN_RANK } else { rank }, endpoint)
             })
             .collect();
         ordered.sort_by_key(|(rank, _)| *rank);
-        if ordered.first().is_some_and(|(rank, _)| *rank < FOREIGN) {
-            ordered.retain(|(rank, _)| *rank < FOREIGN);
+        if ordered.first().is_some_and(|(rank, _)| *rank < WRONG_CHAIN_RANK) {
+            ordered.retain(|(rank, _)| *rank < WRONG_CHAIN_RANK);
         }
         ordered.into_iter().map(|(_, endpoint)| endpoint).collect()
     }
 
     /// Returns the number of endpoints that are up and not lagging.
-    pub(crate) fn in_step(&self) -> usize {
+    pub(crate) fn healthy_count(&self) -> usize {
         self.status().iter().filter(|status| status.healthy).count()
     }
 
-    async fn walk(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
+    async fn request_with_failover(self, packet: RequestPacket) -> Result<ResponsePacket, TransportError> {
         let (mut failures, mut error) = (Vec::new(), None);
         for endpoint in self.order() {
             // Do not wait for an endpoint that is down if another endpoint has already returned a JSON-RPC error.
             if error.is_some() && endpoint.health.lock().is_down() {
                 break;
             }
-            match self.ask(endpoint, &packet).await {
+            match self.request_from(endpoint, &packet).await {
                 Ok(answer) if is_final(&answer) => return Ok(answer),
                 Ok(answer) => {
                     error.get_or_insert(answer);
@@ -182,45 +182,49 @@ impl Pool {
     }
 
     /// Sends a request to one endpoint and updates the endpoint's health.
-    pub(crate) async fn ask(&self, endpoint: &Endpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
-        let resting = endpoint.health.lock().resting(Instant::now());
-        if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND)) {
-            return Err(HttpError::Resting { said });
+    pub(crate) async fn request_from(
+        &self,
+        endpoint: &PoolEndpoint,
+        packet: &RequestPacket,
+    ) -> Result<ResponsePacket, HttpError> {
+        let resting = endpoint.health.lock().pause_reason(Instant::now());
+        if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND_METHOD)) {
+            return Err(HttpError::Paused { said });
         }
-        let answer = within(self.inner.request_timeout, self.exchange(endpoint, packet)).await;
+        let answer = with_timeout(self.inner.request_timeout, self.exchange(endpoint, packet)).await;
         match &answer {
             Ok(_) => {
-                if endpoint.health.lock().answered() {
+                if endpoint.health.lock().record_success() {
                     tracing::info!(endpoint = %endpoint.redacted, "L1 endpoint answers again");
                 }
             }
             Err(error) => {
                 metrics::counter!("ollin_l1_endpoint_failures_total", "endpoint" => endpoint.redacted.clone()).increment(1);
-                if endpoint.health.lock().failed(error.to_string(), Instant::now()) {
+                if endpoint.health.lock().record_failure(error.to_string(), Instant::now()) {
                     tracing::warn!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed and is tried last until it recovers");
                 }
                 if let HttpError::Status { rest: Some(rest), .. } | HttpError::RateLimited { rest: Some(rest), .. } = error {
-                    endpoint.health.lock().rest(*rest, Instant::now());
+                    endpoint.health.lock().record_pause(*rest, Instant::now());
                 }
             }
         }
         answer
     }
 
-    async fn exchange(&self, endpoint: &Endpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
+    async fn exchange(&self, endpoint: &PoolEndpoint, packet: &RequestPacket) -> Result<ResponsePacket, HttpError> {
         let request = self.inner.client.post(endpoint.url.clone()).json(packet).headers(packet.headers());
         let response = request.send().await?;
         let status = response.status();
         if is_endpoint_failure(status) {
-            return Err(refusal(response, &endpoint.url, &packet.headers()).await);
+            return Err(status_error(response, &endpoint.url, &packet.headers()).await);
         }
-        let body = read_body(response, ANSWER_LIMIT).await?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await?;
         // A JSON-RPC error may arrive with HTTP status 400, so parse the body whatever the status is.
         let mut answer: ResponsePacket =
             serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc { status: status.as_u16() })?;
         if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
-            error.message = clean(&error.message, &endpoint.url, []).into();
-            let rest = error.data.as_ref().and_then(|data| back_off(&serde_json::from_str(data.get()).ok()?));
+            error.message = redact_message(&error.message, &endpoint.url, []).into();
+            let rest = error.data.as_ref().and_then(|data| requested_backoff(&serde_json::from_str(data.get()).ok()?));
             let has_own_limits = packet.method_names().any(|method| WITH_OWN_LIMITS.contains(&method));
             if error.code == 429 || rest.is_some() || (error.code == LIMIT_EXCEEDED && !has_own_limits) {
                 return Err(HttpError::RateLimited { code: error.code, said: error.message.to_string(), rest });
@@ -250,7 +254,7 @@ fn is_endpoint_failure(status: StatusCode) -> bool {
     status.is_server_error() || status.is_redirection() || ours.contains(&status)
 }
 
-impl Service<RequestPacket> for Pool {
+impl Service<RequestPacket> for EndpointPool {
     type Response = ResponsePacket;
     type Error = TransportError;
     type Future = TransportFut<'static>;
@@ -260,7 +264,7 @@ impl Service<RequestPacket> for Pool {
     }
 
     fn call(&mut self, packet: RequestPacket) -> Self::Future {
-        Box::pin(self.clone().walk(packet))
+        Box::pin(self.clone().request_with_failover(packet))
     }
 }
 

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::endpoint::{Endpoint, EndpointHead, Served};
-use crate::pool::Pool;
+use crate::endpoint::{ChainIdCheck, EndpointHead, PoolEndpoint};
+use crate::pool::EndpointPool;
 
 /// The owner of the probing task. Dropping it stops the task.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct Prober(JoinHandle<()>);
 
 impl Prober {
     /// Starts probing the endpoints every `interval`. An endpoint that is down is probed only once its backoff has ended.
-    pub(crate) fn start(pool: Pool, interval: Duration) -> Self {
+    pub(crate) fn start(pool: EndpointPool, interval: Duration) -> Self {
         Self(tokio::spawn(async move {
             let mut tick = tokio::time::interval(interval);
             tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -37,35 +37,35 @@ impl Drop for Prober {
 }
 
 /// Probes all endpoints that are not in backoff, concurrently.
-pub(crate) async fn probe_due(pool: &Pool) {
+pub(crate) async fn probe_due(pool: &EndpointPool) {
     let now = Instant::now();
     let due = pool.endpoints().iter().filter(|endpoint| endpoint.health.lock().is_due(now));
     futures::future::join_all(due.map(|endpoint| probe(pool, endpoint))).await;
 }
 
-async fn probe(pool: &Pool, endpoint: &Endpoint) {
+async fn probe(pool: &EndpointPool, endpoint: &PoolEndpoint) {
     if let Some(expected) = pool.chain_id() {
         let is_known = endpoint.health.lock().is_chain_known();
         if !is_known && let Some(packet) = request("eth_chainId", ()) {
-            let Ok(answer) = pool.ask(endpoint, &packet).await else { return };
+            let Ok(answer) = pool.request_from(endpoint, &packet).await else { return };
             let Some(found) = result::<U64>(&answer).map(|found| found.to::<u64>()) else { return };
-            endpoint.health.lock().serves(Served::of(found, expected));
+            endpoint.health.lock().record_chain(ChainIdCheck::of(found, expected));
             if found != expected {
                 tracing::error!(endpoint = %endpoint.redacted, found, expected, "this L1 endpoint serves another chain and is not used");
             }
         }
-        if endpoint.health.lock().is_foreign() {
+        if endpoint.health.lock().is_wrong_chain() {
             return;
         }
     }
     let Some(packet) = request("eth_getBlockByNumber", ("latest", false)) else { return };
-    let Ok(answer) = pool.ask(endpoint, &packet).await else {
+    let Ok(answer) = pool.request_from(endpoint, &packet).await else {
         return;
     };
     match head_of(&answer) {
-        Some(head) => endpoint.health.lock().observed(head),
+        Some(head) => endpoint.health.lock().record_head(head),
         None => {
-            endpoint.health.lock().failed("its response has no latest block".to_owned(), Instant::now());
+            endpoint.health.lock().record_failure("its response has no latest block".to_owned(), Instant::now());
         }
     }
 }
@@ -86,12 +86,12 @@ fn result<T: DeserializeOwned>(answer: &ResponsePacket) -> Option<T> {
 
 /// The two fields of an L1 block that a probe reads.
 #[derive(Deserialize)]
-struct Head {
+struct ProbedHead {
     number: U64,
     timestamp: U256,
 }
 
 pub(crate) fn head_of(answer: &ResponsePacket) -> Option<EndpointHead> {
-    let head: Head = result(answer)?;
+    let head: ProbedHead = result(answer)?;
     Some(EndpointHead { number: head.number.to::<u64>(), timestamp: u64::try_from(head.timestamp).ok()? })
 }

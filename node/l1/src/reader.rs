@@ -12,7 +12,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::units::L1BlockNumber;
 
 use crate::error::L1Error;
-use crate::pool::Pool;
+use crate::pool::EndpointPool;
 
 /// The number, hash and timestamp of an L1 block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,13 @@ pub struct L1Block {
 
 /// A client that reads blocks and calls contracts through the endpoint pool.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader {
-    pub(crate) pool: Pool,
+pub(crate) struct ContractReader {
+    pub(crate) pool: EndpointPool,
     provider: RootProvider<Ethereum>,
 }
 
-impl Reader {
-    pub(crate) fn new(pool: Pool) -> Self {
+impl ContractReader {
+    pub(crate) fn new(pool: EndpointPool) -> Self {
         let client = RpcClient::new(pool.clone(), false);
         Self { pool, provider: RootProvider::new(client) }
     }
@@ -43,16 +43,16 @@ impl Reader {
     }
 
     pub(crate) async fn chain_id(&self) -> Result<u64, L1Error> {
-        answer("eth_chainId", self.provider.get_chain_id().await)
+        name_call_error("eth_chainId", self.provider.get_chain_id().await)
     }
 
     pub(crate) async fn require_code(&self, what: &'static str, address: Address, chain_id: u64) -> Result<(), L1Error> {
-        let code = answer("eth_getCode", self.provider.get_code_at(address).await)?;
+        let code = name_call_error("eth_getCode", self.provider.get_code_at(address).await)?;
         if code.is_empty() { Err(L1Error::NoContract { what, address, chain_id }) } else { Ok(()) }
     }
 
     pub(crate) async fn block(&self, id: BlockId) -> Result<Option<L1Block>, L1Error> {
-        let header = answer("eth_getBlock", self.provider.get_block(id).await)?.map(|block| block.header);
+        let header = name_call_error("eth_getBlock", self.provider.get_block(id).await)?.map(|block| block.header);
         Ok(header.map(|header| L1Block {
             number: L1BlockNumber::new(header.number),
             hash: header.hash,
@@ -92,7 +92,7 @@ impl Reader {
         block: BlockId,
     ) -> Result<C::Return, L1Error> {
         let request = TransactionRequest::default().with_to(to).with_input(Bytes::from(call.abi_encode()));
-        decode_returned::<C>(name, &answer(name, self.provider.call(request).block(block).await)?)
+        decode_returned::<C>(name, &name_call_error(name, self.provider.call(request).block(block).await)?)
     }
 }
 
@@ -102,16 +102,16 @@ pub(crate) fn decode_returned<C: SolCall>(name: &'static str, returned: &[u8]) -
 }
 
 /// Converts a transport result into a result with `L1Error`, naming `call` in the error.
-pub(crate) fn answer<T>(call: &'static str, result: TransportResult<T>) -> Result<T, L1Error> {
+pub(crate) fn name_call_error<T>(call: &'static str, result: TransportResult<T>) -> Result<T, L1Error> {
     result.map_err(|error| L1Error::from_transport(call, error))
 }
 
 /// Converts a value returned by `call` to `u64`, and fails if it does not fit.
-pub(crate) fn small(call: &'static str, value: U256) -> Result<u64, L1Error> {
+pub(crate) fn to_u64(call: &'static str, value: U256) -> Result<u64, L1Error> {
     u64::try_from(value).map_err(|_| L1Error::Malformed { call, reason: format!("{value} does not fit 64 bits") })
 }
 
 /// Converts a word returned by `call` to a field element, and fails if it is out of range.
-pub(crate) fn field(call: &'static str, word: B256) -> Result<Fr, L1Error> {
+pub(crate) fn to_field(call: &'static str, word: B256) -> Result<Fr, L1Error> {
     Fr::from_be_bytes(&word.0).map_err(|_| L1Error::Malformed { call, reason: format!("{word} is not a field element") })
 }

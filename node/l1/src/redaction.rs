@@ -20,7 +20,7 @@ pub(crate) fn redact(url: &Url) -> String {
 
 /// Returns a server's message as one line that is safe to show. It removes every part of `url` that may be a key, and the secrets
 /// in `others`, such as header values.
-pub(crate) fn clean<'a>(text: &str, url: &'a Url, others: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn redact_message<'a>(text: &str, url: &'a Url, others: impl IntoIterator<Item = &'a str>) -> String {
     let query = url.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
     let parts = url.path().split('/').chain(query).chain([url.username()]).filter(|part| part.len() >= SECRET_BYTES_MIN);
     let decoded = |part: &str| form_urlencoded::parse(part.as_bytes()).next().map(|(text, _)| text.into_owned());
@@ -47,7 +47,7 @@ mod tests {
     fn a_text_that_repeats_the_request_loses_every_key() {
         let url = Url::parse("https://account:pw@l1.example.org/v3/in-the-path?key=in%2Fthe-query").unwrap();
         let said = "no /v3/in-the-path?key=in%2Fthe-query\n(in/the-query, account:pw, in-a-header)";
-        assert_eq!(clean(said, &url, ["in-a-header"]), "no /v3/...?key=... (..., ...:..., ...)");
-        assert_eq!(clean(&"x".repeat(9_999), &url, []).len(), SHOWN_CHARACTERS_MAX);
+        assert_eq!(redact_message(said, &url, ["in-a-header"]), "no /v3/...?key=... (..., ...:..., ...)");
+        assert_eq!(redact_message(&"x".repeat(9_999), &url, []).len(), SHOWN_CHARACTERS_MAX);
     }
 }

@@ -4,10 +4,10 @@
 
 use alloy::primitives::{Address, U256};
 
-use crate::config::L1Config;
+use crate::config::L1ClientConfig;
 use crate::contract::{IRegistry, IRollup};
 use crate::error::L1Error;
-use crate::reader::Reader;
+use crate::reader::ContractReader;
 
 /// The identity of a rollup, made of its L1 chain and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,8 +21,8 @@ pub struct RollupId {
 /// Selects the rollup. If the cluster is `bound` to a rollup, that rollup must be the `named` rollup or be listed in the
 /// registry. Otherwise the `named` rollup is used if given, or else the rollup that `config` selects in the registry.
 pub(crate) async fn find(
-    reader: &Reader,
-    config: &L1Config,
+    reader: &ContractReader,
+    config: &L1ClientConfig,
     bound: Option<RollupId>,
     named: Option<Address>,
 ) -> Result<RollupId, L1Error> {
@@ -34,7 +34,7 @@ pub(crate) async fn find(
         return Ok(named);
     }
     let address = match (bound, config.rollup_version) {
-        (Some(bound), _) if bound.chain_id == chain_id && lists(reader, config, bound).await? => return Ok(bound),
+        (Some(bound), _) if bound.chain_id == chain_id && is_registered(reader, config, bound).await? => return Ok(bound),
         (Some(RollupId { chain_id: bound_chain_id, address: bound }), _) => {
             return Err(L1Error::OtherRollup { bound, bound_chain_id, registry, chain_id });
         }
@@ -47,7 +47,7 @@ pub(crate) async fn find(
 
 /// Checks whether the registry lists `rollup`. A registry keeps every rollup that was ever registered, keyed by the rollup's
 /// version.
-async fn lists(reader: &Reader, config: &L1Config, rollup: RollupId) -> Result<bool, L1Error> {
+async fn is_registered(reader: &ContractReader, config: &L1ClientConfig, rollup: RollupId) -> Result<bool, L1Error> {
     let listed = async {
         reader.require_code("the cluster's rollup", rollup.address, rollup.chain_id).await?;
         let version = reader.call("Rollup.getVersion", rollup.address, IRollup::getVersionCall {}).await?;
@@ -58,19 +58,19 @@ async fn lists(reader: &Reader, config: &L1Config, rollup: RollupId) -> Result<b
     };
     match listed.await {
         Ok(listed) => Ok(listed == rollup.address),
-        Err(error) if error.is_contracts_refusal() => Ok(false),
+        Err(error) if error.is_revert_or_missing_contract() => Ok(false),
         Err(error) => Err(error),
     }
 }
 
-async fn canonical(reader: &Reader, registry: Address) -> Result<Address, L1Error> {
+async fn canonical(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
     let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
     answer.map_err(|error| not_a_registry(registry, error))
 }
 
 /// Looks a rollup up in the registry by version. If there is no such version, the number is used as an index into the registry's
 /// list of versions.
-async fn by_version_or_index(reader: &Reader, registry: Address, version: u64) -> Result<Address, L1Error> {
+async fn by_version_or_index(reader: &ContractReader, registry: Address, version: u64) -> Result<Address, L1Error> {
     let number = U256::from(version);
     match reader.call("Registry.getRollup", registry, IRegistry::getRollupCall { version: number }).await {
         Ok(rollup) => return Ok(rollup),

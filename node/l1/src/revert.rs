@@ -177,9 +177,9 @@ const SIGNATURES: &[&str] = &[
 ];
 
 /// The maximum number of characters shown for one argument. The limit is needed because a revert may come from any contract.
-const SHOWN_CHARACTERS: usize = 200;
+const MAX_ARGUMENT_CHARACTERS: usize = 200;
 /// The maximum size in bytes of revert data that is decoded.
-const DECODED_BYTES: usize = 16 << 10;
+const MAX_DECODED_BYTES: usize = 16 << 10;
 
 /// One argument of a custom error.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -192,21 +192,21 @@ pub struct RevertArgument {
 
 /// The decoded reason for a contract's revert.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revert {
+pub struct RevertReason {
     /// The name of the error, or its selector if the error is unknown. It is empty if the contract gave no reason.
     pub name: String,
     /// The error's arguments. The list is empty if the error is unknown.
     pub arguments: Vec<RevertArgument>,
 }
 
-impl Revert {
+impl RevertReason {
     /// Decodes the data of a revert. This never fails, as an unknown or malformed error is represented by its selector.
     pub fn decode(data: &[u8]) -> Self {
         let Some((selector, arguments)) = data.split_first_chunk::<4>() else {
             return Self { name: String::new(), arguments: Vec::new() };
         };
         let unknown = || Self { name: format!("0x{}", hex::encode(selector)), arguments: Vec::new() };
-        if arguments.len() > DECODED_BYTES {
+        if arguments.len() > MAX_DECODED_BYTES {
             return unknown();
         }
         let Some(error) = table().get(selector) else {
@@ -226,7 +226,7 @@ impl Revert {
     }
 }
 
-impl fmt::Display for Revert {
+impl fmt::Display for RevertReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.name.is_empty() {
             return f.write_str("no reason given");
@@ -264,7 +264,7 @@ fn show(value: &DynSolValue) -> String {
         | DynSolValue::Tuple(_)
         | DynSolValue::CustomStruct { .. } => format!("{value:?}"),
     };
-    match text.char_indices().nth(SHOWN_CHARACTERS) {
+    match text.char_indices().nth(MAX_ARGUMENT_CHARACTERS) {
         Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()),
         None => text,
     }

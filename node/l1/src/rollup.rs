@@ -12,8 +12,8 @@ use ollin_protocol::units::{CheckpointNumber, Epoch, L1BlockNumber};
 use crate::client::L1;
 use crate::contract::{IEscapeHatch, IInbox, IRollup};
 use crate::error::L1Error;
-use crate::logs::{Scrutiny, Shown};
-use crate::reader::{L1Block, answer, field, small};
+use crate::logs::{FoundEvents, LogCheck};
+use crate::reader::{L1Block, name_call_error, to_field, to_u64};
 
 /// The rollup's tips, and its archive root for one queried checkpoint.
 ///
@@ -30,7 +30,7 @@ pub struct RollupStatus {
     /// The archive root after the last pending checkpoint.
     pub pending_archive: B256,
     /// The archive root after the queried checkpoint, or zero if that checkpoint is above the pending tip.
-    pub archive_of_asked: B256,
+    pub queried_archive: B256,
 }
 
 /// The rollup's event for a newly proposed checkpoint.
@@ -99,9 +99,9 @@ impl CheckpointProposed {
     pub(crate) fn read(log: &Log) -> Result<Self, L1Error> {
         const CALL: &str = "CheckpointProposed";
         let event = decode::<IRollup::CheckpointProposed>(CALL, log)?;
-        let place = Place::of(CALL, log)?;
+        let place = LogLocation::of(CALL, log)?;
         Ok(Self {
-            checkpoint: CheckpointNumber::new(small(CALL, event.checkpointNumber)?),
+            checkpoint: CheckpointNumber::new(to_u64(CALL, event.checkpointNumber)?),
             archive: event.archive,
             versioned_blob_hashes: event.versionedBlobHashes,
             payload_digest: event.payloadDigest,
@@ -117,11 +117,11 @@ impl MessageSent {
     pub(crate) fn read(log: &Log) -> Result<Self, L1Error> {
         const CALL: &str = "MessageSent";
         let event = decode::<IInbox::MessageSent>(CALL, log)?;
-        let place = Place::of(CALL, log)?;
+        let place = LogLocation::of(CALL, log)?;
         Ok(Self {
-            checkpoint: CheckpointNumber::new(small(CALL, event.checkpointNumber)?),
-            index: small(CALL, event.index)?,
-            leaf: field(CALL, event.hash)?,
+            checkpoint: CheckpointNumber::new(to_u64(CALL, event.checkpointNumber)?),
+            index: to_u64(CALL, event.index)?,
+            leaf: to_field(CALL, event.hash)?,
             rolling_hash: event.rollingHash,
             l1_block: place.block,
             l1_block_hash: place.block_hash,
@@ -130,13 +130,13 @@ impl MessageSent {
 }
 
 /// The L1 block and transaction that contain a log.
-pub(crate) struct Place {
+pub(crate) struct LogLocation {
     pub(crate) block: L1BlockNumber,
     block_hash: B256,
     pub(crate) transaction: B256,
 }
 
-impl Place {
+impl LogLocation {
     pub(crate) fn of(call: &'static str, log: &Log) -> Result<Self, L1Error> {
         match (log.block_number, log.block_hash, log.transaction_hash) {
             (Some(block), Some(block_hash), Some(transaction)) if !log.removed => {
@@ -185,11 +185,11 @@ impl L1 {
         let call = IRollup::statusCall { myCheckpoint: U256::from(asked.get()) };
         let status = self.inner.reader.call_at(CALL, self.contracts().rollup, call, at(block)).await?;
         Ok(RollupStatus {
-            proven: CheckpointNumber::new(small(CALL, status.provenCheckpointNumber)?),
+            proven: CheckpointNumber::new(to_u64(CALL, status.provenCheckpointNumber)?),
             proven_archive: status.provenArchive,
-            pending: CheckpointNumber::new(small(CALL, status.pendingCheckpointNumber)?),
+            pending: CheckpointNumber::new(to_u64(CALL, status.pendingCheckpointNumber)?),
             pending_archive: status.pendingArchive,
-            archive_of_asked: status.archiveOfMyCheckpoint,
+            queried_archive: status.archiveOfMyCheckpoint,
         })
     }
 
@@ -221,7 +221,7 @@ impl L1 {
         const CALL: &str = "Rollup.getProvenCheckpointNumber";
         let call = IRollup::getProvenCheckpointNumberCall {};
         let proven = self.inner.reader.call_at(CALL, self.contracts().rollup, call, BlockId::finalized()).await?;
-        Ok(CheckpointNumber::new(small(CALL, proven)?))
+        Ok(CheckpointNumber::new(to_u64(CALL, proven)?))
     }
 
     /// Returns the state of the inbox as of the L1 block with hash `block`.
@@ -268,8 +268,8 @@ impl L1 {
         &self,
         from: L1BlockNumber,
         to: L1BlockNumber,
-        scrutiny: Scrutiny,
-    ) -> Result<Shown<CheckpointProposed>, L1Error> {
+        scrutiny: LogCheck,
+    ) -> Result<FoundEvents<CheckpointProposed>, L1Error> {
         let filter = Filter::new().address(self.contracts().rollup).event_signature(IRollup::CheckpointProposed::SIGNATURE_HASH);
         self.logs(filter, from, to, scrutiny).await?.read(CheckpointProposed::read)
     }
@@ -282,8 +282,8 @@ impl L1 {
         &self,
         from: L1BlockNumber,
         to: L1BlockNumber,
-        scrutiny: Scrutiny,
-    ) -> Result<Shown<MessageSent>, L1Error> {
+        scrutiny: LogCheck,
+    ) -> Result<FoundEvents<MessageSent>, L1Error> {
         let filter = Filter::new().address(self.contracts().inbox).event_signature(IInbox::MessageSent::SIGNATURE_HASH);
         self.logs(filter, from, to, scrutiny).await?.read(MessageSent::read)
     }
@@ -295,16 +295,20 @@ impl L1 {
     /// endpoint that returned the log, or a reorg removed the transaction. This is an error because a caller that skipped the
     /// transaction might never see it again. On a retry, L1 returns either both the log and the transaction, or neither.
     pub async fn logged_transaction(&self, block: L1BlockNumber, hash: B256) -> Result<L1Transaction, L1Error> {
-        Ok(self.logged_with_payer(block, hash).await?.0)
+        Ok(self.logged_transaction_with_sender(block, hash).await?.0)
     }
 
     /// Fetches a transaction like [`Self::logged_transaction`], and also returns the account that sent and paid for it.
     ///
     /// # Errors
     /// The same as for [`Self::logged_transaction`].
-    pub async fn logged_with_payer(&self, block: L1BlockNumber, hash: B256) -> Result<(L1Transaction, Address), L1Error> {
+    pub async fn logged_transaction_with_sender(
+        &self,
+        block: L1BlockNumber,
+        hash: B256,
+    ) -> Result<(L1Transaction, Address), L1Error> {
         const CALL: &str = "eth_getTransactionByHash";
-        let found = match answer(CALL, self.provider().get_transaction_by_hash(hash).await) {
+        let found = match name_call_error(CALL, self.provider().get_transaction_by_hash(hash).await) {
             Ok(None) | Err(L1Error::Rpc { .. }) => self.unindexed_transaction(block, hash).await,
             found => found?,
         };
@@ -325,7 +329,7 @@ impl L1 {
         };
         for endpoint in self.inner.reader.pool.order() {
             let is_up = !endpoint.health.lock().is_down();
-            if is_up && let Some(found) = in_block(self.through(endpoint)).await {
+            if is_up && let Some(found) = in_block(self.with_only_endpoint(endpoint)).await {
                 return Some(found);
             }
         }

@@ -19,8 +19,8 @@ use serde::Deserialize;
 use crate::client::L1;
 use crate::contract::propose_position;
 use crate::error::L1Error;
-use crate::reader::answer;
-use crate::revert::Revert;
+use crate::reader::name_call_error;
+use crate::revert::RevertReason;
 
 /// The maximum gas of one transaction (EIP-7825).
 pub const TRANSACTION_GAS_LIMIT: u64 = 16_777_216;
@@ -56,7 +56,7 @@ pub enum SimulationError {
     #[error("propose would be refused: {revert}")]
     Refused {
         /// The rollup's revert reason.
-        revert: Revert,
+        revert: RevertReason,
     },
     /// The calldata is not a Multicall3 bundle with a `propose` call to our rollup.
     #[error("the calldata is not a bundle with a propose call to the rollup {rollup}")]
@@ -122,14 +122,14 @@ impl L1 {
             .with_input(Bytes::copy_from_slice(multicall_data))
             .with_gas_limit(TRANSACTION_GAS_LIMIT);
         let (returned, simulated) = match self.simulate(&request, &block_overrides, &state_overrides).await? {
-            Some(call) => measured(call)?,
+            Some(call) => read_simulated_call(call)?,
             None => {
                 let call = self.provider().call(request).overrides(state_overrides).with_block_overrides(block_overrides);
                 let simulated = SimulatedPropose { gas: TRANSACTION_GAS_LIMIT, method: SimulationMethod::Call };
-                (answer("Multicall3.aggregate3", call.await)?, simulated)
+                (name_call_error("Multicall3.aggregate3", call.await)?, simulated)
             }
         };
-        inner_outcome(&returned, position)?;
+        require_inner_success(&returned, position)?;
         Ok(simulated)
     }
 
@@ -158,14 +158,14 @@ impl L1 {
 }
 
 /// Returns the return data and the gas used by a simulated bundle. Fails if the outer call itself failed.
-pub(crate) fn measured(call: OuterCall) -> Result<(Bytes, SimulatedPropose), SimulationError> {
+pub(crate) fn read_simulated_call(call: OuterCall) -> Result<(Bytes, SimulatedPropose), SimulationError> {
     if call.status.is_zero() {
         let (data, message) = call.error.map(|error| (error.data.unwrap_or_default(), error.message)).unwrap_or_default();
         let data = if data.is_empty() { call.return_data } else { data };
         return Err(if data.is_empty() {
             L1Error::Malformed { call: "eth_simulateV1", reason: format!("the bundle fails as a whole: {message}") }.into()
         } else {
-            SimulationError::Refused { revert: Revert::decode(&data) }
+            SimulationError::Refused { revert: RevertReason::decode(&data) }
         });
     }
     let gas = call.max_used_gas.unwrap_or_default().max(call.gas_used).to::<u64>();
@@ -173,7 +173,7 @@ pub(crate) fn measured(call: OuterCall) -> Result<(Bytes, SimulatedPropose), Sim
 }
 
 /// Checks that the call at index `position` succeeded, given the return data of a Multicall3 bundle.
-pub(crate) fn inner_outcome(returned: &[u8], position: usize) -> Result<(), SimulationError> {
+pub(crate) fn require_inner_success(returned: &[u8], position: usize) -> Result<(), SimulationError> {
     const CALL: &str = "Multicall3.aggregate3";
     let malformed = |reason: String| L1Error::Malformed { call: CALL, reason };
     // Decode without copying, and read only the requested result. In a hostile response, many results may point at the same large
@@ -185,7 +185,7 @@ pub(crate) fn inner_outcome(returned: &[u8], position: usize) -> Result<(), Simu
     };
     match bool::abi_decode_validate(success.0.as_slice()) {
         Ok(true) => Ok(()),
-        Ok(false) => Err(SimulationError::Refused { revert: Revert::decode(data.0) }),
+        Ok(false) => Err(SimulationError::Refused { revert: RevertReason::decode(data.0) }),
         Err(error) => Err(malformed(error.to_string()).into()),
     }
 }
@@ -201,16 +201,19 @@ mod tests {
 
     #[test]
     fn a_refused_propose_inside_a_successful_bundle_is_refused() {
-        assert!(inner_outcome(&results(true, &[]), 0).is_ok());
-        let refusal = inner_outcome(&results(false, &[0x33, 0x87, 0x36, 0xad]), 0).unwrap_err();
+        assert!(require_inner_success(&results(true, &[]), 0).is_ok());
+        let refusal = require_inner_success(&results(false, &[0x33, 0x87, 0x36, 0xad]), 0).unwrap_err();
         assert_eq!(refusal.to_string(), "propose would be refused: Rollup__InvalidCoinbase()");
-        assert!(matches!(inner_outcome(&results(true, &[]), 1), Err(SimulationError::L1(_))), "no result for the propose");
-        assert!(matches!(inner_outcome(&[], 0), Err(SimulationError::L1(_))));
+        assert!(
+            matches!(require_inner_success(&results(true, &[]), 1), Err(SimulationError::L1(_))),
+            "no result for the propose"
+        );
+        assert!(matches!(require_inner_success(&[], 0), Err(SimulationError::L1(_))));
     }
 
     #[test]
     fn gas_is_what_was_used_before_refunds() {
-        let call = |text: &str| measured(serde_json::from_str(text).unwrap());
+        let call = |text: &str| read_simulated_call(serde_json::from_str(text).unwrap());
         let (_, simulated) =
             call(r#"{"returnData":"0x","gasUsed":"0x10","maxUsedGas":"0x20","status":"0x1","logs":[]}"#).unwrap();
         assert_eq!(simulated.gas, 32);

@@ -15,7 +15,7 @@ use serde::Serialize;
 use crate::client::L1;
 use crate::contract::{Call3, IMulticall3, IRollup};
 use crate::error::L1Error;
-use crate::reader::{answer, decode_returned, small};
+use crate::reader::{decode_returned, name_call_error, to_u64};
 use abi::{IErc20, IGovernance, IGse, IStaking};
 
 /// The number of entry queue items read in one call. Each costs about 35,000 gas, so a page stays below the gas limit that
@@ -24,7 +24,7 @@ const QUEUE_PAGE: u16 = 200;
 
 /// The rollup's staking parameters. Amounts are in the staked token's smallest unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct StakingTerms {
     /// The address of the governance staking escrow (GSE).
     pub gse: Address,
     /// The governance contract, in which the escrow keeps the stake.
@@ -52,7 +52,7 @@ pub struct Terms {
 /// The staking state of an attester, which mirrors the rollup contract's `Status` enum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
+pub enum StakeState {
     /// The attester has no stake, or its deposit is still waiting in the entry queue.
     None,
     /// The attester is active and may be drawn for committees.
@@ -66,21 +66,21 @@ pub enum State {
 
 /// The rollup's record of one attester's stake.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct StakeStatus {
     /// The attester's staking state.
-    pub state: State,
+    pub state: StakeState,
     /// The amount at stake, which is zero once the attester has left.
     pub effective_balance: U256,
     /// The account that may start the attester's exit. It remains set after an exit, and is `None` if the attester was never
     /// admitted.
     pub withdrawer: Option<Address>,
     /// The pending withdrawal, if the state is `Zombie` or `Exiting`.
-    pub exit: Option<Exit>,
+    pub exit: Option<StakeExit>,
 }
 
 /// A pending withdrawal of an attester's stake.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exit {
+pub struct StakeExit {
     /// The amount being withdrawn, in the token's smallest unit.
     pub amount: U256,
     /// The account that receives the stake, or `None` if the withdrawer has not named a recipient yet (state `Zombie`).
@@ -89,7 +89,7 @@ pub struct Exit {
     pub finalizable_at: u64,
 }
 
-impl fmt::Display for State {
+impl fmt::Display for StakeState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::None => "none",
@@ -113,7 +113,7 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
-    pub async fn staking_terms(&self) -> Result<Terms, L1Error> {
+    pub async fn staking_terms(&self) -> Result<StakingTerms, L1Error> {
         let rollup = self.contracts().rollup;
         let gse = self.view(rollup, IRollup::getGSECall {}).await?;
         let asset = self.view(rollup, IRollup::getStakingAssetCall {}).await?;
@@ -122,7 +122,7 @@ impl L1 {
         // Governance has no getter for its withdrawal delay, so the formula is repeated here. Source:
         // `ConfigurationLib.getWithdrawalDelay`.
         let held = (votes.votingDelay / U256::from(5)).saturating_add(votes.votingDuration).saturating_add(votes.executionDelay);
-        Ok(Terms {
+        Ok(StakingTerms {
             gse,
             governance,
             asset,
@@ -131,7 +131,7 @@ impl L1 {
             activation_threshold: self.view(rollup, IStaking::getActivationThresholdCall {}).await?,
             ejection_threshold: self.view(rollup, IStaking::getEjectionThresholdCall {}).await?,
             local_ejection_threshold: self.view(rollup, IStaking::getLocalEjectionThresholdCall {}).await?,
-            exit_delay_s: small("Rollup.getExitDelay", self.view(rollup, IStaking::getExitDelayCall {}).await?.max(held))?,
+            exit_delay_s: to_u64("Rollup.getExitDelay", self.view(rollup, IStaking::getExitDelayCall {}).await?.max(held))?,
             lag_epochs: self.view(rollup, IStaking::getLagInEpochsForValidatorSetCall {}).await?.saturating_to(),
         })
     }
@@ -140,25 +140,27 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
-    pub async fn standing(&self, terms: &Terms, attester: Address) -> Result<Standing, L1Error> {
+    pub async fn stake_status(&self, terms: &StakingTerms, attester: Address) -> Result<StakeStatus, L1Error> {
         const CALL: &str = "Rollup.getAttesterView";
         let view = self.call_rollup(CALL, IStaking::getAttesterViewCall { attester }).await?;
-        let state = [State::None, State::Validating, State::Zombie, State::Exiting].get(usize::from(view.status)).copied();
+        let state = [StakeState::None, StakeState::Validating, StakeState::Zombie, StakeState::Exiting]
+            .get(usize::from(view.status))
+            .copied();
         let state = state.ok_or_else(|| L1Error::Malformed { call: CALL, reason: format!("status {}", view.status) })?;
         let mut exit = None;
         if view.exit.exists {
             let held = self.view(terms.governance, IGovernance::getWithdrawalCall { id: view.exit.withdrawalId }).await?;
-            exit = Some(Exit {
+            exit = Some(StakeExit {
                 amount: view.exit.amount,
                 recipient: view.exit.isRecipient.then_some(view.exit.recipientOrWithdrawer),
-                finalizable_at: small(CALL, view.exit.exitableAt.max(held.unlocksAt))?,
+                finalizable_at: to_u64(CALL, view.exit.exitableAt.max(held.unlocksAt))?,
             });
         }
         let withdrawer = Some(view.config.withdrawer).filter(|withdrawer| !withdrawer.is_zero());
-        Ok(Standing { state, effective_balance: view.effectiveBalance, withdrawer, exit })
+        Ok(StakeStatus { state, effective_balance: view.effectiveBalance, withdrawer, exit })
     }
 
-    /// Returns the attesters whose deposits are waiting for admission, in queue order. Call this before [`Self::standing`], so
+    /// Returns the attesters whose deposits are waiting for admission, in queue order. Call this before [`Self::stake_status`], so
     /// that an attester admitted between the two calls is seen twice instead of being missed.
     ///
     /// # Errors
@@ -189,6 +191,6 @@ impl L1 {
     /// [`L1Error::Reverted`], labelled with `call`, if the contract would revert. Another [`L1Error`] if L1 cannot be read.
     pub async fn estimate_gas(&self, call: &'static str, from: Address, to: Address, calldata: Bytes) -> Result<u64, L1Error> {
         let request = TransactionRequest::default().with_from(from).with_to(to).with_input(calldata);
-        answer(call, self.provider().estimate_gas(request).await)
+        name_call_error(call, self.provider().estimate_gas(request).await)
     }
 }

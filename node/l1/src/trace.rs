@@ -14,13 +14,13 @@ use url::Url;
 
 use crate::blob_source::SourceFailure;
 use crate::client::L1;
-use crate::http::{HttpError, refusal, within};
-use crate::redaction::{clean, redact};
+use crate::http::{HttpError, status_error, with_timeout};
+use crate::redaction::{redact, redact_message};
 
 /// The maximum length of a call's data, in hex digits. A contract would need 130 million gas for the memory of a longer call.
-const CALL_LIMIT: usize = 16 << 20;
+const MAX_CALL_HEX_DIGITS: usize = 16 << 20;
 /// The number of bytes kept from the start of a response, in case the response is a JSON-RPC error.
-const ERROR_LIMIT: usize = 16 << 10;
+const MAX_ERROR_BYTES: usize = 16 << 10;
 /// The timeout for one trace request. It is long because the endpoint executes the transaction's block again.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -46,7 +46,7 @@ impl CallScanner {
             }
             let Some(candidate) = &mut self.candidate else { continue };
             let agrees = candidate.iter().chain(text).zip(&self.start).all(|(found, wanted)| found.eq_ignore_ascii_case(wanted));
-            if agrees && candidate.len() + text.len() <= CALL_LIMIT {
+            if agrees && candidate.len() + text.len() <= MAX_CALL_HEX_DIGITS {
                 candidate.extend_from_slice(text);
             } else {
                 self.candidate = None;
@@ -84,7 +84,7 @@ impl L1 {
                 let mut failures = Vec::new();
                 for (method, parameters) in trace_requests(transaction) {
                     let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
-                    let reason = match within(TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
+                    let reason = match with_timeout(TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
                         Ok(Ok(found)) => return Ok(found),
                         Ok(Err(reason)) => reason,
                         Err(error) => error.to_string(),
@@ -117,11 +117,11 @@ impl L1 {
     ) -> Result<Result<T, String>, HttpError> {
         let mut response = self.inner.http.post(url.clone()).json(&request).send().await?;
         if !response.status().is_success() {
-            return Err(refusal(response, url, &Default::default()).await);
+            return Err(status_error(response, url, &Default::default()).await);
         }
         let (mut scanner, mut beginning) = (CallScanner::new(selector), Vec::<u8>::new());
         while let Some(piece) = response.chunk().await? {
-            beginning.extend(piece.iter().take(ERROR_LIMIT - beginning.len()));
+            beginning.extend(piece.iter().take(MAX_ERROR_BYTES - beginning.len()));
             let (calls, decode) = (scanner.scan(&piece), decode.clone());
             if calls.is_empty() {
                 continue;
@@ -133,7 +133,7 @@ impl L1 {
             }
         }
         Ok(Err(error_message(&beginning)
-            .map_or_else(|| "the answer does not hold the call".to_owned(), |said| clean(&said, url, []))))
+            .map_or_else(|| "the answer does not hold the call".to_owned(), |said| redact_message(&said, url, []))))
     }
 }
 
@@ -164,7 +164,7 @@ mod tests {
         let (mut scanner, digits) = (CallScanner::new(SELECTOR), vec![b'0'; 1 << 20]);
         for start in [r#""0x11"#, r#"","0xabcd0001"#] {
             assert!(scanner.scan(start.as_bytes()).is_empty());
-            assert!((0..=CALL_LIMIT / digits.len()).all(|_| scanner.scan(&digits).is_empty()));
+            assert!((0..=MAX_CALL_HEX_DIGITS / digits.len()).all(|_| scanner.scan(&digits).is_empty()));
             assert_eq!(scanner.candidate, None);
         }
         assert_eq!(scanner.scan(br#"","0xabcd000107""#), [b"0xabcd000107"]);
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn hostile_traces_give_only_calls_with_the_selector() {
         let seeds = [&br#"{"result":[{"action":{"input":"0xabcd000107"}}]}"#[..], br#"{"error":{"message":"no such method"}}"#];
-        Fuzz::new("trace").seeds(seeds.map(<[u8]>::to_vec)).longest(4096).free_bytes(512 << 10).run(|bytes| {
+        Fuzz::new("trace").seeds(seeds.map(<[u8]>::to_vec)).max_input_bytes(4096).base_memory_bytes(512 << 10).run(|bytes| {
             let whole = calls(bytes, 4096);
             assert!(whole.iter().all(|call| call.starts_with(b"0xabcd0001")));
             assert_eq!(calls(bytes, 5), whole);

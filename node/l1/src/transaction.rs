@@ -14,7 +14,7 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::client::L1;
 use crate::error::L1Error;
 use crate::pool::PoolExhausted;
-use crate::reader::{L1Block, answer};
+use crate::reader::{L1Block, name_call_error};
 use crate::rollup::CheckpointProposed;
 
 /// The number of recent blocks from which the priority fee is estimated.
@@ -37,7 +37,7 @@ pub struct MarketFees {
 
 /// The receipt of a mined transaction. A reorg can still undo the transaction until its block is finalized (rule R22).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Receipt {
+pub struct L1Receipt {
     /// The transaction's hash.
     pub transaction: B256,
     /// The L1 block that contains the transaction.
@@ -82,11 +82,11 @@ pub enum SendError {
 }
 
 /// A constructor that builds one `SendError` variant from an endpoint's error message.
-type Class = fn(String) -> SendError;
+type SendErrorConstructor = fn(String) -> SendError;
 
 /// The table that maps lower-case fragments of error messages from geth, reth, nethermind, erigon, besu and anvil to a
 /// `SendError`. The first match wins. Error codes cannot be used, because all clients return -32000 or -32003 for all of these.
-const REFUSALS: &[(&str, Class)] = &[
+const REJECTION_PATTERNS: &[(&str, SendErrorConstructor)] = &[
     ("already known", |_| SendError::AlreadyKnown),
     ("alreadyknown", |_| SendError::AlreadyKnown),
     ("already imported", |_| SendError::AlreadyKnown),
@@ -130,7 +130,7 @@ impl SendError {
 
     /// Merges this error with another endpoint's error. The first rejection is kept because it is the most informative. If both
     /// endpoints were unreachable, their failures are combined.
-    fn and(self, other: Self) -> Self {
+    fn merge(self, other: Self) -> Self {
         match (self, other) {
             (Self::Unreachable(mut known), Self::Unreachable(more)) => {
                 known.failures.extend(more.failures);
@@ -142,8 +142,8 @@ impl SendError {
 
     fn from_message(message: String) -> Self {
         let lower = message.to_lowercase();
-        let class = REFUSALS.iter().find(|(fragment, _)| lower.contains(fragment));
-        class.map_or(Self::Rejected as Class, |(_, class)| *class)(message)
+        let class = REJECTION_PATTERNS.iter().find(|(fragment, _)| lower.contains(fragment));
+        class.map_or(Self::Rejected as SendErrorConstructor, |(_, class)| *class)(message)
     }
 }
 
@@ -154,7 +154,7 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn transaction_count(&self, account: Address) -> Result<u64, L1Error> {
-        answer("eth_getTransactionCount", self.provider().get_transaction_count(account).await)
+        name_call_error("eth_getTransactionCount", self.provider().get_transaction_count(account).await)
     }
 
     /// Returns the transaction count of `account`, including transactions pending in the endpoint's pool.
@@ -162,7 +162,7 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn pending_transaction_count(&self, account: Address) -> Result<u64, L1Error> {
-        answer("eth_getTransactionCount", self.provider().get_transaction_count(account).pending().await)
+        name_call_error("eth_getTransactionCount", self.provider().get_transaction_count(account).pending().await)
     }
 
     /// Returns the balance of `account` in the latest block, in wei.
@@ -170,7 +170,7 @@ impl L1 {
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn balance(&self, account: Address) -> Result<U256, L1Error> {
-        answer("eth_getBalance", self.provider().get_balance(account).await)
+        name_call_error("eth_getBalance", self.provider().get_balance(account).await)
     }
 
     /// Sends a signed transaction to all endpoints concurrently, so that an endpoint that is slow or does not propagate it cannot
@@ -181,10 +181,10 @@ impl L1 {
     /// otherwise the first rejection, or the failures of all endpoints if none responded.
     pub async fn send_raw(&self, transaction: &[u8]) -> Result<B256, SendError> {
         let transaction = Bytes::copy_from_slice(transaction);
-        let endpoints = self.inner.reader.pool.endpoints().iter().filter(|endpoint| !endpoint.health.lock().is_foreign());
+        let endpoints = self.inner.reader.pool.endpoints().iter().filter(|endpoint| !endpoint.health.lock().is_wrong_chain());
         let mut answers: FuturesUnordered<_> = endpoints
             .map(|endpoint| {
-                let (one, transaction) = (self.through(endpoint), transaction.clone());
+                let (one, transaction) = (self.with_only_endpoint(endpoint), transaction.clone());
                 tokio::spawn(async move { one.send_here(&transaction).await })
             })
             .collect();
@@ -192,7 +192,7 @@ impl L1 {
         while let Some(answer) = answers.next().await {
             match answer.unwrap_or_else(|error| Err(SendError::Rejected(error.to_string()))) {
                 taken @ (Ok(_) | Err(SendError::AlreadyKnown)) => return taken,
-                Err(error) => failed = failed.and(error),
+                Err(error) => failed = failed.merge(error),
             }
         }
         Err(failed)
@@ -210,8 +210,8 @@ impl L1 {
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
-    pub async fn receipt(&self, transaction: B256) -> Result<Option<Receipt>, L1Error> {
-        let receipt = answer("eth_getTransactionReceipt", self.provider().get_transaction_receipt(transaction).await)?;
+    pub async fn receipt(&self, transaction: B256) -> Result<Option<L1Receipt>, L1Error> {
+        let receipt = name_call_error("eth_getTransactionReceipt", self.provider().get_transaction_receipt(transaction).await)?;
         receipt.map(|receipt| self.read_receipt(&receipt)).transpose()
     }
 
@@ -229,8 +229,8 @@ impl L1 {
             provider.get_max_priority_fee_per_gas(),
             provider.get_blob_base_fee(),
         );
-        let history = answer("eth_feeHistory", history)?;
-        let suggestion = answer("eth_maxPriorityFeePerGas", suggestion)?;
+        let history = name_call_error("eth_feeHistory", history)?;
+        let suggestion = name_call_error("eth_maxPriorityFeePerGas", suggestion)?;
         let mut tips: Vec<u128> = history.reward.iter().flatten().filter_map(|block| block.first().copied()).collect();
         tips.sort_unstable();
         let median = tips.get(tips.len() / 2).copied().unwrap_or(0);
@@ -239,7 +239,8 @@ impl L1 {
             base_fee_wei: history.base_fee_per_gas.iter().rev().take(2).copied().max().unwrap_or(0),
             // Geth's `eth_blobBaseFee` is the fee of the head block. The fee history ends with the next block's fee on every
             // client, so take the higher value.
-            blob_base_fee_wei: answer("eth_blobBaseFee", blob_base_fee_wei)?.max(history.next_block_blob_base_fee().unwrap_or(0)),
+            blob_base_fee_wei: name_call_error("eth_blobBaseFee", blob_base_fee_wei)?
+                .max(history.next_block_blob_base_fee().unwrap_or(0)),
             priority_fee_wei: median.max(suggestion).min(limit),
         })
     }
@@ -265,12 +266,12 @@ impl L1 {
         block.ok_or(L1Error::Malformed { call: "eth_getBlockByNumber", reason: "no finalized block".to_owned() })
     }
 
-    fn read_receipt(&self, receipt: &TransactionReceipt) -> Result<Receipt, L1Error> {
+    fn read_receipt(&self, receipt: &TransactionReceipt) -> Result<L1Receipt, L1Error> {
         let missing = |what: &str| L1Error::Malformed { call: "eth_getTransactionReceipt", reason: format!("no {what}") };
         let rollup = self.contracts().rollup;
         let logs = receipt.inner.logs().iter().filter(|log| log.address() == rollup);
         let proposed: Vec<CheckpointProposed> = logs.filter_map(|log| CheckpointProposed::read(log).ok()).collect();
-        Ok(Receipt {
+        Ok(L1Receipt {
             transaction: receipt.transaction_hash,
             block: L1BlockNumber::new(receipt.block_number.ok_or_else(|| missing("block number"))?),
             block_hash: receipt.block_hash.ok_or_else(|| missing("block hash"))?,
@@ -294,10 +295,10 @@ mod tests {
             let failure = EndpointFailure { url_redacted: url.to_owned(), reason: "refused".to_owned() };
             SendError::Unreachable(PoolExhausted { failures: vec![failure] })
         };
-        let said = down("a").and(down("b")).to_string();
+        let said = down("a").merge(down("b")).to_string();
         assert_eq!(said, "no L1 endpoint answered: a (refused), b (refused)");
         let first = SendError::Underpriced("first".to_owned());
-        let told = down("a").and(first).and(down("b")).and(SendError::Rejected("second".to_owned()));
+        let told = down("a").merge(first).merge(down("b")).merge(SendError::Rejected("second".to_owned()));
         assert!(matches!(&told, SendError::Underpriced(said) if said == "first"), "{told}");
     }
 

@@ -8,10 +8,10 @@ use ollin_protocol::units::L1BlockNumber;
 use crate::client::L1;
 use crate::contract::{IEmpire, IGovernance, IRegistry, IRollup, ISlasher, ITallySlashingProposer};
 use crate::error::L1Error;
-use crate::logs::{Scrutiny, Shown};
-use crate::outline::Outline;
-use crate::reader::Reader;
-use crate::rollup::Place;
+use crate::logs::{FoundEvents, LogCheck};
+use crate::reader::ContractReader;
+use crate::rollup::LogLocation;
+use crate::rollup_basics::RollupBasics;
 
 /// The addresses of the contracts that count proposers' votes. A field is `None` if the deployment has no such contract.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl VoteCounted {
     /// Decodes a `SignalCast` or `VoteCast` log. Both events have the voter as their last topic.
     pub(crate) fn read(log: &Log) -> Result<Self, L1Error> {
         const CALL: &str = "SignalCast or VoteCast";
-        let Place { block, transaction, .. } = Place::of(CALL, log)?;
+        let LogLocation { block, transaction, .. } = LogLocation::of(CALL, log)?;
         let voter = log.topics().get(3).ok_or(L1Error::Malformed { call: CALL, reason: "no voter".to_owned() })?;
         Ok(Self { contract: log.address(), voter: Address::from_word(*voter), l1_block: block, transaction })
     }
@@ -54,8 +54,8 @@ impl L1 {
         &self,
         from: L1BlockNumber,
         to: L1BlockNumber,
-        scrutiny: Scrutiny,
-    ) -> Result<Shown<VoteCounted>, L1Error> {
+        scrutiny: LogCheck,
+    ) -> Result<FoundEvents<VoteCounted>, L1Error> {
         let events = vec![IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH];
         // Governance can replace both contracts, so their addresses are read again on every call.
         let (reader, contracts) = (&self.inner.reader, self.contracts());
@@ -66,14 +66,14 @@ impl L1 {
     }
 }
 
-impl Outline {
+impl RollupBasics {
     /// Returns the contracts that currently count votes. A lookup that reverts yields `None` for that contract.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read.
     pub async fn vote_contracts(&self) -> Result<VoteContracts, L1Error> {
         let if_any = |found: Result<Address, L1Error>| match found {
-            Err(error) if error.is_contracts_refusal() => Ok(None),
+            Err(error) if error.is_revert_or_missing_contract() => Ok(None),
             found => found.map(|address| Some(address).filter(|address| !address.is_zero())),
         };
         Ok(VoteContracts {
@@ -83,13 +83,13 @@ impl Outline {
     }
 }
 
-async fn governance_proposer(reader: &Reader, registry: Address) -> Result<Address, L1Error> {
+async fn governance_proposer(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
     let governance = reader.call("Registry.getGovernance", registry, IRegistry::getGovernanceCall {}).await?;
     reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}).await
 }
 
 /// Returns the contract that counts votes to slash, or the zero address if the rollup has no slasher.
-async fn slashing_proposer(reader: &Reader, rollup: Address) -> Result<Address, L1Error> {
+async fn slashing_proposer(reader: &ContractReader, rollup: Address) -> Result<Address, L1Error> {
     let slasher = reader.call("Rollup.getSlasher", rollup, IRollup::getSlasherCall {}).await?;
     if slasher.is_zero() { Ok(slasher) } else { reader.call("Slasher.PROPOSER", slasher, ISlasher::PROPOSERCall {}).await }
 }

@@ -4,20 +4,20 @@
 use std::sync::Arc;
 
 use ollin_archiver::ArchiverHandle;
-use ollin_clock::{HeadFeed, Horizon};
+use ollin_clock::{HeadFeed, HorizonUpdater};
 use ollin_keystore::Keystore;
-use ollin_l1::{L1, Outline};
+use ollin_l1::{L1, RollupBasics};
 use tokio::sync::watch;
 
 /// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
-pub struct Chain {
+pub struct ChainHandles {
     /// The basic L1 client, which provides the endpoints, the rollup and its slot schedule.
-    pub outline: Outline,
+    pub rollup: RollupBasics,
     /// The latest L1 block that this replica has seen.
     pub head: HeadFeed,
     /// The source of the current time, verified against L1. It also sets the log's horizon.
-    pub horizon: Horizon,
+    pub horizon: HorizonUpdater,
     /// The full L1 client. It is `None` if the rollup is not release 4.1.2, because its checkpoints then cannot be decoded.
     pub l1: Option<L1>,
     /// The archiver, or `None` on a replica that only signs and builds no blocks.

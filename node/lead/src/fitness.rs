@@ -3,28 +3,31 @@
 //! A report holds raw measurements. The receiver rates all reports by the same rule, relative to the best replica in the cluster.
 //! An L1 stall that affects every replica therefore causes no hand-over, while all replicas notice if one replica's L1 lags.
 
+mod debounce;
 mod decide;
-mod steady;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 
-use ollin_consensus::Supported;
+use ollin_consensus::SupportedRules;
 use serde::{Deserialize, Serialize};
 
-pub use decide::{Candidate, Decision, History, Rules, Situation, StayReason, decide, stands_back};
-pub use steady::{Patience, Steady};
+pub use debounce::{DebounceDelays, DebouncedClass};
+pub use decide::{
+    HandOverDecision, HandOverHistory, HandOverInputs, HandOverRules, StayReason, SuccessorCandidate, decide,
+    should_skip_election,
+};
 
 /// The lag at which a replica's L1 head or archiver makes it degraded, as L1 blocks and milliseconds of L1 time. Both must be
 /// reached.
-const BEHIND_DEGRADED: (u64, u64) = (2, 6_000);
+const LAG_DEGRADED: (u64, u64) = (2, 6_000);
 /// The lag at which a replica's L1 head or archiver makes it unable to lead, as L1 blocks and milliseconds of L1 time. Both must
 /// be reached.
-const BEHIND_UNABLE: (u64, u64) = (4, 12_000);
-/// The free disk space, in bytes, below which a replica is degraded. Below `FREE_UNABLE` it is unable to lead.
-const FREE_DEGRADED: u64 = 1 << 30;
-const FREE_UNABLE: u64 = 128 << 20;
+const LAG_UNABLE: (u64, u64) = (4, 12_000);
+/// The free disk space, in bytes, below which a replica is degraded. Below `FREE_BYTES_UNABLE` it is unable to lead.
+const FREE_BYTES_DEGRADED: u64 = 1 << 30;
+const FREE_BYTES_UNABLE: u64 = 128 << 20;
 /// The clock offset from the cluster's reference above which a replica is degraded. Official peers tolerate only half a second,
 /// but our measurement is coarser because L1 blocks are seen slightly late.
 const CLOCK_DEGRADED_MS: u64 = 2_000;
@@ -36,13 +39,13 @@ const CLOCK_UNABLE_MS: u64 = 6_000;
 
 /// The health measurements that a replica sends to the other replicas. They contain no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
+pub struct HealthReport {
     /// True if the replica can issue grants. It must not be halted or recovering, and its clock must be verified against L1.
     pub can_grant: bool,
     /// The replica's intent to give up leadership, because it is drained or stopping.
-    pub leaving: Leaving,
+    pub leaving: LeaveIntent,
     /// The share of the cluster's attesters that the replica can sign for.
-    pub signs: Signs,
+    pub signs: KeyCoverage,
     /// The number of configured L1 endpoints.
     pub l1_endpoints: u16,
     /// The number of L1 endpoints that respond.
@@ -62,24 +65,24 @@ pub struct Report {
     pub disk_stalled: bool,
     /// The median duration of the signing log's recent fsyncs, in milliseconds.
     pub sync_ms: Option<u32>,
-    /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most [`Report::HAND_OVERS`].
+    /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most [`HealthReport::MAX_HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
     /// The rules versions that the replica's binary supports. Only Ollin's first release reads them from this report.
-    pub rules: Supported,
+    pub rules: SupportedRules,
     /// The number of the replica's p2p peers, if p2p is on. Version 2 of the report message appends it after the serialized
     /// fields.
     #[serde(skip)]
     pub peers: Option<u16>,
 }
 
-impl Report {
+impl HealthReport {
     /// The maximum number of past hand-overs in a report.
-    pub const HAND_OVERS: usize = 8;
+    pub const MAX_HAND_OVERS: usize = 8;
 }
 
 /// The share of the cluster's attesters that a replica can sign for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Signs {
+pub enum KeyCoverage {
     /// The replica has keys for all attesters. Some of its remote signers may be unresponsive.
     #[default]
     All,
@@ -91,7 +94,7 @@ pub enum Signs {
 
 /// A replica's intent to give up leadership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Leaving {
+pub enum LeaveIntent {
     /// The replica is willing to lead.
     #[default]
     No,
@@ -104,7 +107,7 @@ pub enum Leaving {
 /// A rating of how well a replica could lead. The variants are ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Class {
+pub enum FitnessClass {
     /// The replica could not perform a slot's duties.
     Unable,
     /// The replica could lead, but an operator has drained it.
@@ -115,7 +118,7 @@ pub enum Class {
     Fit,
 }
 
-impl fmt::Display for Class {
+impl fmt::Display for FitnessClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unable => "unable",
@@ -129,7 +132,7 @@ impl fmt::Display for Class {
 /// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum Reason {
+pub enum FitnessProblem {
     /// The replica cannot issue grants. It is halted or recovering, its clock is not verified against L1, or every attester is
     /// frozen.
     #[error("it does not grant")]
@@ -189,7 +192,7 @@ pub enum Reason {
 
 /// The cluster-wide baseline that each replica's health report is compared with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reference {
+pub struct ClusterBaseline {
     /// The newest L1 block that any replica has seen.
     pub l1_head: Option<u64>,
     /// The median of the replicas' delays in seeing a new L1 block, which serves as the reference for clock offsets. It is `None`
@@ -205,9 +208,9 @@ pub struct Reference {
     pub has_peers: bool,
 }
 
-impl Reference {
+impl ClusterBaseline {
     /// Computes the baseline from all available reports.
-    pub fn of<'a>(reports: impl Iterator<Item = &'a Report> + Clone, l1_slot_ms: u64, sync_limit_ms: u32) -> Self {
+    pub fn of<'a>(reports: impl Iterator<Item = &'a HealthReport> + Clone, l1_slot_ms: u64, sync_limit_ms: u32) -> Self {
         let mut delays: Vec<i64> = reports.clone().filter_map(|report| report.l1_head_delay_ms).collect();
         delays.sort_unstable();
         let middle = match delays[..] {
@@ -233,107 +236,109 @@ impl Reference {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assessment {
     /// The replica's fitness class, which its most severe problem determines.
-    pub class: Class,
+    pub class: FitnessClass,
     /// All of the replica's problems, the most severe first.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<FitnessProblem>,
 }
 
 impl Assessment {
     /// Rates one replica's report against the cluster's baseline.
-    pub fn of(report: &Report, reference: &Reference) -> Self {
-        let mut found: Vec<(Class, Reason)> = Vec::new();
+    pub fn of(report: &HealthReport, reference: &ClusterBaseline) -> Self {
+        let mut found: Vec<(FitnessClass, FitnessProblem)> = Vec::new();
         found.extend(service(report));
-        let worst = if reference.only_signs && report.l1_head.is_some() { Class::Degraded } else { Class::Unable };
+        let worst = if reference.only_signs && report.l1_head.is_some() { FitnessClass::Degraded } else { FitnessClass::Unable };
         let of_l1 = l1(report, reference).into_iter().chain(archiver(report, reference));
         found.extend(of_l1.map(|(class, reason)| (class.max(worst), reason)));
         found.extend(disk(report, reference));
         found.extend(clock(report, reference));
-        found.extend((report.peers == Some(0) && reference.has_peers).then_some((Class::Degraded, Reason::NoPeers)));
+        found.extend(
+            (report.peers == Some(0) && reference.has_peers).then_some((FitnessClass::Degraded, FitnessProblem::NoPeers)),
+        );
         found.sort_by_key(|(class, _)| *class);
-        let class = found.first().map_or(Class::Fit, |(class, _)| *class);
+        let class = found.first().map_or(FitnessClass::Fit, |(class, _)| *class);
         Self { class, reasons: found.into_iter().map(|(_, reason)| reason).collect() }
     }
 }
 
-fn service(report: &Report) -> Vec<(Class, Reason)> {
+fn service(report: &HealthReport) -> Vec<(FitnessClass, FitnessProblem)> {
     let mut found = Vec::new();
     if !report.can_grant {
-        found.push((Class::Unable, Reason::NoGrants));
+        found.push((FitnessClass::Unable, FitnessProblem::NoGrants));
     }
     match report.signs {
-        Signs::All => {}
-        Signs::Some => found.push((Class::Degraded, Reason::KeysMissing)),
-        Signs::None => found.push((Class::Unable, Reason::NoSigner)),
+        KeyCoverage::All => {}
+        KeyCoverage::Some => found.push((FitnessClass::Degraded, FitnessProblem::KeysMissing)),
+        KeyCoverage::None => found.push((FitnessClass::Unable, FitnessProblem::NoSigner)),
     }
     match report.leaving {
-        Leaving::No => {}
-        Leaving::Draining => found.push((Class::Draining, Reason::Draining)),
-        Leaving::Stopping => found.push((Class::Unable, Reason::Stopping)),
+        LeaveIntent::No => {}
+        LeaveIntent::Draining => found.push((FitnessClass::Draining, FitnessProblem::Draining)),
+        LeaveIntent::Stopping => found.push((FitnessClass::Unable, FitnessProblem::Stopping)),
     }
     found
 }
 
-fn l1(report: &Report, reference: &Reference) -> Vec<(Class, Reason)> {
+fn l1(report: &HealthReport, reference: &ClusterBaseline) -> Vec<(FitnessClass, FitnessProblem)> {
     let mut found = Vec::new();
     let (endpoints, up) = (report.l1_endpoints, report.l1_endpoints_up);
     match endpoints.saturating_sub(up) {
         0 => {}
-        _ if up == 0 => found.push((Class::Unable, Reason::L1Unreachable { endpoints })),
-        down => found.push((Class::Degraded, Reason::L1EndpointDown { down, endpoints })),
+        _ if up == 0 => found.push((FitnessClass::Unable, FitnessProblem::L1Unreachable { endpoints })),
+        down => found.push((FitnessClass::Degraded, FitnessProblem::L1EndpointDown { down, endpoints })),
     }
     match report.l1_head {
-        None => found.push((Class::Unable, Reason::L1Unread)),
+        None => found.push((FitnessClass::Unable, FitnessProblem::L1Unread)),
         Some(head) => {
             let blocks = reference.l1_head.unwrap_or(head).saturating_sub(head);
-            found.extend(behind(blocks, reference).map(|class| (class, Reason::L1Behind { blocks })));
+            found.extend(behind(blocks, reference).map(|class| (class, FitnessProblem::L1Behind { blocks })));
         }
     }
     found
 }
 
-fn archiver(report: &Report, reference: &Reference) -> Vec<(Class, Reason)> {
+fn archiver(report: &HealthReport, reference: &ClusterBaseline) -> Vec<(FitnessClass, FitnessProblem)> {
     if report.archiver_fault {
-        return vec![(Class::Unable, Reason::ArchiverFault)];
+        return vec![(FitnessClass::Unable, FitnessProblem::ArchiverFault)];
     }
     let blocks = match (report.l1_head, report.archiver_block) {
         (Some(head), read) => head.saturating_sub(read.unwrap_or(0)),
         (None, _) => 0,
     };
-    behind(blocks, reference).map(|class| (class, Reason::ArchiverBehind { blocks })).into_iter().collect()
+    behind(blocks, reference).map(|class| (class, FitnessProblem::ArchiverBehind { blocks })).into_iter().collect()
 }
 
-fn behind(blocks: u64, reference: &Reference) -> Option<Class> {
+fn behind(blocks: u64, reference: &ClusterBaseline) -> Option<FitnessClass> {
     let time_ms = blocks.saturating_mul(reference.l1_slot_ms);
     let reached = |(least, least_ms): (u64, u64)| blocks >= least && time_ms >= least_ms;
     match () {
-        () if reached(BEHIND_UNABLE) => Some(Class::Unable),
-        () if reached(BEHIND_DEGRADED) => Some(Class::Degraded),
+        () if reached(LAG_UNABLE) => Some(FitnessClass::Unable),
+        () if reached(LAG_DEGRADED) => Some(FitnessClass::Degraded),
         () => None,
     }
 }
 
-fn disk(report: &Report, reference: &Reference) -> Vec<(Class, Reason)> {
+fn disk(report: &HealthReport, reference: &ClusterBaseline) -> Vec<(FitnessClass, FitnessProblem)> {
     let mut found = Vec::new();
     if report.disk_stalled {
-        found.push((Class::Unable, Reason::DiskStalled));
+        found.push((FitnessClass::Unable, FitnessProblem::DiskStalled));
     }
-    if let Some(free) = report.disk_free.filter(|free| *free < FREE_DEGRADED) {
-        let class = if free < FREE_UNABLE { Class::Unable } else { Class::Degraded };
-        found.push((class, Reason::DiskFull { free_mib: free >> 20 }));
+    if let Some(free) = report.disk_free.filter(|free| *free < FREE_BYTES_DEGRADED) {
+        let class = if free < FREE_BYTES_UNABLE { FitnessClass::Unable } else { FitnessClass::Degraded };
+        found.push((class, FitnessProblem::DiskFull { free_mib: free >> 20 }));
     }
     if let Some(sync_ms) = report.sync_ms.filter(|sync_ms| *sync_ms > reference.sync_limit_ms) {
-        found.push((Class::Degraded, Reason::DiskSlow { sync_ms }));
+        found.push((FitnessClass::Degraded, FitnessProblem::DiskSlow { sync_ms }));
     }
     found
 }
 
-fn clock(report: &Report, reference: &Reference) -> Option<(Class, Reason)> {
+fn clock(report: &HealthReport, reference: &ClusterBaseline) -> Option<(FitnessClass, FitnessProblem)> {
     let offset_ms = report.l1_head_delay_ms?.saturating_sub(reference.l1_head_delay_ms?);
     let off = offset_ms.unsigned_abs();
     let class = match off {
-        _ if off > CLOCK_UNABLE_MS.max(reference.l1_slot_ms) => Class::Unable,
-        _ if off > CLOCK_DEGRADED_MS => Class::Degraded,
+        _ if off > CLOCK_UNABLE_MS.max(reference.l1_slot_ms) => FitnessClass::Unable,
+        _ if off > CLOCK_DEGRADED_MS => FitnessClass::Degraded,
         _ => return None,
     };
-    Some((class, Reason::Clock { offset_ms }))
+    Some((class, FitnessProblem::Clock { offset_ms }))
 }

@@ -3,20 +3,25 @@
 use ollin_fuzz::Fuzz;
 use ollin_protocol::units::ReplicaId;
 
-use crate::ask::{ASKS, Answer, Ask};
-use crate::fitness::{Assessment, Reference, Report};
-use crate::reports::REPORTS;
+use crate::fitness::{Assessment, ClusterBaseline, HealthReport};
+use crate::reports::REPORT_SERVICE;
+use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE};
 
 #[test]
 fn messages_have_the_bytes_of_the_first_release_and_any_report_can_be_judged() {
-    let report = REPORTS.encode(&Report { can_grant: true, l1_head: Some(5), hand_overs_ms: vec![9], ..Report::default() });
+    let report = REPORT_SERVICE.encode(&HealthReport {
+        can_grant: true,
+        l1_head: Some(5),
+        hand_overs_ms: vec![9],
+        ..HealthReport::default()
+    });
     assert_eq!(report, [1, 1, 0, 0, 0, 0, 1, 5, 0, 0, 0, 0, 0, 0, 1, 9, 1, 3][..]);
-    let ask = ASKS.encode(&Ask::Transfer { to: Some(ReplicaId::new(2)) });
+    let ask = REQUEST_SERVICE.encode(&LeaderChangeRequest::Transfer { to: Some(ReplicaId::new(2)) });
     assert_eq!(ask, [1, 0, 1, 2][..]);
     Fuzz::new("lead-message").seeds([report, ask].map(Vec::from)).run(|bytes| {
-        let _ = (ASKS.decode::<Ask>(bytes), ASKS.decode::<Answer>(bytes));
-        let Some(report) = REPORTS.decode::<Report>(bytes) else { return };
-        drop(Assessment::of(&report, &Reference::of([&report, &report].into_iter(), 12_000, 100)));
-        assert_eq!(REPORTS.decode(&REPORTS.encode(&report)), Some(report));
+        let _ = (REQUEST_SERVICE.decode::<LeaderChangeRequest>(bytes), REQUEST_SERVICE.decode::<LeaderChangeResponse>(bytes));
+        let Some(report) = REPORT_SERVICE.decode::<HealthReport>(bytes) else { return };
+        drop(Assessment::of(&report, &ClusterBaseline::of([&report, &report].into_iter(), 12_000, 100)));
+        assert_eq!(REPORT_SERVICE.decode(&REPORT_SERVICE.encode(&report)), Some(report));
     });
 }

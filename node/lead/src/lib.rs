@@ -3,36 +3,36 @@
 //!
 //! An automatic hand-over takes these steps:
 //!
-//! 1. Each replica measures its own health and sends it to the others. [`Reports`] collects these reports and gives the signing
+//! 1. Each replica measures its own health and sends it to the others. [`HealthReports`] collects these reports and gives the signing
 //!    log a ranking of the voters.
 //! 2. [`fitness`] turns each report into a fitness class, and the classes into a decision to stay or to hand over. It is pure.
-//! 3. [`Lead`], the main loop, waits for a safe moment in the slot and then starts the transfer.
+//! 3. [`LeaderPolicy`], the main loop, waits for a safe moment in the slot and then starts the transfer.
 //!
-//! An operator's request to transfer or drain reaches the same loop through a [`LeadHandle`]. [`TimerProfile`] and
+//! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`]. [`TimerProfile`] and
 //! [`check_timers`] check that Raft's timers suit the network and the disk.
 
-mod ask;
 mod chain;
 pub mod fitness;
 #[cfg(test)]
 mod fuzz;
 mod handle;
-mod lead;
+mod health_collector;
 mod leader_history;
 mod measure;
-mod readings;
+mod policy;
 mod reports;
+mod request;
 mod safe_point;
 pub mod signers;
 mod stragglers;
 mod timers;
 
-pub use ask::{Answer, Ask};
-pub use chain::Chain;
-pub use handle::LeadHandle;
-pub use lead::{Lead, LeadParts};
+pub use chain::ChainHandles;
+pub use handle::LeaderPolicyHandle;
 pub use leader_history::LeaderHistory;
-pub use measure::{TimersMisfit, check_timers};
-pub use reports::{Peer, Reports};
-pub use stragglers::{Shortfall, Stragglers};
+pub use measure::{TimersTooShort, check_timers};
+pub use policy::{LeaderPolicy, LeaderPolicyParts};
+pub use reports::{HealthReports, MemberHealth};
+pub use request::{LeaderChangeRequest, LeaderChangeResponse};
+pub use stragglers::{StragglerProblem, Stragglers};
 pub use timers::TimerProfile;

@@ -6,22 +6,22 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ollin_consensus::{MemberView, SigningLog, Timers, failpoint};
+use ollin_consensus::{MemberView, RaftTimers, SigningLog, failpoint};
 use ollin_protocol::units::ReplicaId;
 
-use crate::timers::{Measured, Misfit};
+use crate::timers::{MeasuredLatency, TimerConflict};
 
 /// The number of samples per measurement. The fastest sample is used, because it shows what the disk or network is capable of.
 /// Typical latency is reported in the status output instead.
-const TRIES: usize = 7;
+const SAMPLES_PER_MEASUREMENT: usize = 7;
 /// The maximum number of measurement rounds before the timers are rejected. Repeating avoids mistaking a briefly busy host for a
 /// slow network.
-const ROUNDS: usize = 10;
+const MAX_ROUNDS: usize = 10;
 /// The delay between two measurement rounds.
-const PAUSE: Duration = Duration::from_millis(500);
+const ROUND_DELAY: Duration = Duration::from_millis(500);
 /// The size of each test write, which is about the size of a log entry.
 const RECORD_BYTES: usize = 4096;
-const WAIT: Duration = Duration::from_secs(1);
+const ROUND_TRIP_TIMEOUT: Duration = Duration::from_secs(1);
 const FILE: &str = "sync-measured";
 
 /// An error reporting that Raft's timers are too short for this network or disk.
@@ -31,28 +31,28 @@ const FILE: &str = "sync-measured";
      OLLIN_ELECTION_TIMEOUT_MS, the same on every replica",
     .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 )]
-pub struct TimersMisfit(Vec<Misfit>);
+pub struct TimersTooShort(Vec<TimerConflict>);
 
 /// Checks that `timers` suit the fsync time of the disk under `directory` and the round-trip times to the other voters.
 ///
 /// # Errors
-/// [`TimersMisfit`] if the timers are too short, so that this replica would only cause elections.
-pub async fn check_timers(log: &SigningLog, timers: &Timers, directory: &Path) -> Result<(), TimersMisfit> {
-    let (mut measured, mut misfits) = (Measured::default(), Vec::new());
-    for _ in 0..ROUNDS {
+/// [`TimersTooShort`] if the timers are too short, so that this replica would only cause elections.
+pub async fn check_timers(log: &SigningLog, timers: &RaftTimers, directory: &Path) -> Result<(), TimersTooShort> {
+    let (mut measured, mut misfits) = (MeasuredLatency::default(), Vec::new());
+    for _ in 0..MAX_ROUNDS {
         let sync = measure_sync(directory).await;
         let mut voters = log.leadership().members();
         voters.retain(|member| member.voter && member.id != log.replica());
         let round_trips =
             join_all(voters.iter().map(|voter| measure_round_trip(log, voter))).await.into_iter().flatten().collect();
-        measured.improve(Measured { sync, round_trips });
-        misfits = measured.hindrances(timers, &voters.iter().map(|voter| voter.id).collect::<BTreeSet<_>>());
+        measured.keep_fastest(MeasuredLatency { sync, round_trips });
+        misfits = measured.blocking_conflicts(timers, &voters.iter().map(|voter| voter.id).collect::<BTreeSet<_>>());
         if misfits.is_empty() {
             return Ok(());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(ROUND_DELAY).await;
     }
-    Err(TimersMisfit(misfits))
+    Err(TimersTooShort(misfits))
 }
 
 /// Returns the fastest time for a small fsync on the disk under `directory`, or `None` if it cannot be measured.
@@ -71,7 +71,7 @@ async fn measure_sync(directory: &Path) -> Option<Duration> {
 fn syncs(path: &Path) -> std::io::Result<Vec<Duration>> {
     let mut file = std::fs::File::create(path)?;
     let mut samples = Vec::new();
-    for _ in 0..TRIES {
+    for _ in 0..SAMPLES_PER_MEASUREMENT {
         file.write_all(&[7; RECORD_BYTES])?;
         let started = Instant::now();
         failpoint::hold("log-sync");
@@ -85,10 +85,10 @@ fn syncs(path: &Path) -> std::io::Result<Vec<Duration>> {
 
 /// Returns the fastest round-trip time to member `to`. The first request opens the connection and is not counted.
 async fn measure_round_trip(log: &SigningLog, to: &MemberView) -> Option<(ReplicaId, Duration)> {
-    log.leadership().round_trip(to, WAIT).await?;
+    log.leadership().round_trip(to, ROUND_TRIP_TIMEOUT).await?;
     let mut samples = Vec::new();
-    while samples.len() < TRIES
-        && let Some(took) = log.leadership().round_trip(to, WAIT).await
+    while samples.len() < SAMPLES_PER_MEASUREMENT
+        && let Some(took) = log.leadership().round_trip(to, ROUND_TRIP_TIMEOUT).await
     {
         samples.push(took);
     }

@@ -7,40 +7,40 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
-use ollin_consensus::{Condition, Link, MemberKind, MemberView, SigningLog, runtime};
-use ollin_link::{Audience, Question, Service};
+use ollin_consensus::{LogFitness, MemberKind, MemberView, ServiceLink, SigningLog, runtime};
+use ollin_link::{Audience, Service, ServiceRequest};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::fitness::{Assessment, Class, Reference, Report};
+use crate::fitness::{Assessment, ClusterBaseline, FitnessClass, HealthReport};
 use crate::timers::millis;
 
-/// The service that exchanges health reports. Both request and response are a [`Report`].
-pub(crate) const REPORTS: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
+/// The service that exchanges health reports. Both request and response are a [`HealthReport`].
+pub(crate) const REPORT_SERVICE: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
 /// Version 2 of the report service, which adds the sender's number of p2p peers. Only a replica with p2p sends this version, and
 /// the response uses the request's version.
-const REPORTS_WITH_PEERS: Service = Service { version: 2, ..REPORTS };
+const REPORT_SERVICE_WITH_PEERS: Service = Service { version: 2, ..REPORT_SERVICE };
 
-const INTERVAL: Duration = Duration::from_millis(500);
-const WAIT: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The latest health reports of this replica and the other members. Clones share the same state, whose lock is held only for a
 /// single lookup or update.
 #[derive(Clone)]
-pub struct Reports {
+pub struct HealthReports {
     log: SigningLog,
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<LatestReports>>,
 }
 
-struct Known {
-    readings: Report,
-    others: BTreeMap<ReplicaId, (Report, Instant)>,
+struct LatestReports {
+    readings: HealthReport,
+    others: BTreeMap<ReplicaId, (HealthReport, Instant)>,
 }
 
 /// Another member of the cluster, as seen by this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
+pub struct MemberHealth {
     /// The member's replica id.
     pub id: ReplicaId,
     /// True if the member is a voter.
@@ -48,46 +48,46 @@ pub struct Peer {
     /// True if the member is a witness, which may not lead.
     pub witness: bool,
     /// The member's latest health report and its age.
-    pub report: Option<(Report, Duration)>,
+    pub report: Option<(HealthReport, Duration)>,
     /// The number of log entries that the member lacks. Only the leader knows this.
     pub lag: Option<u64>,
     /// The median round-trip time of a small message to the member.
     pub round_trip: Option<Duration>,
 }
 
-impl Reports {
+impl HealthReports {
     /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
-        let readings = Report { rules: log.view().supported, ..Report::default() };
-        Self { log, known: Arc::new(Mutex::new(Known { readings, others: BTreeMap::new() })) }
+        let readings = HealthReport { rules: log.view().supported, ..HealthReport::default() };
+        Self { log, known: Arc::new(Mutex::new(LatestReports { readings, others: BTreeMap::new() })) }
     }
 
     /// Exchanges reports with every other member twice a second. This never returns.
     pub async fn exchange(self) {
-        let (link, questions) = self.log.link(REPORTS);
+        let (link, questions) = self.log.link(REPORT_SERVICE);
         let tell_all = async {
             loop {
-                join_all(self.peers().iter().map(|peer| self.tell(&link, peer.id))).await;
-                runtime::sleep(INTERVAL).await;
+                join_all(self.peers().iter().map(|peer| self.exchange_with(&link, peer.id))).await;
+                runtime::sleep(REPORT_INTERVAL).await;
             }
         };
-        join(self.answer(questions), tell_all).await;
+        join(self.serve(questions), tell_all).await;
     }
 
     /// Updates this replica's measurements of L1, its keys and its disk. The signing log supplies the rest of the report.
-    pub fn set_readings(&self, readings: Report) {
+    pub fn set_readings(&self, readings: HealthReport) {
         {
             let mut known = self.known.lock();
-            known.readings = Report { rules: known.readings.rules, ..readings };
+            known.readings = HealthReport { rules: known.readings.rules, ..readings };
         }
         self.order_voters();
     }
 
     /// Returns this replica's report, as it is sent to the other members.
-    pub fn own(&self) -> Report {
-        let Condition { can_grant, disk_stalled, sync, hand_overs } = self.log.leadership().condition();
+    pub fn own(&self) -> HealthReport {
+        let LogFitness { can_grant, disk_stalled, sync, hand_overs } = self.log.leadership().condition();
         let readings = self.known.lock().readings.clone();
-        Report {
+        HealthReport {
             can_grant: can_grant && readings.can_grant,
             disk_stalled,
             sync_ms: sync.map(|sync| u32::try_from(sync.as_millis()).unwrap_or(u32::MAX)),
@@ -97,7 +97,7 @@ impl Reports {
     }
 
     /// Returns the other members, each with its latest report.
-    pub fn peers(&self) -> Vec<Peer> {
+    pub fn peers(&self) -> Vec<MemberHealth> {
         let members = self.log.leadership().members();
         let known = self.known.lock();
         let peer = |member: &MemberView| {
@@ -107,28 +107,28 @@ impl Reports {
             let report = known.others.get(&member.id).filter(|_| is_newest);
             let report = report.map(|(report, at)| (report.clone(), runtime::elapsed(*at)));
             let MemberView { id, voter, kind, lag, round_trip, .. } = *member;
-            Peer { id, voter, witness: kind == MemberKind::Witness, report, lag, round_trip }
+            MemberHealth { id, voter, witness: kind == MemberKind::Witness, report, lag, round_trip }
         };
         members.iter().filter(|member| member.id != self.log.replica()).map(peer).collect()
     }
 
-    async fn tell(&self, link: &Link, to: ReplicaId) {
+    async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
         let own = self.own();
         let question = encode(&own, own.peers.is_some());
-        match link.ask(to, &question, WAIT).await {
+        match link.ask(to, &question, REPORT_TIMEOUT).await {
             // A version 1 response has no peer count. Keep the count from that replica's own requests.
-            Ok(answer) => self.hear(to, &answer, self.peers_of(to)),
+            Ok(answer) => self.store_report(to, &answer, self.peers_of(to)),
             Err(error) => tracing::debug!(%to, %error, "no response to our health report"),
         }
     }
 
-    async fn answer(&self, mut questions: mpsc::Receiver<Question>) {
-        while let Some(Question { from, bytes, reply }) = questions.recv().await {
+    async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
+        while let Some(ServiceRequest { from, bytes, reply }) = questions.recv().await {
             // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
-            if self.log.leadership().members().iter().any(|member| member.id == from && member.answers()) {
-                self.hear(from, &bytes, None);
+            if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
+                self.store_report(from, &bytes, None);
             }
-            drop(reply.send(encode(&self.own(), bytes.first() == Some(&REPORTS_WITH_PEERS.version))));
+            drop(reply.send(encode(&self.own(), bytes.first() == Some(&REPORT_SERVICE_WITH_PEERS.version))));
         }
     }
 
@@ -137,12 +137,12 @@ impl Reports {
     }
 
     /// Decodes and stores another replica's report. `untold_peers` is used as the peer count if the report's version has none.
-    fn hear(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
-        let read = REPORTS_WITH_PEERS.decode(bytes).or_else(|| Some((REPORTS.decode(bytes)?, untold_peers)));
-        let Some(mut report) = read.map(|(report, peers)| Report { peers, ..report }) else {
+    fn store_report(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
+        let read = REPORT_SERVICE_WITH_PEERS.decode(bytes).or_else(|| Some((REPORT_SERVICE.decode(bytes)?, untold_peers)));
+        let Some(mut report) = read.map(|(report, peers)| HealthReport { peers, ..report }) else {
             return tracing::debug!(%from, "cannot decode a health report");
         };
-        report.hand_overs_ms.truncate(Report::HAND_OVERS);
+        report.hand_overs_ms.truncate(HealthReport::MAX_HAND_OVERS);
         self.known.lock().others.insert(from, (report, runtime::now()));
         self.order_voters();
     }
@@ -152,15 +152,15 @@ impl Reports {
     fn order_voters(&self) {
         let mut reports = vec![(self.log.replica(), self.own())];
         let known = self.known.lock();
-        let fresh = known.others.iter().filter(|(_, (_, at))| runtime::elapsed(*at) < MemberView::SILENT);
+        let fresh = known.others.iter().filter(|(_, (_, at))| runtime::elapsed(*at) < MemberView::SILENCE_TIMEOUT);
         reports.extend(fresh.map(|(id, (report, _))| (*id, report.clone())));
-        let reference = Reference::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
+        let reference = ClusterBaseline::of(reports.iter().map(|(_, report)| report), u64::MAX, u32::MAX);
         let classes: Vec<_> = reports.iter().map(|(id, report)| (*id, Assessment::of(report, &reference).class)).collect();
         let group = |class| classes.iter().filter(|(_, own)| *own == class).map(|(id, _)| *id).collect();
-        self.log.leadership().prefer([Class::Fit, Class::Degraded, Class::Draining].map(group).into());
+        self.log.leadership().set_ranking([FitnessClass::Fit, FitnessClass::Degraded, FitnessClass::Draining].map(group).into());
     }
 }
 
-fn encode(report: &Report, with_peers: bool) -> Bytes {
-    if with_peers { REPORTS_WITH_PEERS.encode(&(report, report.peers)) } else { REPORTS.encode(report) }
+fn encode(report: &HealthReport, with_peers: bool) -> Bytes {
+    if with_peers { REPORT_SERVICE_WITH_PEERS.encode(&(report, report.peers)) } else { REPORT_SERVICE.encode(report) }
 }

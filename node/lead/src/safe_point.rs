@@ -3,11 +3,11 @@
 use ollin_clock::slot_to_build;
 use ollin_consensus::{DutyKind, SigningLog};
 
-use crate::chain::Chain;
+use crate::chain::ChainHandles;
 
 /// The progress of the slot that is currently being built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct SlotFacts {
+struct SlotMilestones {
     /// True if the log has bound the slot's checkpoint.
     claimed: bool,
     /// True if the checkpoint is waiting for attestations from peers. Every replica receives those by gossip.
@@ -24,15 +24,15 @@ struct SlotFacts {
 /// those steps. Before it, the successor already has the claimed blocks, and a pending hand-over prevents new blocks. After it,
 /// the rest is up to L1. Collecting attestations is exempt, because it can take most of the slot and a successor resumes it
 /// immediately.
-fn safe(facts: SlotFacts) -> bool {
+fn safe(facts: SlotMilestones) -> bool {
     !facts.claimed || facts.collecting || facts.attempted || facts.landed
 }
 
 /// Checks whether now is a good moment for a hand-over. Like the sequencer, it considers the slot of the next L1 block, so an
 /// unfinished slot stops delaying the hand-over once that slot is over.
-pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
+pub(super) fn is_safe(log: &SigningLog, chain: Option<&ChainHandles>) -> bool {
     // A replica that builds no blocks has no work to interrupt.
-    let Some(Chain { outline, archiver: Some(archiver), peers, .. }) = chain else { return true };
+    let Some(ChainHandles { rollup: outline, archiver: Some(archiver), peers, .. }) = chain else { return true };
     let Some(slot) = slot_to_build(&outline.schedule()) else {
         return true;
     };
@@ -43,7 +43,7 @@ pub(super) fn is_safe(log: &SigningLog, chain: Option<&Chain>) -> bool {
         .into_iter()
         .map(|publisher| log.publisher_state(publisher))
         .flat_map(|state| state.open.into_iter().chain(state.mined.into_iter().flat_map(|mined| mined.attempts)));
-    safe(SlotFacts {
+    safe(SlotMilestones {
         claimed: is_bound(DutyKind::CheckpointProposal),
         collecting: peers.is_some() && is_bound(DutyKind::Attestation) && !is_bound(DutyKind::AttestationsAndSigners),
         attempted: attempts.into_iter().any(|attempt| attempt.request.slot == slot),
@@ -57,10 +57,10 @@ mod tests {
 
     #[test]
     fn a_slot_is_in_the_way_from_the_claim_of_its_checkpoint_to_its_recorded_attempt() {
-        let facts = |claimed, attempted, landed| SlotFacts { claimed, collecting: false, attempted, landed };
+        let facts = |claimed, attempted, landed| SlotMilestones { claimed, collecting: false, attempted, landed };
         assert!(safe(facts(false, false, false)), "before a block, or between two");
         assert!(!safe(facts(true, false, false)));
-        assert!(safe(SlotFacts { collecting: true, ..facts(true, false, false) }));
+        assert!(safe(SlotMilestones { collecting: true, ..facts(true, false, false) }));
         assert!(safe(facts(true, true, false)));
         assert!(safe(facts(true, false, true)), "another replica's attempt landed");
     }

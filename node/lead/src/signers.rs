@@ -10,18 +10,18 @@ use ollin_guard::Usage;
 use ollin_keystore::Keystore;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::Chain;
-use crate::fitness::Signs;
+use crate::chain::ChainHandles;
+use crate::fitness::KeyCoverage;
 
 /// The interval between health checks of the remote signers.
-const EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Polls the remote signers until `shutdown` is cancelled.
 pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
     let looks = async {
         loop {
-            keystore.look_at_signers().await;
-            tokio::time::sleep(EVERY).await;
+            keystore.poll_signers().await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     tokio::select! {
@@ -32,7 +32,7 @@ pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
 
 /// The problems that prevent this replica from signing for the cluster's attesters.
 #[derive(Debug, Default)]
-pub struct Faults {
+pub struct SigningFaults {
     /// The number of native attesters. `native_faulty` counts how many of them this replica cannot sign for.
     native: usize,
     native_faulty: usize,
@@ -41,10 +41,10 @@ pub struct Faults {
     pub of: Vec<(Address, String)>,
 }
 
-impl Faults {
+impl SigningFaults {
     /// Collects the current signing problems, ignoring released attesters. A witness needs no keys, so it never has any such
     /// problem.
-    pub fn of(log: &SigningLog, chain: &Chain) -> Self {
+    pub fn of(log: &SigningLog, chain: &ChainHandles) -> Self {
         let mut faults = Self::default();
         if chain.is_witness {
             return faults;
@@ -73,12 +73,12 @@ impl Faults {
     ///
     /// One unresponsive remote signer among several does not lower the result, because it may be down for all replicas. Drop-in
     /// attesters do not count either, because their duties are signed by whichever replica receives the request.
-    pub fn signs(&self) -> Signs {
+    pub fn signs(&self) -> KeyCoverage {
         match self.native_faulty {
-            0 => Signs::All,
-            faulty if faulty == self.native => Signs::None,
-            _ if self.lacks_keys => Signs::Some,
-            _ => Signs::All,
+            0 => KeyCoverage::All,
+            faulty if faulty == self.native => KeyCoverage::None,
+            _ if self.lacks_keys => KeyCoverage::Some,
+            _ => KeyCoverage::All,
         }
     }
 }

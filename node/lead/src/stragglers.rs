@@ -9,17 +9,17 @@ use ollin_protocol::units::ReplicaId;
 
 /// The time for which a member's problem must last before it is reported. It is longer than a restart or a write to a slow disk
 /// takes.
-const PATIENCE: Duration = Duration::from_secs(8);
+const REPORT_DELAY: Duration = Duration::from_secs(8);
 
 /// A tracker of members that are running but unreachable or not storing entries, with the time at which each problem began.
 #[derive(Debug, Default)]
 pub struct Stragglers {
-    since: BTreeMap<RaftId, (Shortfall, Instant)>,
+    since: BTreeMap<RaftId, (StragglerProblem, Instant)>,
 }
 
 /// A problem of a member that is known to be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shortfall {
+pub enum StragglerProblem {
     /// The member does not respond at its address.
     Unreachable,
     /// The member has not stored the committed entry at this index.
@@ -29,19 +29,26 @@ pub enum Shortfall {
 impl Stragglers {
     /// Updates the tracker from the current `members`, and returns the problems that have lasted long enough. A member with no
     /// recent contact at all is considered down and is skipped.
-    pub fn look(&mut self, members: &[MemberView], committed: Option<LogIndex>, now: Instant) -> Vec<(ReplicaId, Shortfall)> {
+    pub fn poll(
+        &mut self,
+        members: &[MemberView],
+        committed: Option<LogIndex>,
+        now: Instant,
+    ) -> Vec<(ReplicaId, StragglerProblem)> {
         let (before, mut lasting) = (std::mem::take(&mut self.since), Vec::new());
-        for member in members.iter().filter(|member| member.last_heard.is_some_and(|ago| ago < MemberView::SILENT)) {
-            let holds = |shortfall: &Shortfall| match shortfall {
-                Shortfall::Unreachable => !member.answers(),
-                Shortfall::Lacks(index) => member.answers() && member.stored < Some(*index),
+        for member in members.iter().filter(|member| member.last_heard.is_some_and(|ago| ago < MemberView::SILENCE_TIMEOUT)) {
+            let holds = |shortfall: &StragglerProblem| match shortfall {
+                StragglerProblem::Unreachable => !member.is_responsive(),
+                StragglerProblem::Lacks(index) => member.is_responsive() && member.stored < Some(*index),
             };
-            let fresh =
-                [Shortfall::Unreachable].into_iter().chain(committed.map(Shortfall::Lacks)).map(|shortfall| (shortfall, now));
+            let fresh = [StragglerProblem::Unreachable]
+                .into_iter()
+                .chain(committed.map(StragglerProblem::Lacks))
+                .map(|shortfall| (shortfall, now));
             let mut candidates = before.get(&member.raft_id).copied().into_iter().chain(fresh);
             let Some((shortfall, since)) = candidates.find(|(shortfall, _)| holds(shortfall)) else { continue };
             self.since.insert(member.raft_id, (shortfall, since));
-            if now.saturating_duration_since(since) >= PATIENCE {
+            if now.saturating_duration_since(since) >= REPORT_DELAY {
                 lasting.push((member.id, shortfall));
             }
         }
@@ -75,22 +82,22 @@ mod tests {
 
     /// Returns the lasting problems after two polls of one member. Entry 10 is committed at the first poll, and entry 20 at the
     /// second.
-    fn lasting(first: MemberView, second: MemberView) -> Vec<(ReplicaId, Shortfall)> {
+    fn lasting(first: MemberView, second: MemberView) -> Vec<(ReplicaId, StragglerProblem)> {
         let (mut stragglers, start) = (Stragglers::default(), Instant::now());
-        assert_eq!(stragglers.look(&[first], Some(LogIndex::new(10)), start), []);
-        stragglers.look(&[second], Some(LogIndex::new(20)), start + PATIENCE)
+        assert_eq!(stragglers.poll(&[first], Some(LogIndex::new(10)), start), []);
+        stragglers.poll(&[second], Some(LogIndex::new(20)), start + REPORT_DELAY)
     }
 
     #[test]
     fn a_member_straggles_if_it_stores_nothing_and_not_if_it_is_always_one_entry_behind() {
-        assert_eq!(lasting(storing(9), storing(9)), [(NAME, Shortfall::Lacks(LogIndex::new(10)))]);
+        assert_eq!(lasting(storing(9), storing(9)), [(NAME, StragglerProblem::Lacks(LogIndex::new(10)))]);
         assert_eq!(lasting(storing(9), storing(19)), []);
     }
 
     #[test]
     fn a_member_that_is_heard_and_not_reached_straggles_with_the_whole_log_too() {
         let deaf = MemberView { last_answer: None, ..storing(20) };
-        assert_eq!(lasting(deaf.clone(), deaf.clone()), [(NAME, Shortfall::Unreachable)]);
-        assert_eq!(lasting(deaf.clone(), MemberView { last_heard: Some(PATIENCE), ..deaf }), [], "it is down");
+        assert_eq!(lasting(deaf.clone(), deaf.clone()), [(NAME, StragglerProblem::Unreachable)]);
+        assert_eq!(lasting(deaf.clone(), MemberView { last_heard: Some(REPORT_DELAY), ..deaf }), [], "it is down");
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ollin_consensus::Timers;
+use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 
 /// The minimum heartbeat interval, in tenths of the round-trip time. A response must arrive within one interval, and the factor
@@ -35,17 +35,17 @@ impl TimerProfile {
     }
 
     /// Returns the profile's Raft timers.
-    pub const fn timers(self) -> Timers {
+    pub const fn timers(self) -> RaftTimers {
         match self {
-            Self::OneRegion => Timers::ONE_REGION,
-            Self::MultiRegion => Timers::MULTI_REGION,
+            Self::OneRegion => RaftTimers::ONE_REGION,
+            Self::MultiRegion => RaftTimers::MULTI_REGION,
         }
     }
 }
 
 /// The measured latency of the disk and the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Measured {
+pub(crate) struct MeasuredLatency {
     /// The time to fsync a small file on the signing log's disk.
     pub(crate) sync: Option<Duration>,
     /// The round-trip time to each other voter that responded.
@@ -54,7 +54,7 @@ pub(crate) struct Measured {
 
 /// An error reporting that a Raft timer is too short for the measured latency.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Misfit {
+pub(crate) enum TimerConflict {
     /// A round trip takes too long for the heartbeat interval.
     #[error(
         "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for heartbeats every {heartbeat_ms} ms"
@@ -75,9 +75,9 @@ pub(crate) enum Misfit {
     },
 }
 
-impl Measured {
+impl MeasuredLatency {
     /// Merges in another measurement, keeping the faster result for each value.
-    pub(crate) fn improve(&mut self, other: Self) {
+    pub(crate) fn keep_fastest(&mut self, other: Self) {
         self.sync = self.sync.into_iter().chain(other.sync).min();
         for (replica, took) in other.round_trips {
             match self.round_trips.iter_mut().find(|(known, _)| *known == replica) {
@@ -88,31 +88,31 @@ impl Measured {
     }
 
     /// Returns every conflict between `timers` and the measurements. A value that could not be measured causes no conflict.
-    pub(crate) fn misfits(&self, timers: &Timers) -> Vec<Misfit> {
+    pub(crate) fn conflicts(&self, timers: &RaftTimers) -> Vec<TimerConflict> {
         let mut misfits = Vec::new();
         let most = timers.heartbeat * 10 / HEARTBEATS_TENTHS_PER_TRIP;
         for (replica, took) in self.round_trips.iter().filter(|(_, took)| *took > most) {
             let (took_ms, most_ms, heartbeat_ms) = (millis(*took), millis(most), millis(timers.heartbeat));
-            misfits.push(Misfit::RoundTrip { replica: *replica, took_ms, most_ms, heartbeat_ms });
+            misfits.push(TimerConflict::RoundTrip { replica: *replica, took_ms, most_ms, heartbeat_ms });
         }
         let round_trip = self.round_trips.iter().map(|(_, took)| *took).max().unwrap_or_default();
         let sync = self.sync.unwrap_or_default();
         let election = (round_trip + sync) * 2;
         if election > timers.election_timeout_min {
             let (took_ms, most_ms) = (millis(election), millis(timers.election_timeout_min));
-            misfits.push(Misfit::Election { took_ms, round_trip_ms: millis(round_trip), sync_ms: millis(sync), most_ms });
+            misfits.push(TimerConflict::Election { took_ms, round_trip_ms: millis(round_trip), sync_ms: millis(sync), most_ms });
         }
         misfits
     }
 
     /// Returns the timer conflicts that must prevent this replica from starting. Only the disk and the nearest voters in `others`
     /// that complete a quorum count. The remaining voters may be far away, because they do not delay a quorum.
-    pub(crate) fn hindrances(&self, timers: &Timers, others: &BTreeSet<ReplicaId>) -> Vec<Misfit> {
+    pub(crate) fn blocking_conflicts(&self, timers: &RaftTimers, others: &BTreeSet<ReplicaId>) -> Vec<TimerConflict> {
         let mut nearest = self.clone();
         nearest.round_trips.retain(|(replica, _)| others.contains(replica));
         nearest.round_trips.sort_by_key(|(_, took)| *took);
         nearest.round_trips.truncate(others.len().div_ceil(2));
-        nearest.misfits(timers)
+        nearest.conflicts(timers)
     }
 }
 
@@ -124,8 +124,8 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    fn measured(sync_ms: u64, round_trip_ms: u64) -> Measured {
-        Measured {
+    fn measured(sync_ms: u64, round_trip_ms: u64) -> MeasuredLatency {
+        MeasuredLatency {
             sync: Some(Duration::from_millis(sync_ms)),
             round_trips: vec![
                 (ReplicaId::new(2), Duration::from_millis(1)),
@@ -137,43 +137,44 @@ mod tests {
     #[test]
     fn each_profile_fits_what_it_is_for_and_not_more() {
         let (one, multi) = (TimerProfile::OneRegion.timers(), TimerProfile::MultiRegion.timers());
-        assert_eq!(measured(10, 20).misfits(&one), vec![]);
-        assert_eq!(measured(30, 160).misfits(&multi), vec![]);
-        let to_3 = |took_ms| Misfit::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, heartbeat_ms: 30 };
-        assert_eq!(measured(10, 21).misfits(&one), vec![to_3(21)]);
-        let election = Misfit::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
-        assert_eq!(measured(60, 1).misfits(&one), vec![election]);
-        assert_eq!(measured(10, 161).misfits(&multi).len(), 1);
+        assert_eq!(measured(10, 20).conflicts(&one), vec![]);
+        assert_eq!(measured(30, 160).conflicts(&multi), vec![]);
+        let to_3 = |took_ms| TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, heartbeat_ms: 30 };
+        assert_eq!(measured(10, 21).conflicts(&one), vec![to_3(21)]);
+        let election = TimerConflict::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
+        assert_eq!(measured(60, 1).conflicts(&one), vec![election]);
+        assert_eq!(measured(10, 161).conflicts(&multi).len(), 1);
     }
 
     #[test]
     fn a_far_member_keeps_nobody_from_starting_who_has_a_quorum_without_it() {
         let one = TimerProfile::OneRegion.timers();
         let voters = |ids: &[u64]| ids.iter().copied().map(ReplicaId::new).collect();
-        assert_eq!(measured(10, 90).hindrances(&one, &voters(&[2, 3])), vec![]);
-        assert_eq!(measured(10, 90).hindrances(&one, &voters(&[2])), vec![], "a learner");
-        assert!(!measured(10, 90).hindrances(&one, &voters(&[2, 3, 4, 5])).is_empty(), "two of four are needed");
-        let alone = Measured { round_trips: vec![(ReplicaId::new(3), Duration::from_millis(90))], ..Measured::default() };
-        assert!(!alone.hindrances(&one, &voters(&[2, 3])).is_empty(), "nobody else answers");
-        assert!(!measured(60, 1).hindrances(&one, &voters(&[2, 3])).is_empty(), "a slow disk");
+        assert_eq!(measured(10, 90).blocking_conflicts(&one, &voters(&[2, 3])), vec![]);
+        assert_eq!(measured(10, 90).blocking_conflicts(&one, &voters(&[2])), vec![], "a learner");
+        assert!(!measured(10, 90).blocking_conflicts(&one, &voters(&[2, 3, 4, 5])).is_empty(), "two of four are needed");
+        let alone =
+            MeasuredLatency { round_trips: vec![(ReplicaId::new(3), Duration::from_millis(90))], ..MeasuredLatency::default() };
+        assert!(!alone.blocking_conflicts(&one, &voters(&[2, 3])).is_empty(), "nobody else answers");
+        assert!(!measured(60, 1).blocking_conflicts(&one, &voters(&[2, 3])).is_empty(), "a slow disk");
     }
 
     #[test]
     fn the_best_of_several_measurements_counts() {
-        let mut best = Measured::default();
-        best.improve(measured(60, 30));
-        best.improve(measured(5, 90));
+        let mut best = MeasuredLatency::default();
+        best.keep_fastest(measured(60, 30));
+        best.keep_fastest(measured(5, 90));
         assert_eq!(best, measured(5, 30));
     }
 
     #[test]
     fn what_was_not_measured_fits() {
-        assert_eq!(Measured::default().misfits(&TimerProfile::OneRegion.timers()), vec![]);
+        assert_eq!(MeasuredLatency::default().conflicts(&TimerProfile::OneRegion.timers()), vec![]);
     }
 
     #[test]
     fn a_misfit_names_what_was_measured_and_what_is_expected() {
-        let misfits = measured(1, 70).misfits(&TimerProfile::OneRegion.timers());
+        let misfits = measured(1, 70).conflicts(&TimerProfile::OneRegion.timers());
         assert_eq!(
             misfits[0].to_string(),
             "the round trip to replica 3 takes 70 ms, expected at most 20 ms for heartbeats every 30 ms"

@@ -1,7 +1,7 @@
 //! The per-transaction metadata that the pool's rules use. The transaction's body is about a thousand times larger and stays on
 //! disk.
 
-use ollin_execution::{LeastCost, claimed_fee_juice};
+use ollin_execution::{MinimumCost, claimed_fee_juice};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Expiry, Tx, TxHash};
 use ollin_protocol::units::Slot;
@@ -12,7 +12,7 @@ pub(crate) type Priority = (u128, TxHash);
 
 /// The metadata of one transaction in the pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct TxMetadata {
     pub(crate) hash: TxHash,
     pub(crate) priority_fee: u128,
     /// The maximum fee that the transaction pays per unit of L2 gas.
@@ -34,10 +34,10 @@ pub(crate) struct Entry {
     pub(crate) claimed: Fr,
     /// The transaction's minimum cost in a block. It is not stored, but recomputed from the body at startup.
     #[serde(skip)]
-    pub(crate) cost: LeastCost,
+    pub(crate) cost: MinimumCost,
 }
 
-impl Entry {
+impl TxMetadata {
     pub(crate) fn of(tx: &Tx, received_ms: u64) -> Self {
         let settings = &tx.data.constants.gas_settings;
         Self {
@@ -53,7 +53,7 @@ impl Entry {
             bytes: tx.size(),
             received_ms,
             claimed: claimed_fee_juice(tx),
-            cost: LeastCost::of(tx),
+            cost: MinimumCost::of(tx),
         }
     }
 
@@ -79,10 +79,10 @@ mod tests {
 
     #[test]
     fn a_record_is_read_with_its_claim_and_without() {
-        let entry = Entry { received_ms: 5, claimed: Fr::from_u64(7), ..Entry::default() };
+        let entry = TxMetadata { received_ms: 5, claimed: Fr::from_u64(7), ..TxMetadata::default() };
         let bytes = entry.to_bytes();
-        assert_eq!(Entry::from_bytes(&bytes).as_ref(), Some(&entry));
-        assert_eq!(Entry::from_bytes(&bytes[..bytes.len() - 1]), None);
-        assert_eq!(Entry::from_bytes(&bytes[..bytes.len() - 32]), Some(Entry { claimed: Fr::ZERO, ..entry }));
+        assert_eq!(TxMetadata::from_bytes(&bytes).as_ref(), Some(&entry));
+        assert_eq!(TxMetadata::from_bytes(&bytes[..bytes.len() - 1]), None);
+        assert_eq!(TxMetadata::from_bytes(&bytes[..bytes.len() - 32]), Some(TxMetadata { claimed: Fr::ZERO, ..entry }));
     }
 }

@@ -1,9 +1,9 @@
-//! The pool's error types: [`Refusal`] for a rejected transaction, and [`PoolError`] for a failure of the pool itself.
+//! The pool's error types: [`PoolRefusal`] for a rejected transaction, and [`PoolError`] for a failure of the pool itself.
 
 use std::path::PathBuf;
 
 use alloy_primitives::U256;
-use ollin_execution::Reasons;
+use ollin_execution::InvalidReasons;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 
@@ -12,10 +12,10 @@ use ollin_protocol::tx::TxHash;
 /// Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum Refusal {
+pub enum PoolRefusal {
     /// The transaction failed validation.
     #[error("Invalid tx: {0}")]
-    Invalid(Reasons),
+    Invalid(InvalidReasons),
     /// A pending transaction has one of the same nullifiers, and the new transaction's priority fee is too low to replace it.
     #[error("Nullifier conflict with existing tx {rival}. Minimum required fee: {required}, got: {offered}")]
     Conflict {
@@ -64,7 +64,7 @@ pub enum PoolError {
     Archiver(#[from] ollin_archiver::ArchiverError),
     /// Reading the world state failed.
     #[error(transparent)]
-    State(#[from] ollin_world_state::ReadError),
+    State(#[from] ollin_world_state::StateReadError),
     /// Reading the gas price from L1 failed.
     #[error(transparent)]
     L1(#[from] ollin_l1::L1Error),

@@ -6,20 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ollin_archiver::Proposed;
-use ollin_execution::{Invalid, check_provable};
+use ollin_archiver::ProposedBlocks;
+use ollin_execution::{InvalidReason, check_provable};
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{BlockNumber, Slot};
-use ollin_world_state::{ReadError, Tree, View};
+use ollin_world_state::{StateReadError, StateView, Tree};
 
-use crate::entry::Entry;
+use crate::entry::TxMetadata;
 use crate::error::PoolError;
-use crate::index::{Change, Index};
-use crate::pool::{Pool, Present};
+use crate::index::{Index, PoolChange};
+use crate::pool::{NextBlockContext, Pool};
 
 /// The maximum number of new blocks whose effects are read in one update. After a longer gap, checking every transaction is
 /// cheaper.
@@ -27,15 +27,15 @@ const MAX_NEW_BLOCKS: u64 = 64;
 
 /// The chain position at which the pool was last updated.
 #[derive(Debug)]
-pub(crate) struct Followed {
+pub(crate) struct FollowedChain {
     tip: BlockId,
     /// The last block of that chain that was on L1.
     base: BlockId,
     /// The proposed blocks after `base`, which were not yet on L1.
-    proposed: Proposed,
+    proposed: ProposedBlocks,
     slot: Slot,
     /// The transactions that became pending without being validated against `tip`.
-    unjudged: BTreeSet<TxHash>,
+    unvalidated: BTreeSet<TxHash>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ struct BlockId {
 
 /// The transactions and balances that must be checked again after the chain has changed.
 #[derive(Debug, Default)]
-struct Touched {
+struct RecheckSet {
     transactions: BTreeSet<TxHash>,
     /// The storage slots that may have changed in the public data tree. Some of them hold fee payers' balances.
     slots: BTreeSet<Fr>,
@@ -54,34 +54,34 @@ struct Touched {
     common: BlockNumber,
 }
 
-impl Followed {
-    fn of(present: &Present) -> Result<Self, ReadError> {
+impl FollowedChain {
+    fn of(present: &NextBlockContext) -> Result<Self, StateReadError> {
         let tip = present.state.block();
         let base = present.proposed.blocks().next().map_or(tip, |first| first.record.number().saturating_sub(1));
         let (tip, base) = (BlockId::of(&present.state, tip)?, BlockId::of(&present.state, base)?);
-        Ok(Self { tip, base, proposed: present.proposed.clone(), slot: present.slot, unjudged: BTreeSet::new() })
+        Ok(Self { tip, base, proposed: present.proposed.clone(), slot: present.slot, unvalidated: BTreeSet::new() })
     }
 
     /// Records that a transaction became pending. Unless it was validated against the current tip, the next update checks it
     /// again. `judged_on` is the state that it was validated against, if any.
-    pub(crate) fn note_pending(&mut self, hash: TxHash, judged_on: Option<&View>) {
+    pub(crate) fn note_pending(&mut self, hash: TxHash, judged_on: Option<&StateView>) {
         if judged_on.is_none_or(|state| BlockId::of(state, state.block()).ok() != Some(self.tip)) {
-            self.unjudged.insert(hash);
+            self.unvalidated.insert(hash);
         }
     }
 }
 
 impl BlockId {
-    fn of(state: &View, number: BlockNumber) -> Result<Self, ReadError> {
+    fn of(state: &StateView, number: BlockNumber) -> Result<Self, StateReadError> {
         Ok(Self { number, hash: state.leaf_node(Tree::Archive, number.get())? })
     }
 
-    fn is_in(self, state: &View) -> Result<bool, ReadError> {
+    fn is_in(self, state: &StateView) -> Result<bool, StateReadError> {
         Ok(Self::of(state, self.number)? == self)
     }
 }
 
-impl Touched {
+impl RecheckSet {
     fn everything(index: &Index) -> Self {
         let (transactions, slots) = (index.pending().all().map(|entry| entry.hash), index.pending().balance_slots().keys());
         Self { transactions: transactions.collect(), slots: slots.copied().collect(), common: BlockNumber::new(0) }
@@ -109,37 +109,42 @@ impl Pool {
     /// Updates the pending and mined transactions to match the chain, and returns the slot that is open on L1.
     fn follow_admitted(&self) -> Result<Slot, PoolError> {
         let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
-        let present = self.present(GasFees::default())?;
-        let now = Followed::of(&present)?;
+        let present = self.next_block_context(GasFees::default())?;
+        let now = FollowedChain::of(&present)?;
         if followed.as_ref().is_some_and(|before| (before.tip, before.slot) == (now.tip, now.slot)) {
             return Ok(present.slot);
         }
         // The previous position is taken out of `followed`, so that after an error the next call checks every transaction.
         let touched = followed.take().map(|before| self.touched_since(before, &index, &present)).transpose()?.flatten();
-        let Touched { transactions, mut slots, common } = touched.unwrap_or_else(|| Touched::everything(&index));
+        let RecheckSet { transactions, mut slots, common } = touched.unwrap_or_else(|| RecheckSet::everything(&index));
 
         let mut changes = Vec::new();
         for entry in transactions.into_iter().filter_map(|hash| index.pending().get(hash)) {
-            changes.extend(self.fate(entry, &present)?);
+            changes.extend(self.change_from_chain(entry, &present)?);
         }
         for entry in index.mined_after(common) {
-            changes.push(self.fate(entry, &present)?.unwrap_or_else(|| self.back_from_block(entry)));
+            changes.push(self.change_from_chain(entry, &present)?.unwrap_or_else(|| self.restore_unmined(entry)));
         }
-        self.change(&mut index, changes, &[])?;
+        self.apply_changes(&mut index, changes, &[])?;
         index.with_upgraded(|index| index.begin_slot(present.slot));
 
         slots.extend(index.with_upgraded(Index::take_payers_to_check).into_iter().map(fee_juice_balance_slot));
         let finalized = self.archiver.view().borrow().tips.finalized.block;
         let changes = [unpayable(&index, &slots, &present.state)?, index.settled(finalized)].concat();
-        self.change(&mut index, changes, &[])?;
+        self.apply_changes(&mut index, changes, &[])?;
         *followed = Some(now);
         Ok(present.slot)
     }
 
     /// Finds the transactions and storage slots affected by chain changes since `before`. Returns `None` if reading a few blocks
     /// is not enough to determine them.
-    fn touched_since(&self, before: Followed, index: &Index, present: &Present) -> Result<Option<Touched>, PoolError> {
-        let (state, mut touched) = (&present.state, Touched { transactions: before.unjudged, ..Touched::default() });
+    fn touched_since(
+        &self,
+        before: FollowedChain,
+        index: &Index,
+        present: &NextBlockContext,
+    ) -> Result<Option<RecheckSet>, PoolError> {
+        let (state, mut touched) = (&present.state, RecheckSet { transactions: before.unvalidated, ..RecheckSet::default() });
         if before.tip.is_in(state)? {
             touched.common = before.tip.number;
         } else if before.base.is_in(state)? {
@@ -175,28 +180,28 @@ impl Pool {
     }
 
     /// Determines whether the chain has mined or invalidated a transaction. Returns `None` if it can still be mined.
-    fn fate(&self, entry: &Entry, present: &Present) -> Result<Option<Change>, PoolError> {
-        let dropped = |reason: Invalid| Ok(Some(Change::Dropped(entry.hash, reason.to_string())));
+    fn change_from_chain(&self, entry: &TxMetadata, present: &NextBlockContext) -> Result<Option<PoolChange>, PoolError> {
+        let dropped = |reason: InvalidReason| Ok(Some(PoolChange::Dropped(entry.hash, reason.to_string())));
         // The proposed blocks are taken from the `present` snapshot. The archiver may have removed a block since, and the
         // transaction would then seem to conflict with its own nullifiers.
-        if let Some(place) = present.proposed.place_of(entry.hash) {
-            return Ok(Some(Change::Mined(entry.hash, place.block)));
+        if let Some(place) = present.proposed.position_of(entry.hash) {
+            return Ok(Some(PoolChange::Mined(entry.hash, place.block)));
         }
         if let Some(block) = self.archiver.block_of(entry.hash)? {
             // A block newer than the snapshot is left to the next call, which can check whether the block is still in the chain.
-            return Ok((block <= present.state.block()).then_some(Change::Mined(entry.hash, block)));
+            return Ok((block <= present.state.block()).then_some(PoolChange::Mined(entry.hash, block)));
         }
         if present.conditions.has_expired(entry.expiry) {
-            return dropped(Invalid::Expired);
+            return dropped(InvalidReason::Expired);
         }
         // A missing anchor counts only after its slot has ended, because until then a block removed by a reorg is published
         // again.
         if present.slot > entry.anchor_slot && present.state.find(Tree::Archive, entry.anchor)?.is_none() {
-            return dropped(Invalid::UnknownAnchor);
+            return dropped(InvalidReason::UnknownAnchor);
         }
         for nullifier in &entry.nullifiers {
             if present.state.find(Tree::Nullifier, *nullifier)?.is_some() {
-                return dropped(Invalid::ExistingNullifier);
+                return dropped(InvalidReason::ExistingNullifier);
             }
         }
         Ok(None)
@@ -204,24 +209,24 @@ impl Pool {
 
     /// Decides whether a transaction whose block was removed becomes pending or is dropped. It is checked again because it may
     /// have been fetched for another proposer's block without passing admission.
-    fn back_from_block(&self, entry: &Entry) -> Change {
+    fn restore_unmined(&self, entry: &TxMetadata) -> PoolChange {
         let Some(tx) = self.bytes(entry.hash).and_then(|bytes| Tx::from_bytes(&bytes).ok()) else {
-            return Change::Pending(entry.clone());
+            return PoolChange::Pending(entry.clone());
         };
         match check_provable(&tx) {
-            Ok(()) => Change::Pending(Entry::of(&tx, entry.received_ms)),
-            Err(reason) => Change::Dropped(entry.hash, reason.to_string()),
+            Ok(()) => PoolChange::Pending(TxMetadata::of(&tx, entry.received_ms)),
+            Err(reason) => PoolChange::Dropped(entry.hash, reason.to_string()),
         }
     }
 }
 
 /// Returns changes that drop the transactions that their payers can no longer afford. Only payers whose balance is stored in
 /// `slots` are checked.
-fn unpayable(index: &Index, slots: &BTreeSet<Fr>, state: &View) -> Result<Vec<Change>, PoolError> {
+fn unpayable(index: &Index, slots: &BTreeSet<Fr>, state: &StateView) -> Result<Vec<PoolChange>, PoolError> {
     let mut changes = Vec::new();
     for (slot, payer) in slots.iter().filter_map(|slot| index.pending().balance_slots().get_key_value(slot)) {
         let uncovered = index.uncovered(*payer, state.public_data(*slot)?);
-        changes.extend(uncovered.into_iter().map(|(hash, refusal)| Change::Dropped(hash, refusal.to_string())));
+        changes.extend(uncovered.into_iter().map(|(hash, refusal)| PoolChange::Dropped(hash, refusal.to_string())));
     }
     Ok(changes)
 }

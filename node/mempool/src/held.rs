@@ -4,11 +4,11 @@
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
 
-use crate::entry::Entry;
+use crate::entry::TxMetadata;
 use crate::error::PoolError;
-use crate::form::CheckedTx;
-use crate::index::{Change, Source};
+use crate::index::{PoolChange, TxSource};
 use crate::pool::{Pool, now_ms};
+use crate::stateless::CheckedTx;
 
 impl Pool {
     /// Protects the transactions that a block of `slot` lists from being evicted or dropped until that slot is over.
@@ -23,9 +23,13 @@ impl Pool {
     /// [`PoolError::Store`].
     pub fn hold(&self, slot: Slot, transactions: &[CheckedTx]) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
-        let new: Vec<&Tx> =
-            transactions.iter().map(|tx| &**tx).filter(|tx| !index.holds(tx.hash)).take(index.room_to_hold(slot)).collect();
-        self.change(&mut index, new.iter().map(|tx| Change::Held(Entry::of(tx, now_ms()), slot)).collect(), &new)
+        let new: Vec<&Tx> = transactions
+            .iter()
+            .map(|tx| &**tx)
+            .filter(|tx| !index.holds(tx.hash))
+            .take(index.remaining_hold_capacity(slot))
+            .collect();
+        self.apply_changes(&mut index, new.iter().map(|tx| PoolChange::Held(TxMetadata::of(tx, now_ms()), slot)).collect(), &new)
     }
 
     /// Updates the transactions that are held for proposed blocks. Those that reached L1 are marked as mined. Those whose slot is
@@ -35,12 +39,12 @@ impl Pool {
         let on_l1 = self.archiver.view().borrow().tips.checkpointed.block;
         for (hash, slot) in held {
             let change = match self.archiver.block_of(hash)? {
-                Some(block) if block <= on_l1 => Change::Mined(hash, block),
+                Some(block) if block <= on_l1 => PoolChange::Mined(hash, block),
                 None if slot < open => {
                     if let Some(tx) = self.body(hash) {
-                        drop(self.add(&tx, Source::Replica)?);
+                        drop(self.add(&tx, TxSource::Replica)?);
                     }
-                    Change::Settled(hash)
+                    PoolChange::Settled(hash)
                 }
                 Some(_) | None => continue,
             };
@@ -48,7 +52,7 @@ impl Pool {
             // The entry is checked again under the lock, because the transaction may have been admitted or listed by a later
             // block in the meantime.
             if index.held().any(|held| held == (hash, slot)) {
-                self.change(&mut index, vec![change], &[])?;
+                self.apply_changes(&mut index, vec![change], &[])?;
             }
         }
         Ok(())

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use alloy_primitives::U256;
-use ollin_execution::{AllowList, LeastCost, MAX_TRANSACTIONS, ValidatorLimits};
+use ollin_execution::{AllowList, MAX_TRANSACTIONS, MinimumCost, ValidatorLimits};
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, Slot};
 
-use crate::entry::Entry;
-use crate::error::Refusal;
-use crate::pending::{Pending, Totals};
+use crate::entry::TxMetadata;
+use crate::error::PoolRefusal;
+use crate::pending::{FeeTotals, PendingTxs};
 
 /// The highest allowed value of [`PoolConfig::max_pending`].
 pub const MAX_PENDING: usize = 16_384;
@@ -23,7 +23,7 @@ pub const MAX_PENDING: usize = 16_384;
 const MAX_MINED: usize = 8_192;
 /// The percentage of a full pool that is reserved for small transactions without public calls, whatever fees others offer. A
 /// failing transaction never pays the priority fee that it offers, so such transactions could otherwise fill the pool for free.
-const PLAIN_PERCENT: usize = 25;
+const RESERVED_PLAIN_PERCENT: usize = 25;
 /// The maximum number of dropped transactions for which the reason is remembered.
 const MAX_DROPPED: usize = 4_096;
 
@@ -57,7 +57,7 @@ pub struct PoolSummary {
 
 /// The status of a transaction hash in the pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum PoolStatus {
     /// The pool has the transaction's body. The transaction is pending, held for a block, or mined but not yet final.
     Held,
     /// The pool dropped the transaction for the given reason.
@@ -68,20 +68,20 @@ pub enum Standing {
 
 /// A summary of a pending transaction, which lets a proposer select it without loading its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct TxCandidate {
     /// The transaction's hash.
     pub hash: TxHash,
     /// The account that pays the transaction's fee.
     pub payer: Fr,
     /// The minimum cost of the transaction in a block, which is the cost of its private part.
-    pub cost: LeastCost,
+    pub cost: MinimumCost,
     /// The transaction's arrival time, in milliseconds since the Unix epoch.
     pub received_ms: u64,
 }
 
 /// The origin of a transaction, which determines the rule for replacing a conflicting transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum TxSource {
     /// The transaction came from a wallet. To replace another transaction, it must raise the priority fee by
     /// `price_bump_percent`.
     Wallet,
@@ -92,11 +92,11 @@ pub(crate) enum Source {
 
 /// A change to the status of one transaction in the pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum PoolChange {
     /// The transaction becomes pending, for the first time or after its block was removed.
-    Pending(Entry),
+    Pending(TxMetadata),
     /// The transaction is kept for a block of this slot, without having passed admission.
-    Held(Entry, Slot),
+    Held(TxMetadata, Slot),
     Mined(TxHash, BlockNumber),
     Dropped(TxHash, String),
     /// The transaction was mined or held, and is deleted because it is no longer needed.
@@ -106,11 +106,11 @@ pub(crate) enum Change {
 /// The in-memory state of the pool: its pending, mined, held and recently dropped transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    pending: Pending,
-    mined: BTreeMap<TxHash, (BlockNumber, Entry)>,
+    pending: PendingTxs,
+    mined: BTreeMap<TxHash, (BlockNumber, TxMetadata)>,
     /// The transactions fetched for a block that is not yet on L1, each with the block's slot. They do not count towards the
     /// limit on pending transactions.
-    held: BTreeMap<TxHash, (Slot, Entry)>,
+    held: BTreeMap<TxHash, (Slot, TxMetadata)>,
     /// The transactions that must not be evicted because a draft or proposal lists them, each with the slot of that block.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
@@ -135,23 +135,33 @@ impl Default for PoolConfig {
 
 impl PoolConfig {
     /// Checks whether `new` pays enough to replace `old`. The error holds the priority fee that would be enough.
-    fn outbids(&self, new: &Entry, old: &Entry, source: Source) -> Result<(), u128> {
+    fn outbids(&self, new: &TxMetadata, old: &TxMetadata, source: TxSource) -> Result<(), u128> {
         let bump = old.priority_fee.saturating_mul(self.price_bump_percent.into()) / 100;
         let required = old.priority_fee.saturating_add(bump.max(1));
-        let is_enough = source == Source::Replica || new.priority_fee >= required;
+        let is_enough = source == TxSource::Replica || new.priority_fee >= required;
         if is_enough && new.priority() > old.priority() { Ok(()) } else { Err(required) }
     }
 }
 
 impl Index {
     /// Computes the changes that admit a valid transaction, including any evictions. `balance` is the balance of its fee payer.
-    pub(crate) fn admit(&self, new: Entry, source: Source, balance: Fr, config: &PoolConfig) -> Result<Vec<Change>, Refusal> {
+    pub(crate) fn admit(
+        &self,
+        new: TxMetadata,
+        source: TxSource,
+        balance: Fr,
+        config: &PoolConfig,
+    ) -> Result<Vec<PoolChange>, PoolRefusal> {
         let (offered, mut out) = (new.priority_fee, BTreeMap::new());
         for rival in new.nullifiers.iter().flat_map(|nullifier| self.pending.spending(*nullifier)) {
             if self.is_protected(rival.hash) {
-                return Err(Refusal::Drafted(rival.hash));
+                return Err(PoolRefusal::Drafted(rival.hash));
             }
-            config.outbids(&new, rival, source).map_err(|required| Refusal::Conflict { rival: rival.hash, required, offered })?;
+            config.outbids(&new, rival, source).map_err(|required| PoolRefusal::Conflict {
+                rival: rival.hash,
+                required,
+                offered,
+            })?;
             out.insert(rival.hash, format!("Replaced by tx {}", new.hash));
         }
         for (hash, refusal) in self.uncovered_with(&new, &out, balance) {
@@ -160,26 +170,26 @@ impl Index {
             }
             out.insert(hash, refusal.to_string());
         }
-        out.extend(self.make_room(&new, source, &out, config)?);
-        Ok(out.into_iter().map(|(hash, reason)| Change::Dropped(hash, reason)).chain([Change::Pending(new)]).collect())
+        out.extend(self.choose_eviction(&new, source, &out, config)?);
+        Ok(out.into_iter().map(|(hash, reason)| PoolChange::Dropped(hash, reason)).chain([PoolChange::Pending(new)]).collect())
     }
 
     /// Picks a transaction to evict for `new`, with the reason, if the pool is still full after removing `leaving`. Fails if
     /// `new` pays too little to evict it.
-    fn make_room(
+    fn choose_eviction(
         &self,
-        new: &Entry,
-        source: Source,
+        new: &TxMetadata,
+        source: TxSource,
         leaving: &BTreeMap<TxHash, String>,
         config: &PoolConfig,
-    ) -> Result<Option<(TxHash, String)>, Refusal> {
+    ) -> Result<Option<(TxHash, String)>, PoolRefusal> {
         let staying = self.pending.len().saturating_sub(leaving.len());
         let drafted = || self.protected.keys().filter(|hash| self.is_pending(**hash)).count();
         if staying < config.max_pending || staying.saturating_sub(drafted()) < config.max_pending {
             return Ok(None);
         }
-        let may_go = |old: &&Entry| !leaving.contains_key(&old.hash) && !self.is_protected(old.hash);
-        let (plain, reserved) = (self.pending.plain_count(), config.max_pending * PLAIN_PERCENT / 100);
+        let may_go = |old: &&TxMetadata| !leaving.contains_key(&old.hash) && !self.is_protected(old.hash);
+        let (plain, reserved) = (self.pending.plain_count(), config.max_pending * RESERVED_PLAIN_PERCENT / 100);
         let worst = match self.pending.not_plain().find(may_go) {
             Some(old) if new.cost.is_plain() && plain < reserved => {
                 return Ok(Some((old.hash, "The pool is full, and keeps a part of its room for small private txs".to_owned())));
@@ -188,21 +198,21 @@ impl Index {
             Some(_) | None => self.pending.worst_first().find(may_go),
         };
         let Some(worst) = worst else { return Ok(None) };
-        config.outbids(new, worst, source).map_err(|required| Refusal::Full { required, offered: new.priority_fee })?;
+        config.outbids(new, worst, source).map_err(|required| PoolRefusal::Full { required, offered: new.priority_fee })?;
         Ok(Some((worst.hash, "The pool is full of txs with a higher priority fee".to_owned())))
     }
 
     /// Returns the payer's pending transactions that `balance` does not cover when they are paid in order of priority.
-    pub(crate) fn uncovered(&self, payer: Fr, balance: Fr) -> Vec<(TxHash, Refusal)> {
+    pub(crate) fn uncovered(&self, payer: Fr, balance: Fr) -> Vec<(TxHash, PoolRefusal)> {
         self.uncovered_among(self.pending.of_payer(payer), self.pending.totals(payer), balance)
     }
 
     /// Returns the same as [`Self::uncovered`] for the payer of `new`, assuming that `new` is added and `leaving` is removed.
-    fn uncovered_with(&self, new: &Entry, leaving: &BTreeMap<TxHash, String>, balance: Fr) -> Vec<(TxHash, Refusal)> {
+    fn uncovered_with(&self, new: &TxMetadata, leaving: &BTreeMap<TxHash, String>, balance: Fr) -> Vec<(TxHash, PoolRefusal)> {
         let left = leaving.keys().filter_map(|hash| self.pending.get(*hash)).filter(|old| old.payer == new.payer);
-        let totals = left.fold(self.pending.totals(new.payer), Totals::minus).plus(new);
+        let totals = left.fold(self.pending.totals(new.payer), FeeTotals::minus).plus(new);
         let staying = || self.pending.of_payer(new.payer).filter(|old| !leaving.contains_key(&old.hash));
-        let is_worse = |old: &&Entry| old.priority() < new.priority();
+        let is_worse = |old: &&TxMetadata| old.priority() < new.priority();
         self.uncovered_among(staying().take_while(is_worse).chain([new]).chain(staying().skip_while(is_worse)), totals, balance)
     }
 
@@ -210,10 +220,10 @@ impl Index {
     /// the balance covers all remaining entries. Transactions in a draft are always paid first.
     fn uncovered_among<'a>(
         &self,
-        worst_first: impl Iterator<Item = &'a Entry>,
-        mut totals: Totals,
+        worst_first: impl Iterator<Item = &'a TxMetadata>,
+        mut totals: FeeTotals,
         balance: Fr,
-    ) -> Vec<(TxHash, Refusal)> {
+    ) -> Vec<(TxHash, PoolRefusal)> {
         let (balance, mut doubtful): (U256, _) = (balance.to_u256(), Vec::new());
         for entry in worst_first.filter(|entry| !self.is_protected(entry.hash)) {
             if totals.fee_limits <= balance {
@@ -224,11 +234,11 @@ impl Index {
         }
         let (mut left, mut uncovered) = (balance.saturating_add(totals.claims).saturating_sub(totals.fee_limits), Vec::new());
         for entry in doubtful.into_iter().rev() {
-            let Totals { fee_limits: required, claims } = Totals::of(entry);
+            let FeeTotals { fee_limits: required, claims } = FeeTotals::of(entry);
             let available = left.saturating_add(claims);
             match available.checked_sub(required) {
                 Some(rest) => left = rest,
-                None => uncovered.push((entry.hash, Refusal::Balance { payer: entry.payer, left: available, required })),
+                None => uncovered.push((entry.hash, PoolRefusal::Balance { payer: entry.payer, left: available, required })),
             }
         }
         uncovered
@@ -236,34 +246,34 @@ impl Index {
 
     /// Returns changes that delete mined transactions whose block is final. If more than `MAX_MINED` would remain, the oldest are
     /// deleted too.
-    pub(crate) fn settled(&self, finalized: BlockNumber) -> Vec<Change> {
+    pub(crate) fn settled(&self, finalized: BlockNumber) -> Vec<PoolChange> {
         let mut mined: Vec<_> = self.mined.iter().map(|(hash, (block, _))| (*block, *hash)).collect();
         mined.sort_unstable();
         let count = mined.partition_point(|(block, _)| *block <= finalized).max(mined.len().saturating_sub(MAX_MINED));
-        mined.into_iter().take(count).map(|(_, hash)| Change::Settled(hash)).collect()
+        mined.into_iter().take(count).map(|(_, hash)| PoolChange::Settled(hash)).collect()
     }
 
-    pub(crate) fn apply(&mut self, change: Change) {
+    pub(crate) fn apply(&mut self, change: PoolChange) {
         match change {
-            Change::Pending(entry) => {
+            PoolChange::Pending(entry) => {
                 // A transaction that returns from a removed block has not been checked against its payer's current balance.
                 if self.remove(entry.hash).is_some() {
                     self.payers_to_check.insert(entry.payer);
                 }
                 self.pending.insert(entry);
             }
-            Change::Held(entry, slot) => drop(self.held.insert(entry.hash, (slot, entry))),
-            Change::Mined(hash, block) => {
+            PoolChange::Held(entry, slot) => drop(self.held.insert(entry.hash, (slot, entry))),
+            PoolChange::Mined(hash, block) => {
                 if let Some(entry) = self.remove(hash) {
                     self.mined.insert(hash, (block, entry));
                 }
             }
-            Change::Dropped(hash, reason) => {
+            PoolChange::Dropped(hash, reason) => {
                 self.remove(hash);
                 self.dropped.truncate(MAX_DROPPED - 1);
                 self.dropped.push_front((hash, reason));
             }
-            Change::Settled(hash) => drop(self.remove(hash)),
+            PoolChange::Settled(hash) => drop(self.remove(hash)),
         }
     }
 
@@ -276,7 +286,7 @@ impl Index {
     }
 
     /// Returns how many more transactions may be stored for the proposed blocks of `slot`.
-    pub(crate) fn room_to_hold(&self, slot: Slot) -> usize {
+    pub(crate) fn remaining_hold_capacity(&self, slot: Slot) -> usize {
         MAX_TRANSACTIONS.saturating_sub(self.held().filter(|(_, until)| *until == slot).count())
     }
 
@@ -314,20 +324,20 @@ impl Index {
         self.has_admitted(hash) || self.held.contains_key(&hash)
     }
 
-    pub(crate) fn standing(&self, hash: TxHash) -> Standing {
+    pub(crate) fn status(&self, hash: TxHash) -> PoolStatus {
         if self.holds(hash) {
-            return Standing::Held;
+            return PoolStatus::Held;
         }
         let dropped = self.dropped.iter().find(|(dropped, _)| *dropped == hash);
-        dropped.map_or(Standing::Unknown, |(_, reason)| Standing::Dropped(reason.clone()))
+        dropped.map_or(PoolStatus::Unknown, |(_, reason)| PoolStatus::Dropped(reason.clone()))
     }
 
-    pub(crate) const fn pending(&self) -> &Pending {
+    pub(crate) const fn pending(&self) -> &PendingTxs {
         &self.pending
     }
 
     /// Returns the transactions that were mined in blocks after `block`.
-    pub(crate) fn mined_after(&self, block: BlockNumber) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn mined_after(&self, block: BlockNumber) -> impl Iterator<Item = &TxMetadata> {
         self.mined.values().filter(move |(mined_in, _)| *mined_in > block).map(|(_, entry)| entry)
     }
 
@@ -337,8 +347,8 @@ impl Index {
     }
 
     /// Returns the pending transactions that match `wanted`, highest priority first.
-    pub(crate) fn candidates(&self, wanted: impl Fn(&Entry) -> bool) -> impl Iterator<Item = Candidate> {
-        self.pending.worst_first().rev().filter(move |entry| wanted(entry)).map(|entry| Candidate {
+    pub(crate) fn candidates(&self, wanted: impl Fn(&TxMetadata) -> bool) -> impl Iterator<Item = TxCandidate> {
+        self.pending.worst_first().rev().filter(move |entry| wanted(entry)).map(|entry| TxCandidate {
             hash: entry.hash,
             payer: entry.payer,
             cost: entry.cost,
@@ -354,7 +364,7 @@ impl Index {
         }
     }
 
-    fn remove(&mut self, hash: TxHash) -> Option<Entry> {
+    fn remove(&mut self, hash: TxHash) -> Option<TxMetadata> {
         let pending = self.pending.remove(hash);
         // The removed transaction may have claimed fee juice from L1 that paid for the payer's other transactions.
         self.payers_to_check.extend(pending.iter().filter(|entry| !entry.claimed.is_zero()).map(|entry| entry.payer));

@@ -5,12 +5,12 @@
 //! 1. [`Mempool`] receives it and passes it to this replica's [`Pool`].
 //! 2. The pool validates it, applies the official node's replacement and eviction rules (the `index` module), and writes it to
 //!    disk.
-//! 3. [`Mempool`] offers it to the other replicas before responding to the wallet. On each of them, the [`Exchange`] task adds it
+//! 3. [`Mempool`] offers it to the other replicas before responding to the wallet. On each of them, the [`PoolSync`] task adds it
 //!    to the local pool.
-//! 4. A proposer finds it among the pool's [`Candidate`]s and puts it into a block.
-//! 5. The [`Exchange`] task follows the chain, marks the transaction as mined, and deletes it once its block is final.
+//! 4. A proposer finds it among the pool's [`TxCandidate`]s and puts it into a block.
+//! 5. The [`PoolSync`] task follows the chain, marks the transaction as mined, and deletes it once its block is final.
 //!
-//! [`Exchange`] also compares the replicas' pools periodically, and [`Mempool`] fetches the transaction bodies that a block needs
+//! [`PoolSync`] also compares the replicas' pools periodically, and [`Mempool`] fetches the transaction bodies that a block needs
 //! from other replicas.
 //!
 //! Invariants:
@@ -26,21 +26,21 @@
 
 mod entry;
 mod error;
-mod exchange;
 mod follow;
-mod form;
 mod held;
 mod index;
 mod mempool;
 mod message;
 mod pending;
 mod pool;
+mod pool_sync;
+mod stateless;
 mod store;
 
-pub use error::{PoolError, Refusal};
-pub use exchange::Exchange;
-pub use form::{BadBody, CheckedTx};
-pub use index::{Candidate, MAX_PENDING, PoolConfig, PoolSummary, Standing};
+pub use error::{PoolError, PoolRefusal};
+pub use index::{MAX_PENDING, PoolConfig, PoolStatus, PoolSummary, TxCandidate};
 pub use mempool::Mempool;
 pub use ollin_execution::{AllowList, ValidatorLimits};
 pub use pool::Pool;
+pub use pool_sync::PoolSync;
+pub use stateless::{BadBody, CheckedTx};

@@ -9,8 +9,8 @@ use std::time::Duration;
 use alloy_primitives::B256;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
-use ollin_consensus::{Link, Role};
-use ollin_execution::{MAX_TRANSACTIONS, Reasons};
+use ollin_consensus::{Role, ServiceLink};
+use ollin_execution::{InvalidReasons, MAX_TRANSACTIONS};
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{ReplicaId, Slot};
@@ -18,27 +18,27 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Mutex, Semaphore, broadcast, mpsc, watch};
 use tokio::time::timeout;
 
-use crate::error::{PoolError, Refusal};
-use crate::form::CheckedTx;
-use crate::message::{BODIES_AT_ONCE, Bodies, POOL, Request};
-use crate::pool::{Pool, Taken};
+use crate::error::{PoolError, PoolRefusal};
+use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest};
+use crate::pool::{AddOutcome, Pool};
+use crate::stateless::CheckedTx;
 
 /// The extra time that the response to a wallet waits for the remaining replicas, once one replica has accepted the transaction.
 /// Slower replicas fetch the transaction later.
-const STRAGGLERS: Duration = Duration::from_millis(100);
+const SLOW_REPLICA_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for a request to another replica, and for reading gas prices from L1.
-const ANSWER: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait for a transaction's anchor block (the block whose state it read) to arrive. The node that the wallet reads
 /// from may have seen the block slightly earlier.
-const ANCHOR: Duration = Duration::from_secs(2);
+const ANCHOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// The capacity of the channel that passes the hashes of wallets' new transactions to gossip.
-const ANNOUNCEMENTS: usize = 4096;
+const ANNOUNCEMENT_QUEUE_CAPACITY: usize = 4096;
 
 /// A handle to the replicated transaction pool, which accepts transactions for the whole cluster. Clones share the same pool.
 #[derive(Clone)]
 pub struct Mempool {
     pool: Arc<Pool>,
-    pub(crate) link: Link,
+    pub(crate) link: ServiceLink,
     role: watch::Receiver<Role>,
     failed: mpsc::Sender<Vec<(TxHash, String)>>,
     /// A cache of gas prices, keyed by L1 block hash and target timestamp. The lock is held during the L1 request, so that
@@ -51,8 +51,13 @@ pub struct Mempool {
 }
 
 impl Mempool {
-    pub(crate) fn new(pool: Pool, link: Link, role: watch::Receiver<Role>, failed: mpsc::Sender<Vec<(TxHash, String)>>) -> Self {
-        let (wallets, announcements) = (Arc::new(Semaphore::new(1)), broadcast::Sender::new(ANNOUNCEMENTS));
+    pub(crate) fn new(
+        pool: Pool,
+        link: ServiceLink,
+        role: watch::Receiver<Role>,
+        failed: mpsc::Sender<Vec<(TxHash, String)>>,
+    ) -> Self {
+        let (wallets, announcements) = (Arc::new(Semaphore::new(1)), broadcast::Sender::new(ANNOUNCEMENT_QUEUE_CAPACITY));
         Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets, announcements }
     }
 
@@ -73,19 +78,19 @@ impl Mempool {
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated, or if this replica is not the leader and no other replica
     /// accepted it.
-    pub async fn send(&self, tx: Tx) -> Result<Result<(), Refusal>, PoolError> {
+    pub async fn send(&self, tx: Tx) -> Result<Result<(), PoolRefusal>, PoolError> {
         let hash = tx.hash;
         let submit = |pool: &Pool, tx: &Tx, fees| {
             let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
             Ok(pool
                 .submit(tx, fees)?
-                .map(|taken| (taken, (!is_mined).then(|| POOL.encode(&Request::Offer(tx.to_bytes().into()))))))
+                .map(|taken| (taken, (!is_mined).then(|| POOL.encode(&PoolRequest::Offer(tx.to_bytes().into()))))))
         };
-        let taken = self.judge(tx, submit).await?;
+        let taken = self.run_validation(tx, submit).await?;
         metrics::counter!("ollin_pool_sent_total", "result" => if taken.is_ok() { "accepted" } else { "refused" }).increment(1);
         let Ok((newness, Some(offer))) = &taken else { return Ok(taken.map(drop)) };
-        let is_handed_over = self.hand_over(offer).await;
-        if *newness == Taken::New {
+        let is_handed_over = self.replicate(offer).await;
+        if *newness == AddOutcome::New {
             // Sending fails only if p2p is disabled, in which case nothing needs to be gossiped.
             drop(self.announcements.send(hash));
         }
@@ -104,8 +109,8 @@ impl Mempool {
     ///
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated.
-    pub async fn check(&self, tx: Tx) -> Result<Reasons, PoolError> {
-        self.judge(tx, Pool::check).await
+    pub async fn check(&self, tx: Tx) -> Result<InvalidReasons, PoolError> {
+        self.run_validation(tx, Pool::check).await
     }
 
     /// Returns the minimum gas prices for the next checkpoint.
@@ -136,7 +141,7 @@ impl Mempool {
             let fee_per_l2_gas = self.pool.l1.mana_min_fee(head, timestamp, view.invalidation()).await?;
             Ok(*known.entry((head, timestamp)).or_insert(GasFees { fee_per_da_gas: 0, fee_per_l2_gas }))
         };
-        timeout(ANSWER, read).await.unwrap_or(Err(PoolError::NotSynced))
+        timeout(RESPONSE_TIMEOUT, read).await.unwrap_or(Err(PoolError::NotSynced))
     }
 
     /// Returns the transactions with these hashes, in the same order. Missing transactions are requested from all other replicas
@@ -170,7 +175,7 @@ impl Mempool {
 
     /// Queues transactions that failed during block building to be dropped on every replica, so that all replicas report the same
     /// status to wallets. Returns immediately.
-    pub fn fail(&self, mut failed: Vec<(TxHash, String)>) {
+    pub fn drop_failed(&self, mut failed: Vec<(TxHash, String)>) {
         failed.truncate(MAX_TRANSACTIONS);
         // If the queue is full, the transactions stay in the pool and are reported again when they fail in the next block.
         if !failed.is_empty() {
@@ -191,8 +196,8 @@ impl Mempool {
     pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = CheckedTx> + Send {
         let next = move |mut asked: Vec<TxHash>| async move {
             asked.first()?;
-            let rest = asked.split_off(asked.len().min(BODIES_AT_ONCE));
-            let bodies: Bodies = self.ask(replica, &Request::Bodies(asked.clone())).await?;
+            let rest = asked.split_off(asked.len().min(MAX_BODIES_PER_RESPONSE));
+            let bodies: BodiesResponse = self.ask(replica, &PoolRequest::Bodies(asked.clone())).await?;
             let read = move |pool: &Pool| {
                 let read = bodies.into_iter().flatten().filter_map(|bytes| read_body(pool, replica, &bytes));
                 Ok(read.filter(|tx| asked.contains(&tx.hash)).collect::<Vec<_>>())
@@ -202,20 +207,20 @@ impl Mempool {
         stream::unfold(hashes, next).flatten()
     }
 
-    pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &Request) -> Option<T> {
-        let answer = self.link.ask(replica, &POOL.encode(request), ANSWER).await;
+    pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
+        let answer = self.link.ask(replica, &POOL.encode(request), RESPONSE_TIMEOUT).await;
         POOL.decode(
             &answer.inspect_err(|error| tracing::debug!(%replica, %error, "a pool request to another replica failed")).ok()?,
         )
     }
 
     /// Offers an encoded transaction to all other replicas, and returns true if at least one replica accepted it.
-    async fn hand_over(&self, offer: &[u8]) -> bool {
+    async fn replicate(&self, offer: &[u8]) -> bool {
         let mut answers: FuturesUnordered<_> =
-            self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, ANSWER)).collect();
+            self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, RESPONSE_TIMEOUT)).collect();
         while let Some(answer) = answers.next().await {
             if answer.is_ok_and(|bytes| POOL.decode(&bytes) == Some(true)) {
-                drop(timeout(STRAGGLERS, answers.count()).await);
+                drop(timeout(SLOW_REPLICA_TIMEOUT, answers.count()).await);
                 return true;
             }
         }
@@ -225,7 +230,7 @@ impl Mempool {
     /// Waits briefly for the transaction's anchor block, if that block is ahead of the proposed tip.
     pub(crate) async fn await_anchor(&self, tx: &Tx) {
         let (anchor, mut view) = (tx.data.constants.anchor.global_variables.block_number, self.pool.archiver.view());
-        drop(timeout(ANCHOR, view.wait_for(|view| view.tips.proposed.block >= anchor)).await);
+        drop(timeout(ANCHOR_TIMEOUT, view.wait_for(|view| view.tips.proposed.block >= anchor)).await);
     }
 
     /// Runs `work` on a blocking thread. This keeps hashing and disk IO off the async runtime's threads, which also run Raft's
@@ -241,7 +246,7 @@ impl Mempool {
         tokio::task::spawn_blocking(move || work(&pool)).await?
     }
 
-    async fn judge<T: Send + 'static>(
+    async fn run_validation<T: Send + 'static>(
         &self,
         tx: Tx,
         judge: fn(&Pool, &Tx, GasFees) -> Result<T, PoolError>,

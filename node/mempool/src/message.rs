@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 pub(crate) const POOL: Service = Service { number: 1, version: 1, audience: Audience::FullMembers, queue: 64 };
 
 /// The maximum number of transaction bodies in one response, which limits the response to 4 MiB.
-pub(crate) const BODIES_AT_ONCE: usize = 8;
+pub(crate) const MAX_BODIES_PER_RESPONSE: usize = 8;
 
 /// A request from one replica's pool to another's. Each variant has its own response type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Request {
+pub(crate) enum PoolRequest {
     /// The sender offers a transaction that a wallet submitted. The response is a `bool`, which is true if the transaction is now
     /// in the receiver's pool.
     Offer(Bytes),
     /// The sender requests the hashes of all pending transactions. The response is a `Vec<TxHash>`, highest priority first.
     Pending,
-    /// The sender requests the transactions with these hashes. The response is [`Bodies`].
+    /// The sender requests the transactions with these hashes. The response is [`BodiesResponse`].
     Bodies(Vec<TxHash>),
     /// The sender reports transactions that failed during block building, each with its reason, so that the receiver drops them.
     /// The response is `()`.
@@ -27,7 +27,7 @@ pub(crate) enum Request {
 
 /// The response to a request for transaction bodies, with `None` for each unknown hash. The length is fixed because a list of
 /// empty bodies would take 32 bytes of memory for each byte on the wire.
-pub(crate) type Bodies = [Option<Bytes>; BODIES_AT_ONCE];
+pub(crate) type BodiesResponse = [Option<Bytes>; MAX_BODIES_PER_RESPONSE];
 
 #[cfg(test)]
 mod tests {
@@ -38,18 +38,22 @@ mod tests {
     #[test]
     fn hostile_messages_are_refused_or_read_as_they_are_written() {
         let (hash, body) = (TxHash::default(), Bytes::from_static(b"body"));
-        let requests =
-            [Request::Offer(body), Request::Pending, Request::Bodies(vec![hash]), Request::Failed(vec![(hash, "why".into())])];
+        let requests = [
+            PoolRequest::Offer(body),
+            PoolRequest::Pending,
+            PoolRequest::Bodies(vec![hash]),
+            PoolRequest::Failed(vec![(hash, "why".into())]),
+        ];
         let seeds = requests
             .iter()
             .map(|request| POOL.encode(request))
-            .chain([POOL.encode(&Bodies::default()), POOL.encode(&vec![hash])]);
+            .chain([POOL.encode(&BodiesResponse::default()), POOL.encode(&vec![hash])]);
         Fuzz::new("pool-message").seeds(seeds.map(Vec::from)).run(|bytes| {
-            if let Some(request) = POOL.decode::<Request>(bytes) {
+            if let Some(request) = POOL.decode::<PoolRequest>(bytes) {
                 assert_eq!(POOL.decode(&POOL.encode(&request)), Some(request));
             }
-            let _ = (POOL.decode::<Bodies>(bytes), POOL.decode::<Vec<TxHash>>(bytes));
+            let _ = (POOL.decode::<BodiesResponse>(bytes), POOL.decode::<Vec<TxHash>>(bytes));
         });
-        assert_eq!(POOL.decode::<Request>(&[POOL.version + 1, 1]), None);
+        assert_eq!(POOL.decode::<PoolRequest>(&[POOL.version + 1, 1]), None);
     }
 }

@@ -7,15 +7,15 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::tx::TxHash;
 
-use crate::entry::{Entry, Priority};
+use crate::entry::{Priority, TxMetadata};
 
 /// The transactions that wait for a block, indexed by hash, priority, nullifier and fee payer.
 #[derive(Debug, Default)]
-pub(crate) struct Pending {
-    entries: BTreeMap<TxHash, Entry>,
+pub(crate) struct PendingTxs {
+    entries: BTreeMap<TxHash, TxMetadata>,
     by_priority: BTreeSet<Priority>,
     /// The priority keys of the transactions that are large or have public calls, and so are not
-    /// [plain](ollin_execution::LeastCost::is_plain).
+    /// [plain](ollin_execution::MinimumCost::is_plain).
     not_plain: BTreeSet<Priority>,
     /// The index from nullifier to transaction. Several transactions can share a nullifier only while one of them is in a draft.
     by_nullifier: BTreeSet<(Fr, TxHash)>,
@@ -28,45 +28,45 @@ pub(crate) struct Pending {
 struct Payer {
     balance_slot: Fr,
     transactions: BTreeSet<Priority>,
-    totals: Totals,
+    totals: FeeTotals,
 }
 
 /// Two sums of fee juice over a set of transactions: their maximum fees, and the amounts that they claim from L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Totals {
+pub(crate) struct FeeTotals {
     pub(crate) fee_limits: U256,
     pub(crate) claims: U256,
 }
 
-impl Totals {
+impl FeeTotals {
     /// Returns the totals of a single transaction. Both amounts are capped far above any real value, so that sums cannot
     /// overflow.
-    pub(crate) fn of(entry: &Entry) -> Self {
+    pub(crate) fn of(entry: &TxMetadata) -> Self {
         let [fee_limits, claims] = [entry.fee_limit, entry.claimed].map(|amount| amount.to_u256().min(U256::MAX >> 64));
         Self { fee_limits, claims }
     }
 
-    pub(crate) fn plus(self, entry: &Entry) -> Self {
+    pub(crate) fn plus(self, entry: &TxMetadata) -> Self {
         let more = Self::of(entry);
         Self { fee_limits: self.fee_limits.saturating_add(more.fee_limits), claims: self.claims.saturating_add(more.claims) }
     }
 
-    pub(crate) fn minus(self, entry: &Entry) -> Self {
+    pub(crate) fn minus(self, entry: &TxMetadata) -> Self {
         let less = Self::of(entry);
         Self { fee_limits: self.fee_limits.saturating_sub(less.fee_limits), claims: self.claims.saturating_sub(less.claims) }
     }
 }
 
-impl Pending {
+impl PendingTxs {
     /// Adds an entry. No entry with the same hash may be present.
-    pub(crate) fn insert(&mut self, entry: Entry) {
+    pub(crate) fn insert(&mut self, entry: TxMetadata) {
         self.by_priority.insert(entry.priority());
         self.not_plain.extend((!entry.cost.is_plain()).then(|| entry.priority()));
         self.by_nullifier.extend(entry.nullifiers.iter().map(|nullifier| (*nullifier, entry.hash)));
         let payer = self.payers.entry(entry.payer).or_insert_with(|| Payer {
             balance_slot: fee_juice_balance_slot(entry.payer),
             transactions: BTreeSet::new(),
-            totals: Totals::default(),
+            totals: FeeTotals::default(),
         });
         payer.transactions.insert(entry.priority());
         payer.totals = payer.totals.plus(&entry);
@@ -74,7 +74,7 @@ impl Pending {
         self.entries.insert(entry.hash, entry);
     }
 
-    pub(crate) fn remove(&mut self, hash: TxHash) -> Option<Entry> {
+    pub(crate) fn remove(&mut self, hash: TxHash) -> Option<TxMetadata> {
         let entry = self.entries.remove(&hash)?;
         self.by_priority.remove(&entry.priority());
         self.not_plain.remove(&entry.priority());
@@ -91,7 +91,7 @@ impl Pending {
         Some(entry)
     }
 
-    pub(crate) fn get(&self, hash: TxHash) -> Option<&Entry> {
+    pub(crate) fn get(&self, hash: TxHash) -> Option<&TxMetadata> {
         self.entries.get(&hash)
     }
 
@@ -100,11 +100,11 @@ impl Pending {
     }
 
     /// Returns all entries, in no meaningful order.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &TxMetadata> {
         self.entries.values()
     }
 
-    pub(crate) fn worst_first(&self) -> impl DoubleEndedIterator<Item = &Entry> {
+    pub(crate) fn worst_first(&self) -> impl DoubleEndedIterator<Item = &TxMetadata> {
         self.by_priority.iter().filter_map(|(_, hash)| self.get(*hash))
     }
 
@@ -113,22 +113,22 @@ impl Pending {
     }
 
     /// Returns the entries that are large or have public calls, lowest priority first.
-    pub(crate) fn not_plain(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn not_plain(&self) -> impl Iterator<Item = &TxMetadata> {
         self.not_plain.iter().filter_map(|(_, hash)| self.get(*hash))
     }
 
     /// Returns the entries that emit the given nullifier.
-    pub(crate) fn spending(&self, nullifier: Fr) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn spending(&self, nullifier: Fr) -> impl Iterator<Item = &TxMetadata> {
         let from = self.by_nullifier.range((nullifier, TxHash::default())..);
         from.take_while(move |(spent, _)| *spent == nullifier).filter_map(|(_, hash)| self.get(*hash))
     }
 
     /// Returns the entries of one fee payer, lowest priority first.
-    pub(crate) fn of_payer(&self, payer: Fr) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn of_payer(&self, payer: Fr) -> impl Iterator<Item = &TxMetadata> {
         self.payers.get(&payer).into_iter().flat_map(|payer| &payer.transactions).filter_map(|(_, hash)| self.get(*hash))
     }
 
-    pub(crate) fn totals(&self, payer: Fr) -> Totals {
+    pub(crate) fn totals(&self, payer: Fr) -> FeeTotals {
         self.payers.get(&payer).map(|payer| payer.totals).unwrap_or_default()
     }
 

@@ -5,22 +5,25 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ollin_archiver::{ArchiverHandle, Latest, Proposed};
-use ollin_execution::{Block, Conditions, Invalid, LeastCost, Reasons, Runtime, ValidatorLimits, check_provable};
+use ollin_archiver::{ArchiverHandle, LatestState, ProposedBlocks};
+use ollin_execution::{
+    BlockConditions, BlockExecution, ExecutionRuntime, InvalidReason, InvalidReasons, MinimumCost, ValidatorLimits,
+    check_provable,
+};
 use ollin_l1::L1;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
-use ollin_world_state::View;
+use ollin_world_state::StateView;
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
-use crate::entry::Entry;
-use crate::error::{PoolError, Refusal};
-use crate::follow::Followed;
-use crate::form::{BadBody, CheckedTx, Form};
-use crate::index::{Candidate, Change, Index, PoolConfig, PoolSummary, Source, Standing};
-use crate::store::Store;
+use crate::entry::TxMetadata;
+use crate::error::{PoolError, PoolRefusal};
+use crate::follow::FollowedChain;
+use crate::index::{Index, PoolChange, PoolConfig, PoolStatus, PoolSummary, TxCandidate, TxSource};
+use crate::stateless::{BadBody, CheckedTx, StatelessValidator};
+use crate::store::PoolStore;
 
 /// This replica's local transaction pool. Methods that read transaction bodies or change the pool block on disk IO. All other
 /// methods use only memory.
@@ -30,30 +33,30 @@ pub struct Pool {
     /// upgradable read lock while it decides and writes to disk, so readers wait only while the result is applied.
     pub(crate) index: RwLock<Index>,
     /// The chain position at which the pool was last updated. Always lock `index` before this mutex.
-    pub(crate) followed: Mutex<Option<Followed>>,
-    store: Store,
+    pub(crate) followed: Mutex<Option<FollowedChain>>,
+    store: PoolStore,
     config: PoolConfig,
-    runtime: Arc<Runtime>,
-    pub(crate) form: Form,
+    runtime: Arc<ExecutionRuntime>,
+    pub(crate) form: StatelessValidator,
     pub(crate) archiver: ArchiverHandle,
     pub(crate) l1: L1,
 }
 
 /// The result of offering a valid transaction to the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taken {
+pub(crate) enum AddOutcome {
     New,
     Known,
 }
 
-pub(crate) type Writer<'a> = RwLockUpgradableReadGuard<'a, Index>;
+pub(crate) type IndexWriter<'a> = RwLockUpgradableReadGuard<'a, Index>;
 
 /// A snapshot of the chain state, the slot and the block parameters for the next block.
-pub(crate) struct Present {
-    pub(crate) state: View,
-    pub(crate) proposed: Proposed,
+pub(crate) struct NextBlockContext {
+    pub(crate) state: StateView,
+    pub(crate) proposed: ProposedBlocks,
     pub(crate) slot: Slot,
-    pub(crate) conditions: Conditions,
+    pub(crate) conditions: BlockConditions,
 }
 
 impl Pool {
@@ -62,34 +65,34 @@ impl Pool {
     /// # Errors
     /// [`PoolError::Store`].
     pub fn open(directory: &Path, l1: L1, archiver: ArchiverHandle, config: PoolConfig) -> Result<Self, PoolError> {
-        let form = Form { chain_id: l1.constants().chain_id, rollup_version: l1.constants().rollup_version };
-        let (store, entries) = Store::open(directory, form)?;
+        let form = StatelessValidator { chain_id: l1.constants().chain_id, rollup_version: l1.constants().rollup_version };
+        let (store, entries) = PoolStore::open(directory, form)?;
         let mut index = Index::default();
         for mut entry in entries {
             let (hash, block) = (entry.hash, archiver.block_of(entry.hash)?);
             if block.is_none()
                 && let Some(tx) = store.body(hash).and_then(|bytes| Tx::from_bytes(&bytes).ok())
             {
-                entry.cost = LeastCost::of(&tx);
+                entry.cost = MinimumCost::of(&tx);
             }
-            index.apply(Change::Pending(entry));
+            index.apply(PoolChange::Pending(entry));
             if let Some(block) = block {
-                index.apply(Change::Mined(hash, block));
+                index.apply(PoolChange::Mined(hash, block));
             }
         }
         // The slots of held transactions are not stored, so a default slot is used. A transaction that is still needed will be
         // listed by its block again, or fetched again.
         for entry in store.held()? {
             if !index.holds(entry.hash) {
-                index.apply(Change::Held(entry, Slot::default()));
+                index.apply(PoolChange::Held(entry, Slot::default()));
             }
         }
-        let runtime = Runtime::new(archiver.clone(), config.allow_list.clone());
+        let runtime = ExecutionRuntime::new(archiver.clone(), config.allow_list.clone());
         Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
     }
 
     /// Returns the execution runtime with which the pool validates transactions. Blocks must be executed with the same runtime.
-    pub fn runtime(&self) -> Arc<Runtime> {
+    pub fn runtime(&self) -> Arc<ExecutionRuntime> {
         Arc::clone(&self.runtime)
     }
 
@@ -111,9 +114,9 @@ impl Pool {
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated.
     pub fn admit(&self, tx: &CheckedTx) -> Result<bool, PoolError> {
-        let taken = self.add(tx, Source::Replica)?;
+        let taken = self.add(tx, TxSource::Replica)?;
         Ok(taken.inspect_err(|refusal| tracing::debug!(hash = %tx.hash, %refusal, "refused a transaction from a peer"))
-            == Ok(Taken::New))
+            == Ok(AddOutcome::New))
     }
 
     /// Returns statistics about the pending transactions.
@@ -122,8 +125,8 @@ impl Pool {
     }
 
     /// Returns the pool's status for a transaction hash.
-    pub fn standing(&self, hash: TxHash) -> Standing {
-        self.index.read().standing(hash)
+    pub fn status(&self, hash: TxHash) -> PoolStatus {
+        self.index.read().status(hash)
     }
 
     /// Checks whether this replica's archiver is healthy and at most two slots behind the wall clock. If not, a transaction
@@ -140,10 +143,10 @@ impl Pool {
 
     /// Returns up to `limit` pending transactions for a block, highest priority first. Each has waited at least `min_age` and can
     /// pay `fee_per_l2_gas`.
-    pub fn eligible(&self, fee_per_l2_gas: u128, limit: usize) -> Vec<Candidate> {
+    pub fn eligible(&self, fee_per_l2_gas: u128, limit: usize) -> Vec<TxCandidate> {
         let now = now_ms();
         // The absolute difference is used so that setting the clock back does not delay transactions.
-        let has_waited = |entry: &Entry| u128::from(now.abs_diff(entry.received_ms)) >= self.config.min_age.as_millis();
+        let has_waited = |entry: &TxMetadata| u128::from(now.abs_diff(entry.received_ms)) >= self.config.min_age.as_millis();
         self.index.read().candidates(|entry| entry.max_fee >= fee_per_l2_gas && has_waited(entry)).take(limit).collect()
     }
 
@@ -157,7 +160,7 @@ impl Pool {
             let again = read();
             if again.is_none() && index.holds(hash) {
                 tracing::warn!(%hash, "the body of a transaction is damaged on disk");
-                index.with_upgraded(|index| index.apply(Change::Dropped(hash, "Its body is damaged on disk".to_owned())));
+                index.with_upgraded(|index| index.apply(PoolChange::Dropped(hash, "Its body is damaged on disk".to_owned())));
             }
             again
         })
@@ -175,7 +178,7 @@ impl Pool {
         if let Some(followed) = self.followed.lock().as_mut() {
             new.iter().for_each(|tx| followed.note_pending(tx.hash, None));
         }
-        self.change(&mut index, new.iter().map(|tx| Change::Pending(Entry::of(tx, now_ms()))).collect(), &new)
+        self.apply_changes(&mut index, new.iter().map(|tx| PoolChange::Pending(TxMetadata::of(tx, now_ms()))).collect(), &new)
     }
 
     /// Checks whether a transaction is pending, which means that it waits for a block.
@@ -194,86 +197,91 @@ impl Pool {
     }
 
     /// Runs all of the official node's checks on a transaction, both stateless and stateful.
-    pub(crate) fn check(&self, tx: &Tx, gas_fees: GasFees) -> Result<Reasons, PoolError> {
-        Ok(self.form.check(tx).and(self.validate(tx, &self.present(gas_fees)?)?))
+    pub(crate) fn check(&self, tx: &Tx, gas_fees: GasFees) -> Result<InvalidReasons, PoolError> {
+        Ok(self.form.check(tx).and(self.validate(tx, &self.next_block_context(gas_fees)?)?))
     }
 
     /// Validates a wallet's transaction and adds it to the pool.
-    pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<Taken, Refusal>, PoolError> {
+    pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
         let reasons = self.check(tx, gas_fees)?;
         if reasons.is_empty() {
-            return self.add(tx, Source::Wallet);
+            return self.add(tx, TxSource::Wallet);
         }
         // A known transaction is accepted even if it fails validation. A wallet that missed the response sends it again, and by
         // then the transaction may be mined and its nullifiers spent.
         let is_known = self.holds(tx.hash) || self.archiver.block_of(tx.hash)?.is_some();
-        Ok(if is_known && self.form.check(tx).is_empty() { Ok(Taken::Known) } else { Err(Refusal::Invalid(reasons)) })
+        Ok(if is_known && self.form.check(tx).is_empty() { Ok(AddOutcome::Known) } else { Err(PoolRefusal::Invalid(reasons)) })
     }
 
     /// Adds a transaction that has passed the stateless checks. Its fee is not compared with the current gas price, because the
     /// price may fall.
-    pub(crate) fn add(&self, tx: &Tx, source: Source) -> Result<Result<Taken, Refusal>, PoolError> {
+    pub(crate) fn add(&self, tx: &Tx, source: TxSource) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
         if let Err(reason) = check_provable(tx) {
-            return Ok(Err(Refusal::Invalid(reason.into())));
+            return Ok(Err(PoolRefusal::Invalid(reason.into())));
         }
         let mut index = self.index.upgradable_read();
         if index.has_admitted(tx.hash) {
-            return Ok(Ok(Taken::Known));
+            return Ok(Ok(AddOutcome::Known));
         }
         // The chain state is read under the index lock, so it includes every block that `follow` has already processed.
-        let present = self.present(GasFees::default())?;
+        let present = self.next_block_context(GasFees::default())?;
         let reasons = self.validate(tx, &present)?;
         if !reasons.is_empty() {
-            return Ok(Err(Refusal::Invalid(reasons)));
+            return Ok(Err(PoolRefusal::Invalid(reasons)));
         }
         let balance = present.state.public_data(fee_juice_balance_slot(tx.data.fee_payer))?;
-        match index.admit(Entry::of(tx, now_ms()), source, balance, &self.config) {
+        match index.admit(TxMetadata::of(tx, now_ms()), source, balance, &self.config) {
             Ok(changes) => {
                 if let Some(followed) = self.followed.lock().as_mut() {
                     followed.note_pending(tx.hash, Some(&present.state));
                 }
-                self.change(&mut index, changes, &[tx]).map(|()| Ok(Taken::New))
+                self.apply_changes(&mut index, changes, &[tx]).map(|()| Ok(AddOutcome::New))
             }
             Err(refusal) => Ok(Err(refusal)),
         }
     }
 
     /// Drops pending transactions that failed during block building, except those that a draft or proposal lists.
-    pub(crate) fn fail(&self, failed: Vec<(TxHash, String)>) -> Result<(), PoolError> {
+    pub(crate) fn drop_failed(&self, failed: Vec<(TxHash, String)>) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
         let waiting = failed.into_iter().filter(|(hash, _)| index.is_pending(*hash) && !index.is_protected(*hash));
-        let changes = waiting.map(|(hash, reason)| Change::Dropped(hash, reason)).collect();
-        self.change(&mut index, changes, &[])
+        let changes = waiting.map(|(hash, reason)| PoolChange::Dropped(hash, reason)).collect();
+        self.apply_changes(&mut index, changes, &[])
     }
 
-    fn validate(&self, tx: &Tx, present: &Present) -> Result<Reasons, PoolError> {
-        let closed = (!self.config.is_open).then_some(Invalid::NotPermitted);
-        let block = Block::new(present.state.fork(), present.conditions, self.runtime())
-            .knowing(Arc::clone(present.proposed.published()));
+    fn validate(&self, tx: &Tx, present: &NextBlockContext) -> Result<InvalidReasons, PoolError> {
+        let closed = (!self.config.is_open).then_some(InvalidReason::NotPermitted);
+        let block = BlockExecution::new(present.state.fork(), present.conditions, self.runtime())
+            .with_published(Arc::clone(present.proposed.published()));
         let reasons = block.validate(tx)?.and(closed.into_iter().collect());
         let fits = self.config.limits.admit(tx.data.constants.gas_settings.gas_limits);
-        Ok(if reasons.is_empty() && !fits { Invalid::GasLimitTooHigh.into() } else { reasons })
+        Ok(if reasons.is_empty() && !fits { InvalidReason::GasLimitTooHigh.into() } else { reasons })
     }
 
     /// Returns the state and parameters for the next block. The slot comes from L1's time rather than the local clock, so that
     /// all replicas validate alike.
-    pub(crate) fn present(&self, gas_fees: GasFees) -> Result<Present, PoolError> {
+    pub(crate) fn next_block_context(&self, gas_fees: GasFees) -> Result<NextBlockContext, PoolError> {
         let head = self.archiver.view().borrow().synced_at.ok_or(PoolError::NotSynced)?;
-        let (schedule, Latest { state, proposed }) = (self.l1.schedule(), self.archiver.latest()?);
+        let (schedule, LatestState { state, proposed }) = (self.l1.schedule(), self.archiver.latest()?);
         let slot = schedule.slot_of_next_block(head.timestamp).unwrap_or_default();
         let (block, timestamp) = (state.block().saturating_add(1), schedule.slot_start(slot));
-        Ok(Present {
+        Ok(NextBlockContext {
             state,
             proposed,
             slot,
-            conditions: Conditions { block, timestamp, gas_fees, mana_limit: self.l1.constants().mana_limit },
+            conditions: BlockConditions { block, timestamp, gas_fees, mana_limit: self.l1.constants().mana_limit },
         })
     }
 
-    pub(crate) fn change(&self, index: &mut Writer<'_>, changes: Vec<Change>, bodies: &[&Tx]) -> Result<(), PoolError> {
+    pub(crate) fn apply_changes(
+        &self,
+        index: &mut IndexWriter<'_>,
+        changes: Vec<PoolChange>,
+        bodies: &[&Tx],
+    ) -> Result<(), PoolError> {
         self.store.write(&changes, bodies)?;
         for change in &changes {
-            if let Change::Dropped(hash, reason) = change {
+            if let PoolChange::Dropped(hash, reason) = change {
                 metrics::counter!("ollin_pool_dropped_total").increment(1);
                 tracing::debug!(%hash, reason, "transaction dropped");
             }

@@ -6,32 +6,32 @@ use std::path::{Path, PathBuf};
 use ollin_protocol::tx::{Tx, TxHash};
 use rocksdb::{BlockBasedOptions, DB, DBCompressionType, ErrorKind, IteratorMode, Options, PrefixRange, ReadOptions, WriteBatch};
 
-use crate::entry::Entry;
+use crate::entry::TxMetadata;
 use crate::error::PoolError;
-use crate::form::Form;
-use crate::index::Change;
+use crate::index::PoolChange;
+use crate::stateless::StatelessValidator;
 
 /// The version of the on-disk record format.
 const FORMAT: u8 = 1;
 
 /// The key of the record that stores the format version, the chain id and the rollup version.
 const BINDING_KEY: &[u8] = b"0";
-const BODY: u8 = b'b';
-const ENTRY: u8 = b'e';
+const BODY_PREFIX: u8 = b'b';
+const ENTRY_PREFIX: u8 = b'e';
 /// The key prefix for the metadata of a transaction that is held for a proposed block. Earlier releases ignore these records.
-const HELD: u8 = b'h';
+const HELD_PREFIX: u8 = b'h';
 
 /// The pool's RocksDB.
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct PoolStore {
     db: DB,
     path: PathBuf,
 }
 
-impl Store {
+impl PoolStore {
     /// Opens the store and reads its entries. A store that is corrupt, or belongs to another format or chain, is deleted and
     /// created anew.
-    pub(crate) fn open(path: &Path, form: Form) -> Result<(Self, Vec<Entry>), PoolError> {
+    pub(crate) fn open(path: &Path, form: StatelessValidator) -> Result<(Self, Vec<TxMetadata>), PoolError> {
         let failed = |source| PoolError::Store { path: path.to_owned(), source };
         let binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
         match DB::open(&options(), path).and_then(|db| Ok((entries(&db, &binding)?, db))) {
@@ -46,37 +46,39 @@ impl Store {
     }
 
     /// Reads the entries of the transactions that were held for a proposed block. Corrupt entries are skipped.
-    pub(crate) fn held(&self) -> Result<Vec<Entry>, PoolError> {
-        let rows = rows(&self.db, HELD).collect::<Result<Vec<_>, _>>();
+    pub(crate) fn held(&self) -> Result<Vec<TxMetadata>, PoolError> {
+        let rows = rows(&self.db, HELD_PREFIX).collect::<Result<Vec<_>, _>>();
         Ok(rows.map_err(|source| PoolError::Store { path: self.path.clone(), source })?.into_iter().flatten().collect())
     }
 
     /// Reads a transaction in the official binary encoding. Returns `None` if it is missing, unreadable or fails its checksum.
     pub(crate) fn body(&self, hash: TxHash) -> Option<Vec<u8>> {
-        let stored =
-            self.db.get_pinned(key(BODY, hash)).inspect_err(|error| tracing::warn!(%hash, %error, "a body cannot be read"));
-        unsealed(&stored.ok()??).map(<[u8]>::to_vec)
+        let stored = self
+            .db
+            .get_pinned(key(BODY_PREFIX, hash))
+            .inspect_err(|error| tracing::warn!(%hash, %error, "a body cannot be read"));
+        verify_checksum(&stored.ok()??).map(<[u8]>::to_vec)
     }
 
     /// Writes the changes and the new transaction bodies in one atomic batch.
-    pub(crate) fn write(&self, changes: &[Change], bodies: &[&Tx]) -> Result<(), PoolError> {
+    pub(crate) fn write(&self, changes: &[PoolChange], bodies: &[&Tx]) -> Result<(), PoolError> {
         let mut batch = WriteBatch::default();
         for tx in bodies {
-            batch.put(key(BODY, tx.hash), sealed(tx.to_bytes()));
+            batch.put(key(BODY_PREFIX, tx.hash), with_checksum(tx.to_bytes()));
         }
         for change in changes {
             match change {
-                Change::Pending(entry) => {
-                    batch.put(key(ENTRY, entry.hash), sealed(entry.to_bytes()));
-                    batch.delete(key(HELD, entry.hash));
+                PoolChange::Pending(entry) => {
+                    batch.put(key(ENTRY_PREFIX, entry.hash), with_checksum(entry.to_bytes()));
+                    batch.delete(key(HELD_PREFIX, entry.hash));
                 }
-                Change::Held(entry, _) => batch.put(key(HELD, entry.hash), sealed(entry.to_bytes())),
+                PoolChange::Held(entry, _) => batch.put(key(HELD_PREFIX, entry.hash), with_checksum(entry.to_bytes())),
                 // The mined status is not stored, because it is read from the chain again at startup.
-                Change::Mined(..) => {}
-                Change::Dropped(hash, _) | Change::Settled(hash) => {
-                    batch.delete(key(ENTRY, *hash));
-                    batch.delete(key(HELD, *hash));
-                    batch.delete(key(BODY, *hash));
+                PoolChange::Mined(..) => {}
+                PoolChange::Dropped(hash, _) | PoolChange::Settled(hash) => {
+                    batch.delete(key(ENTRY_PREFIX, *hash));
+                    batch.delete(key(HELD_PREFIX, *hash));
+                    batch.delete(key(BODY_PREFIX, *hash));
                 }
             }
         }
@@ -109,32 +111,32 @@ fn options() -> Options {
 
 /// Reads all pending and mined entries. Returns `None` if the store belongs to another format or chain, or if an entry is
 /// corrupt.
-fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<Entry>>, rocksdb::Error> {
+fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<TxMetadata>>, rocksdb::Error> {
     match db.get(BINDING_KEY)? {
         None => db.put(BINDING_KEY, binding)?,
         Some(found) if found != binding => return Ok(None),
         Some(_) => {}
     }
-    rows(db, ENTRY).collect()
+    rows(db, ENTRY_PREFIX).collect()
 }
 
 /// Iterates over the entries with the key prefix `kind`, yielding `None` for a corrupt entry.
-fn rows(db: &DB, kind: u8) -> impl Iterator<Item = Result<Option<Entry>, rocksdb::Error>> {
+fn rows(db: &DB, kind: u8) -> impl Iterator<Item = Result<Option<TxMetadata>, rocksdb::Error>> {
     let mut options = ReadOptions::default();
     options.set_iterate_range(PrefixRange([kind]));
-    db.iterator_opt(IteratorMode::Start, options).map(|row| Ok(unsealed(&row?.1).and_then(Entry::from_bytes)))
+    db.iterator_opt(IteratorMode::Start, options).map(|row| Ok(verify_checksum(&row?.1).and_then(TxMetadata::from_bytes)))
 }
 
 fn key(kind: u8, hash: TxHash) -> Vec<u8> {
     [&[kind][..], &hash.get().to_be_bytes()].concat()
 }
 
-fn sealed(mut bytes: Vec<u8>) -> Vec<u8> {
+fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
     bytes
 }
 
-fn unsealed(stored: &[u8]) -> Option<&[u8]> {
+fn verify_checksum(stored: &[u8]) -> Option<&[u8]> {
     let (bytes, sum) = stored.split_last_chunk()?;
     (crc32fast::hash(bytes).to_be_bytes() == *sum).then_some(bytes)
 }
@@ -145,19 +147,19 @@ mod tests {
 
     use super::*;
 
-    const FORM: Form = Form { chain_id: 31_337, rollup_version: 7 };
+    const FORM: StatelessValidator = StatelessValidator { chain_id: 31_337, rollup_version: 7 };
 
-    fn filled(path: &Path) -> (Store, Tx) {
-        let (tx, (store, _)) = (test_transaction(7, 1), Store::open(path, FORM).unwrap());
-        store.write(&[Change::Pending(Entry::of(&tx, 5))], &[&tx]).unwrap();
+    fn filled(path: &Path) -> (PoolStore, Tx) {
+        let (tx, (store, _)) = (test_transaction(7, 1), PoolStore::open(path, FORM).unwrap());
+        store.write(&[PoolChange::Pending(TxMetadata::of(&tx, 5))], &[&tx]).unwrap();
         (store, tx)
     }
 
-    fn stored(tx: &Tx) -> Entry {
-        Entry { cost: Default::default(), ..Entry::of(tx, 5) }
+    fn stored(tx: &Tx) -> TxMetadata {
+        TxMetadata { cost: Default::default(), ..TxMetadata::of(tx, 5) }
     }
 
-    fn damage(store: &Store, key: &[u8]) {
+    fn damage(store: &PoolStore, key: &[u8]) {
         let mut value = store.db.get(key).unwrap().unwrap();
         value[40] ^= 1;
         store.db.put(key, value).unwrap();
@@ -167,21 +169,21 @@ mod tests {
     fn a_pool_outlives_its_process_and_not_its_chain() {
         let directory = tempfile::tempdir().unwrap();
         let (_, tx) = filled(directory.path());
-        let (store, entries) = Store::open(directory.path(), FORM).unwrap();
+        let (store, entries) = PoolStore::open(directory.path(), FORM).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (vec![stored(&tx)], Some(tx.to_bytes())));
         drop(store);
-        let (store, entries) = Store::open(directory.path(), Form { rollup_version: 8, ..FORM }).unwrap();
+        let (store, entries) = PoolStore::open(directory.path(), StatelessValidator { rollup_version: 8, ..FORM }).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
     }
 
     #[test]
     fn a_held_transaction_does_not_come_back_as_a_pending_one() {
         let (directory, tx) = (tempfile::tempdir().unwrap(), test_transaction(7, 1));
-        let held = Change::Held(Entry::of(&tx, 5), ollin_protocol::units::Slot::new(9));
-        Store::open(directory.path(), FORM).unwrap().0.write(&[held], &[&tx]).unwrap();
-        let (store, pending) = Store::open(directory.path(), FORM).unwrap();
+        let held = PoolChange::Held(TxMetadata::of(&tx, 5), ollin_protocol::units::Slot::new(9));
+        PoolStore::open(directory.path(), FORM).unwrap().0.write(&[held], &[&tx]).unwrap();
+        let (store, pending) = PoolStore::open(directory.path(), FORM).unwrap();
         assert_eq!((pending, store.held().unwrap()), (Vec::new(), vec![stored(&tx)]));
-        store.write(&[Change::Settled(tx.hash)], &[]).unwrap();
+        store.write(&[PoolChange::Settled(tx.hash)], &[]).unwrap();
         assert_eq!((store.held().unwrap(), store.body(tx.hash)), (Vec::new(), None));
     }
 
@@ -189,10 +191,10 @@ mod tests {
     fn a_changed_byte_is_never_read_as_a_body_or_an_entry() {
         let directory = tempfile::tempdir().unwrap();
         let (store, tx) = filled(directory.path());
-        damage(&store, &key(BODY, tx.hash));
+        damage(&store, &key(BODY_PREFIX, tx.hash));
         assert_eq!(store.body(tx.hash), None);
-        damage(&store, &key(ENTRY, tx.hash));
+        damage(&store, &key(ENTRY_PREFIX, tx.hash));
         drop(store);
-        assert_eq!(Store::open(directory.path(), FORM).unwrap().1, []);
+        assert_eq!(PoolStore::open(directory.path(), FORM).unwrap().1, []);
     }
 }

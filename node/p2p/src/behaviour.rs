@@ -8,17 +8,17 @@ use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::{Swarm, Transport, connection_limits, noise, swarm, tcp, yamux};
 
-use crate::admission::Admission;
-use crate::codec::{Codec, Protocol};
+use crate::codec::{Codec, RequestProtocol};
 use crate::config::NetworkConfig;
 use crate::gossip::Gossipsub;
 use crate::identity::PeerKey;
+use crate::inbound_limiter::InboundLimiter;
 use crate::stream_watch::WatchedMuxer;
 
 /// The timeout for a connection's handshake, and for a peer's response to a request from this node.
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time allowed for reading a peer's request and responding to it.
-pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(5);
+pub(crate) const INBOUND_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// An effectively infinite idle timeout. libp2p treats a connection as idle unless its peer is in the gossip mesh, but peers
 /// outside the mesh must stay connected too.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 86_400);
@@ -39,7 +39,7 @@ pub(crate) type Requests = request_response::Behaviour<Codec>;
 /// request-response behaviour cannot choose a protocol per request.
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {
-    pub(crate) admission: Admission,
+    pub(crate) admission: InboundLimiter,
     limits: connection_limits::Behaviour,
     pub(crate) gossip: Gossipsub,
     pub(crate) server: Requests,
@@ -62,19 +62,19 @@ pub(crate) fn swarm(key: &PeerKey, config: &NetworkConfig, gossip: Gossipsub) ->
         .boxed();
     let client = |protocol| requests([(protocol, ProtocolSupport::Outbound)], PEER_TIMEOUT);
     let behaviour = Behaviour {
-        admission: Admission::new(),
+        admission: InboundLimiter::new(),
         limits: limits(config),
         gossip,
-        server: requests(Protocol::ALL.map(|protocol| (protocol, ProtocolSupport::Inbound)), ANSWER_TIME),
-        status: client(Protocol::Status),
-        goodbye: client(Protocol::Goodbye),
-        block_txs: client(Protocol::BlockTxs),
+        server: requests(RequestProtocol::ALL.map(|protocol| (protocol, ProtocolSupport::Inbound)), INBOUND_REQUEST_TIMEOUT),
+        status: client(RequestProtocol::Status),
+        goodbye: client(RequestProtocol::Goodbye),
+        block_txs: client(RequestProtocol::BlockTxs),
     };
     let settings = swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_TIMEOUT);
     Ok(Swarm::new(transport, behaviour, key.peer_id(), settings))
 }
 
-fn requests(protocols: impl IntoIterator<Item = (Protocol, ProtocolSupport)>, timeout: Duration) -> Requests {
+fn requests(protocols: impl IntoIterator<Item = (RequestProtocol, ProtocolSupport)>, timeout: Duration) -> Requests {
     let config = request_response::Config::default().with_request_timeout(timeout);
     Requests::new(protocols, config.with_max_concurrent_streams(MAX_REQUESTS_PER_CONNECTION))
 }

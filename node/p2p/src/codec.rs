@@ -18,7 +18,7 @@ const MAX_TXS_RESPONSE_BYTES: usize = (8 << 20) + (16 << 10);
 
 /// A request-response protocol of the Aztec p2p network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Protocol {
+pub enum RequestProtocol {
     /// A peer requests the list of protocols that this node supports. Official nodes open their gossip stream only after reading
     /// the list.
     Identify,
@@ -38,7 +38,7 @@ pub enum Protocol {
 
 /// The response to a p2p request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Response {
+pub enum PeerResponse {
     /// The request succeeded. The value is the uncompressed response body.
     Success(Vec<u8>),
     /// The requesting peer has exceeded its rate limit.
@@ -55,7 +55,7 @@ pub enum Response {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Codec;
 
-impl Protocol {
+impl RequestProtocol {
     pub(crate) const ALL: [Self; 7] =
         [Self::Identify, Self::Ping, Self::Status, Self::Goodbye, Self::Auth, Self::Tx, Self::BlockTxs];
 
@@ -76,7 +76,7 @@ impl Protocol {
     }
 }
 
-impl AsRef<str> for Protocol {
+impl AsRef<str> for RequestProtocol {
     fn as_ref(&self) -> &str {
         match self {
             Self::Identify => "/aztec/id/1.0.0",
@@ -90,7 +90,7 @@ impl AsRef<str> for Protocol {
     }
 }
 
-impl Response {
+impl PeerResponse {
     const fn status_byte(&self) -> u8 {
         match self {
             Self::Success(_) => 0,
@@ -114,43 +114,55 @@ impl Response {
 }
 
 impl request_response::Codec for Codec {
-    type Protocol = Protocol;
-    type Request = (Protocol, Vec<u8>);
-    type Response = Response;
+    type Protocol = RequestProtocol;
+    type Request = (RequestProtocol, Vec<u8>);
+    type Response = PeerResponse;
 
-    async fn read_request<T: AsyncRead + Unpin + Send>(&mut self, protocol: &Protocol, io: &mut T) -> io::Result<Self::Request> {
+    async fn read_request<T: AsyncRead + Unpin + Send>(
+        &mut self,
+        protocol: &RequestProtocol,
+        io: &mut T,
+    ) -> io::Result<Self::Request> {
         // An identify request is not read, because the peer writes nothing and keeps its half of the stream open.
-        let bytes = if *protocol == Protocol::Identify { Vec::new() } else { read_to_end(io, MAX_REQUEST_BYTES).await? };
+        let bytes = if *protocol == RequestProtocol::Identify { Vec::new() } else { read_to_end(io, MAX_REQUEST_BYTES).await? };
         Ok((*protocol, bytes))
     }
 
-    async fn read_response<T: AsyncRead + Unpin + Send>(&mut self, protocol: &Protocol, io: &mut T) -> io::Result<Response> {
+    async fn read_response<T: AsyncRead + Unpin + Send>(
+        &mut self,
+        protocol: &RequestProtocol,
+        io: &mut T,
+    ) -> io::Result<PeerResponse> {
         let limit = protocol.max_response_bytes();
-        Response::decode(&read_to_end(io, snap::raw::max_compress_len(limit)).await?, limit)
+        PeerResponse::decode(&read_to_end(io, snap::raw::max_compress_len(limit)).await?, limit)
     }
 
     /// Writes the request in a single call. An official node treats each yamux frame as a separate request, and yamux splits
     /// writes above 16 KiB.
-    async fn write_request<T>(&mut self, _: &Protocol, io: &mut T, (_, bytes): Self::Request) -> io::Result<()>
+    async fn write_request<T>(&mut self, _: &RequestProtocol, io: &mut T, (_, bytes): Self::Request) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
         io.write_all(&bytes).await
     }
 
-    async fn write_response<T>(&mut self, protocol: &Protocol, io: &mut T, response: Response) -> io::Result<()>
+    async fn write_response<T>(&mut self, protocol: &RequestProtocol, io: &mut T, response: PeerResponse) -> io::Result<()>
     where
         T: AsyncWrite + Unpin + Send,
     {
-        if *protocol != Protocol::Identify {
+        if *protocol != RequestProtocol::Identify {
             // An official node disconnects unless the status byte arrives in its own frame.
             io.write_all(&[response.status_byte()]).await?;
             io.flush().await?;
         }
         match response {
-            Response::Success(body) if *protocol == Protocol::Identify => io.write_all(&body).await,
-            Response::Success(body) if !body.is_empty() => io.write_all(&compress(&body)?).await,
-            Response::Success(_) | Response::RateLimited | Response::BadRequest | Response::NotFound | Response::Failed => Ok(()),
+            PeerResponse::Success(body) if *protocol == RequestProtocol::Identify => io.write_all(&body).await,
+            PeerResponse::Success(body) if !body.is_empty() => io.write_all(&compress(&body)?).await,
+            PeerResponse::Success(_)
+            | PeerResponse::RateLimited
+            | PeerResponse::BadRequest
+            | PeerResponse::NotFound
+            | PeerResponse::Failed => Ok(()),
         }
     }
 }
@@ -163,7 +175,7 @@ pub(crate) fn identify_message(public_key: &[u8]) -> Vec<u8> {
     const PROTOCOLS: u8 = 0x1a;
     const PROTOCOL_VERSION: u8 = 0x2a;
     const AGENT_VERSION: u8 = 0x32;
-    let protocols = Protocol::ALL.iter().map(AsRef::as_ref).chain(["/meshsub/1.1.0", "/meshsub/1.0.0"]);
+    let protocols = RequestProtocol::ALL.iter().map(AsRef::as_ref).chain(["/meshsub/1.1.0", "/meshsub/1.0.0"]);
     let fields = protocols.map(|name: &str| (PROTOCOLS, name.as_bytes()));
     let fields = fields.chain([(PUBLIC_KEY, public_key), (PROTOCOL_VERSION, b"aztec/0.1.0"), (AGENT_VERSION, b"ollin")]);
     let message: Vec<u8> = fields.flat_map(|(tag, value)| [vec![tag], with_length(value)].concat()).collect();
@@ -216,10 +228,10 @@ mod tests {
     #[test]
     fn hostile_responses_are_refused_by_the_size_that_they_announce() {
         let response = |bytes: usize| [vec![0], compress(&vec![0; bytes]).unwrap()].concat();
-        assert_eq!(Response::decode(&response(1 << 20), 1 << 20).unwrap(), Response::Success(vec![0; 1 << 20]));
-        assert!(Response::decode(&response((1 << 20) + 1), 1 << 20).is_err());
+        assert_eq!(PeerResponse::decode(&response(1 << 20), 1 << 20).unwrap(), PeerResponse::Success(vec![0; 1 << 20]));
+        assert!(PeerResponse::decode(&response((1 << 20) + 1), 1 << 20).is_err());
         Fuzz::new("peer-response").seeds([response(300), vec![4]]).bytes_per_byte(32).run(|bytes| {
-            let _ = Response::decode(bytes, MAX_TXS_RESPONSE_BYTES);
+            let _ = PeerResponse::decode(bytes, MAX_TXS_RESPONSE_BYTES);
         });
     }
 

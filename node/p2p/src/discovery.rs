@@ -11,20 +11,20 @@ use ollin_protocol::gossip::ProtocolVersion;
 use tokio::sync::{mpsc, watch};
 
 use crate::config::{DiscoveryConfig, NetworkConfig};
-use crate::handle::{Command, NetworkView};
+use crate::handle::{NetworkCommand, NetworkView};
 use crate::identity::{NodeRecord, PeerKey, is_aztec};
 use crate::network::NetworkError;
-use crate::peers::Event;
+use crate::peers::PeerEvent;
 
 /// The maximum interval between two searches while this node has no peers.
-const SEARCH_WHILE_ALONE: Duration = Duration::from_secs(2);
+const NO_PEERS_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout for a discv5 request. Source: npm @aztec/p2p 4.1.2, `src/services/discv5/discV5_service.ts`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUESTS_PER_ADDRESS: u64 = 10;
-const REQUESTS_IN_ALL: u64 = 200;
+const TOTAL_REQUESTS_PER_SECOND: u64 = 200;
 /// The duration of the ban on an address that exceeds its rate limit. It is short because anyone can forge the sender of a UDP
 /// packet. discv5 lifts expired bans only every five minutes, so a ban can last that long.
-const BAN: Duration = Duration::from_secs(10);
+const BAN_DURATION: Duration = Duration::from_secs(10);
 /// The number of nodes that must report the same external address for this node before it goes into this node's record.
 const VOTES_FOR_ADDRESS: usize = 3;
 
@@ -49,12 +49,13 @@ impl Discovery {
         }
         if config.limits_subnets {
             let second = Duration::from_secs(1);
-            let limits =
-                RateLimiterBuilder::new().total_n_every(REQUESTS_IN_ALL, second).ip_n_every(REQUESTS_PER_ADDRESS, second);
-            builder.ip_limit().enable_packet_filter().filter_rate_limiter(limits.build().ok()).ban_duration(Some(BAN));
+            let limits = RateLimiterBuilder::new()
+                .total_n_every(TOTAL_REQUESTS_PER_SECOND, second)
+                .ip_n_every(REQUESTS_PER_ADDRESS, second);
+            builder.ip_limit().enable_packet_filter().filter_rate_limiter(limits.build().ok()).ban_duration(Some(BAN_DURATION));
         }
         let discv5 = Discv5::new(own.enr.clone(), key.record_key(), builder.build()).expect("the record is signed by this key");
-        let bootnodes = config.bootnodes.iter().filter(|bootnode| !config.checks_bootnodes || bootnode.is_of(version));
+        let bootnodes = config.bootnodes.iter().filter(|bootnode| !config.checks_bootnodes || bootnode.is_on_network(version));
         let seeds = bootnodes.chain(&network.preferred).cloned().collect();
         Some(Self { discv5, config, version: version.clone(), seeds, max_peers: network.max_peers })
     }
@@ -63,7 +64,7 @@ impl Discovery {
     /// network's event loop.
     pub(crate) async fn run(
         mut self,
-        commands: mpsc::Sender<Command>,
+        commands: mpsc::Sender<NetworkCommand>,
         view: watch::Receiver<Arc<NetworkView>>,
         own: watch::Sender<NodeRecord>,
     ) -> NetworkError {
@@ -92,7 +93,7 @@ impl Discovery {
         }
     }
 
-    async fn search(&self, commands: &mpsc::Sender<Command>, view: &watch::Receiver<Arc<NetworkView>>) {
+    async fn search(&self, commands: &mpsc::Sender<NetworkCommand>, view: &watch::Receiver<Arc<NetworkView>>) {
         loop {
             let peers = view.borrow().peers.len();
             if peers < self.max_peers {
@@ -107,23 +108,27 @@ impl Discovery {
                 let bootnodes = self.config.bootnodes.iter().map(|bootnode| bootnode.enr.clone());
                 found.into_iter().chain(bootnodes).for_each(|enr| self.offer(enr, commands));
             }
-            tokio::time::sleep(if peers == 0 { self.config.interval.min(SEARCH_WHILE_ALONE) } else { self.config.interval })
-                .await;
+            tokio::time::sleep(if peers == 0 {
+                self.config.interval.min(NO_PEERS_SEARCH_INTERVAL)
+            } else {
+                self.config.interval
+            })
+            .await;
         }
     }
 
     /// Reports a discovered node to the event loop as a dial candidate, if it is on the same network and has a TCP address.
-    fn offer(&self, enr: Enr, commands: &mpsc::Sender<Command>) {
+    fn offer(&self, enr: Enr, commands: &mpsc::Sender<NetworkCommand>) {
         let Ok(record) = NodeRecord::try_from(enr) else { return };
         let is_bootnode = self.config.bootnodes.iter().any(|bootnode| bootnode.peer_id() == record.peer_id());
         if is_bootnode && !self.config.dials_bootnodes {
             return;
         }
-        if !record.is_of(&self.version) {
+        if !record.is_on_network(&self.version) {
             self.discv5.remove_node(&record.enr.node_id());
         } else if let Some(address) = record.tcp_address() {
             // If the command queue is full, the candidate is dropped, and a later search finds it again.
-            drop(commands.try_send(Command::Tell(Event::Discovered(record.peer_id(), address))));
+            drop(commands.try_send(NetworkCommand::PeerEvent(PeerEvent::Discovered(record.peer_id(), address))));
         }
     }
 }

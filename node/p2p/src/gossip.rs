@@ -11,7 +11,7 @@ use libp2p::gossipsub::{
     PeerScoreThresholds, RawMessage, TopicHash, TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter,
     score_parameter_decay,
 };
-use ollin_protocol::gossip::{ProtocolVersion, Topic, message_id};
+use ollin_protocol::gossip::{GossipTopic, ProtocolVersion, message_id};
 
 use crate::codec::{compress, decompress};
 use crate::config::MeshConfig;
@@ -33,13 +33,13 @@ const MAX_SUBSCRIPTIONS_PER_RPC: usize = 16;
 /// The maximum number of outgoing messages queued for one peer.
 const QUEUED_PER_PEER: usize = 256;
 /// The minimum time for which a message id is remembered to detect duplicates.
-const REMEMBER_IDS: Duration = Duration::from_secs(120);
+const MIN_DUPLICATE_CACHE_TTL: Duration = Duration::from_secs(120);
 
 pub(crate) type Gossipsub = gossipsub::Behaviour<Snappy, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
 /// The four gossip topics, each with its full name on one network.
 #[derive(Clone, Debug)]
-pub(crate) struct Topics([(Topic, IdentTopic); 4]);
+pub(crate) struct Topics([(GossipTopic, IdentTopic); 4]);
 
 /// A gossipsub transform that compresses outgoing messages, and decompresses incoming messages up to their topic's size limit.
 #[derive(Clone, Debug)]
@@ -47,14 +47,14 @@ pub(crate) struct Snappy(Topics);
 
 impl Topics {
     pub(crate) fn of(version: &ProtocolVersion) -> Self {
-        Self(Topic::ALL.map(|topic| (topic, IdentTopic::new(version.topic(topic)))))
+        Self(GossipTopic::ALL.map(|topic| (topic, IdentTopic::new(version.topic(topic)))))
     }
 
-    pub(crate) fn named(&self, topic: Topic) -> &IdentTopic {
+    pub(crate) fn named(&self, topic: GossipTopic) -> &IdentTopic {
         &self.0.iter().find(|(known, _)| *known == topic).expect("all topics are listed").1
     }
 
-    pub(crate) fn find(&self, hash: &TopicHash) -> Option<Topic> {
+    pub(crate) fn find(&self, hash: &TopicHash) -> Option<GossipTopic> {
         self.0.iter().find(|(_, named)| named.hash() == *hash).map(|(topic, _)| *topic)
     }
 }
@@ -105,7 +105,7 @@ pub(crate) fn behaviour(topics: &Topics, mesh: MeshConfig, slot: Duration) -> Re
         .gossip_lazy(mesh.lazy)
         .history_length(6)
         .history_gossip(3)
-        .duplicate_cache_time(REMEMBER_IDS.max(slot * 3))
+        .duplicate_cache_time(MIN_DUPLICATE_CACHE_TTL.max(slot * 3))
         .max_transmit_size(MAX_RPC_BYTES)
         .max_control_message_size(MAX_CONTROL_BYTES)
         .max_publish_messages(MAX_MESSAGES_PER_RPC)
@@ -114,7 +114,7 @@ pub(crate) fn behaviour(topics: &Topics, mesh: MeshConfig, slot: Duration) -> Re
         .map_err(|error| error.to_string())?;
     let filter = MaxCountSubscriptionFilter {
         filter: WhitelistSubscriptionFilter(topics.0.iter().map(|(_, named)| named.hash()).collect()),
-        max_subscribed_topics: Topic::ALL.len(),
+        max_subscribed_topics: GossipTopic::ALL.len(),
         max_subscriptions_per_request: MAX_SUBSCRIPTIONS_PER_RPC,
     };
     let mut behaviour = Gossipsub::new_with_subscription_filter_and_transform(
@@ -156,8 +156,8 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
 ///
 /// The official penalty for delivering too few messages is omitted. It would empty this node's mesh whenever the whole network
 /// has no proposals.
-fn topic_scores(topic: Topic, slot: Duration) -> TopicScoreParams {
-    let is_rewarded = matches!(topic, Topic::CheckpointProposal | Topic::CheckpointAttestation);
+fn topic_scores(topic: GossipTopic, slot: Duration) -> TopicScoreParams {
+    let is_rewarded = matches!(topic, GossipTopic::CheckpointProposal | GossipTopic::CheckpointAttestation);
     let reward = |weight: f64| if is_rewarded { weight } else { 0.0 };
     TopicScoreParams {
         topic_weight: 1.0,
@@ -183,7 +183,7 @@ mod tests {
     fn a_message_is_refused_if_official_nodes_would_punish_its_forwarder() {
         let topics = Topics::of(&ProtocolVersion::new(1, [1; 20].into(), 1));
         let is_taken = |key: Option<Vec<u8>>, data: Vec<u8>| {
-            let topic = topics.named(Topic::BlockProposal).hash();
+            let topic = topics.named(GossipTopic::BlockProposal).hash();
             let raw = RawMessage { source: None, data, sequence_number: None, topic, signature: None, key, validated: false };
             Snappy(topics.clone()).inbound_transform(raw).is_ok()
         };

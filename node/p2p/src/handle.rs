@@ -1,25 +1,25 @@
-//! The [`Handle`] through which other tasks use the p2p network, and the types that it returns.
+//! The [`NetworkHandle`] through which other tasks use the p2p network, and the types that it returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
-use ollin_protocol::gossip::{Topic, wrap_message};
-use ollin_protocol::request::Status;
+use ollin_protocol::gossip::{GossipTopic, wrap_message};
+use ollin_protocol::request::StatusMessage;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::codec::Response;
+use crate::codec::PeerResponse;
 use crate::identity::NodeRecord;
-use crate::inbound::{Request, Verdict};
-use crate::peers::{Event, Penalty};
+use crate::inbound::{GossipVerdict, PeerRequest};
+use crate::peers::{PeerEvent, Penalty};
 
 /// A handle for sending commands to the p2p network and reading its state. Clones refer to the same network.
 #[derive(Clone, Debug)]
-pub struct Handle {
-    pub(crate) commands: mpsc::Sender<Command>,
+pub struct NetworkHandle {
+    pub(crate) commands: mpsc::Sender<NetworkCommand>,
     pub(crate) view: watch::Receiver<Arc<NetworkView>>,
-    pub(crate) status: watch::Sender<Status>,
+    pub(crate) status: watch::Sender<StatusMessage>,
 }
 
 /// A snapshot of this node's peers and gossip meshes.
@@ -30,7 +30,7 @@ pub struct NetworkView {
     /// The connected peers that have completed the handshake.
     pub peers: Vec<PeerView>,
     /// The number of peers in the mesh of each subscribed topic.
-    pub mesh: BTreeMap<Topic, usize>,
+    pub mesh: BTreeMap<GossipTopic, usize>,
     /// The peers that have refused this node's authentication within the last hour.
     pub refused_by: Vec<PeerId>,
     /// The peers in `refused_by` that the operator has configured. Only these justify a warning, because any unknown peer can
@@ -79,23 +79,23 @@ pub enum RequestError {
     NoAnswer,
 }
 
-pub(crate) enum Command {
-    Publish { topic: Topic, bytes: Vec<u8>, outcome: oneshot::Sender<Result<(), PublishError>> },
-    Judge { message: MessageId, peer: PeerId, verdict: Verdict },
-    AskBlockTxs { peer: PeerId, bytes: Vec<u8>, answer: oneshot::Sender<Result<Response, RequestError>> },
-    Respond { request: Request, response: Response },
-    Tell(Event),
+pub(crate) enum NetworkCommand {
+    Publish { topic: GossipTopic, bytes: Vec<u8>, outcome: oneshot::Sender<Result<(), PublishError>> },
+    ReportVerdict { message: MessageId, peer: PeerId, verdict: GossipVerdict },
+    RequestBlockTxs { peer: PeerId, bytes: Vec<u8>, answer: oneshot::Sender<Result<PeerResponse, RequestError>> },
+    Respond { request: PeerRequest, response: PeerResponse },
+    PeerEvent(PeerEvent),
 }
 
-impl Handle {
+impl NetworkHandle {
     /// Publishes a message to every peer that subscribes to its topic. Publishing a message that was already sent or received
     /// counts as success.
     ///
     /// # Errors
     /// [`PublishError`].
-    pub async fn publish(&self, topic: Topic, message: &[u8]) -> Result<(), PublishError> {
+    pub async fn publish(&self, topic: GossipTopic, message: &[u8]) -> Result<(), PublishError> {
         let (outcome, published) = oneshot::channel();
-        self.send(Command::Publish { topic, bytes: wrap_message(message), outcome }).await;
+        self.send(NetworkCommand::Publish { topic, bytes: wrap_message(message), outcome }).await;
         published.await.unwrap_or_else(|_| Err(PublishError::Failed("the network has stopped".to_owned())))
     }
 
@@ -103,34 +103,34 @@ impl Handle {
     ///
     /// # Errors
     /// [`RequestError`], after ten seconds at the latest.
-    pub async fn ask_block_txs(&self, peer: PeerId, bytes: Vec<u8>) -> Result<Response, RequestError> {
+    pub async fn request_block_txs(&self, peer: PeerId, bytes: Vec<u8>) -> Result<PeerResponse, RequestError> {
         let (answer, answered) = oneshot::channel();
-        self.send(Command::AskBlockTxs { peer, bytes, answer }).await;
+        self.send(NetworkCommand::RequestBlockTxs { peer, bytes, answer }).await;
         answered.await.unwrap_or(Err(RequestError::NoAnswer))
     }
 
     /// Sends the response to a peer's request.
-    pub async fn respond(&self, request: Request, response: Response) {
-        self.send(Command::Respond { request, response }).await;
+    pub async fn respond(&self, request: PeerRequest, response: PeerResponse) {
+        self.send(NetworkCommand::Respond { request, response }).await;
     }
 
     /// Lowers a peer's score for something other than a gossip message.
     pub async fn penalize(&self, peer: PeerId, penalty: Penalty) {
-        self.send(Command::Tell(Event::Penalized(peer, penalty))).await;
+        self.send(NetworkCommand::PeerEvent(PeerEvent::Penalized(peer, penalty))).await;
     }
 
     /// Updates the network's information about the other replicas of this cluster.
     pub async fn set_siblings(&self, siblings: Siblings) {
-        self.send(Command::Tell(Event::Siblings(siblings))).await;
+        self.send(NetworkCommand::PeerEvent(PeerEvent::Siblings(siblings))).await;
     }
 
     /// Sets the status that this node sends in handshakes.
-    pub fn set_status(&self, status: Status) {
+    pub fn set_status(&self, status: StatusMessage) {
         self.status.send_replace(status);
     }
 
     /// Returns the status that this node sends in handshakes.
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> StatusMessage {
         self.status.borrow().clone()
     }
 
@@ -141,7 +141,7 @@ impl Handle {
 
     /// Sends a command to the event loop. If the loop has stopped, the command is dropped, and the caller notices because its
     /// reply channel closes.
-    async fn send(&self, command: Command) {
+    async fn send(&self, command: NetworkCommand) {
         drop(self.commands.send(command).await);
     }
 }

@@ -36,7 +36,7 @@ pub struct NodeRecord {
 /// An error from reading or creating a peer key.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum KeyError {
+pub enum PeerKeyError {
     /// The text is not a valid peer key. The message never includes the text, which may be secret.
     #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]
     Form,
@@ -68,12 +68,12 @@ impl PeerKey {
     /// Reads the key from `path`. If the file does not exist, generates a key and writes it there, readable only by its owner.
     ///
     /// # Errors
-    /// [`KeyError`]. An existing file with invalid content is never overwritten.
-    pub fn load_or_create(path: &Path) -> Result<Self, KeyError> {
-        let failed = |source| KeyError::File { path: path.to_owned(), source };
+    /// [`PeerKeyError`]. An existing file with invalid content is never overwritten.
+    pub fn load_or_create(path: &Path) -> Result<Self, PeerKeyError> {
+        let failed = |source| PeerKeyError::File { path: path.to_owned(), source };
         let mut content = Zeroizing::new(Vec::new());
         match File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES).read_to_end(&mut content)) {
-            Ok(_) => String::from_utf8_lossy(&content).parse().map_err(|_| KeyError::Content(path.to_owned())),
+            Ok(_) => String::from_utf8_lossy(&content).parse().map_err(|_| PeerKeyError::Content(path.to_owned())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let key = Self::generate();
                 key.write(path).map_err(failed)?;
@@ -128,13 +128,13 @@ impl PeerKey {
 }
 
 impl FromStr for PeerKey {
-    type Err = KeyError;
+    type Err = PeerKeyError;
 
-    fn from_str(text: &str) -> Result<Self, KeyError> {
+    fn from_str(text: &str) -> Result<Self, PeerKeyError> {
         let mut secret = [0; 32];
-        let digits = text.trim().strip_prefix(KEY_PREFIX).ok_or(KeyError::Form)?;
-        hex::decode_to_slice(digits, &mut secret).map_err(|_| KeyError::Form)?;
-        Ok(Self(secp256k1::SecretKey::try_from_bytes(&mut secret).map_err(|_| KeyError::Form)?.into()))
+        let digits = text.trim().strip_prefix(KEY_PREFIX).ok_or(PeerKeyError::Form)?;
+        hex::decode_to_slice(digits, &mut secret).map_err(|_| PeerKeyError::Form)?;
+        Ok(Self(secp256k1::SecretKey::try_from_bytes(&mut secret).map_err(|_| PeerKeyError::Form)?.into()))
     }
 }
 
@@ -169,7 +169,7 @@ impl NodeRecord {
     }
 
     /// Checks whether the record states the Aztec network that `version` identifies.
-    pub fn is_of(&self, version: &ProtocolVersion) -> bool {
+    pub fn is_on_network(&self, version: &ProtocolVersion) -> bool {
         self.enr
             .get_decodable::<bytes::Bytes>(NETWORK_KEY)
             .is_some_and(|named| named.is_ok_and(|named| named == version.as_str()))
@@ -234,7 +234,7 @@ mod tests {
                 (record.peer_id(), record.tcp_address(), record.udp_address()),
                 (key.peer_id(), Some(address), Some(address))
             );
-            assert!(record.is_of(&version(31_337, 1)) && !record.is_of(&version(31_337, 2)));
+            assert!(record.is_on_network(&version(31_337, 1)) && !record.is_on_network(&version(31_337, 2)));
         }
         assert!(key.record(&version(u64::MAX, u64::MAX), address, u64::MAX).enr.size() <= 300);
     }
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(PeerKey::load_or_create(&path).unwrap(), PeerKey::load_or_create(&path).unwrap());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         fs::write(&path, &KEY[..40]).unwrap();
-        assert!(matches!(PeerKey::load_or_create(&path), Err(KeyError::Content(_))));
+        assert!(matches!(PeerKey::load_or_create(&path), Err(PeerKeyError::Content(_))));
         assert_eq!(fs::read_to_string(&path).unwrap(), KEY[..40]);
     }
 

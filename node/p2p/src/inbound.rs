@@ -6,48 +6,49 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use libp2p::gossipsub::MessageId;
 use libp2p::request_response::{InboundRequestId, ResponseChannel};
-use ollin_protocol::gossip::Topic;
+use ollin_protocol::gossip::GossipTopic;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::codec::{Protocol, Response};
-use crate::handle::Command;
+use crate::codec::{PeerResponse, RequestProtocol};
+use crate::handle::NetworkCommand;
 use crate::peers::Penalty;
 
 /// The capacity of each gossip queue, as (messages, bytes). The first `UNCOUNTED_BYTES` of each message do not count towards the
 /// byte limit. Including those bytes, the queues take less than 64 MiB.
-const PROPOSALS: (usize, usize) = (64, 30 << 20);
-const ATTESTATIONS: (usize, usize) = (1024, 0);
-const TRANSACTIONS: (usize, usize) = (256, 24 << 20);
+const PROPOSAL_QUEUE_CAPACITY: (usize, usize) = (64, 30 << 20);
+const ATTESTATION_QUEUE_CAPACITY: (usize, usize) = (1024, 0);
+const TRANSACTION_QUEUE_CAPACITY: (usize, usize) = (256, 24 << 20);
 /// The number of bytes of each message that do not count towards a queue's byte limit. Large messages can therefore never crowd
 /// out an attestation or an ordinary proposal.
 const UNCOUNTED_BYTES: usize = 8 << 10;
 /// The divisors that limit one peer to a quarter of a queue's messages and a third of its bytes, so that it cannot crowd out
 /// other peers.
-const PEER_SHARE: (usize, usize) = (4, 3);
+const PEER_SHARE_DIVISORS: (usize, usize) = (4, 3);
 /// The capacity of the queue of peers' requests that wait for a response.
-const REQUESTS: usize = 64;
+const REQUEST_QUEUE_CAPACITY: usize = 64;
 /// The capacity of the event loop's command channel. It fits every verdict and response that can be outstanding, and as many
 /// again for other commands.
-pub(crate) const COMMANDS: usize = 2 * (PROPOSALS.0 + ATTESTATIONS.0 + TRANSACTIONS.0 + REQUESTS);
+pub(crate) const COMMAND_QUEUE_CAPACITY: usize =
+    2 * (PROPOSAL_QUEUE_CAPACITY.0 + ATTESTATION_QUEUE_CAPACITY.0 + TRANSACTION_QUEUE_CAPACITY.0 + REQUEST_QUEUE_CAPACITY);
 
 /// The receiving ends of the four queues for incoming proposals, attestations, transactions and requests.
 #[derive(Debug)]
 pub struct Inbound {
     /// The queue of gossiped block proposals and checkpoint proposals.
-    pub proposals: mpsc::Receiver<Heard>,
+    pub proposals: mpsc::Receiver<ReceivedGossip>,
     /// The queue of gossiped attestations.
-    pub attestations: mpsc::Receiver<Heard>,
+    pub attestations: mpsc::Receiver<ReceivedGossip>,
     /// The queue of gossiped transactions.
-    pub transactions: mpsc::Receiver<Heard>,
+    pub transactions: mpsc::Receiver<ReceivedGossip>,
     /// The queue of peers' requests for transactions, and of authentication challenges from configured peers.
-    pub requests: mpsc::Receiver<Request>,
+    pub requests: mpsc::Receiver<PeerRequest>,
 }
 
 /// A received gossip message that waits to be validated.
 #[derive(Debug)]
-pub struct Heard {
+pub struct ReceivedGossip {
     /// The topic on which the message arrived.
-    pub topic: Topic,
+    pub topic: GossipTopic,
     /// The decompressed message, including its length prefix.
     pub bytes: Vec<u8>,
     /// The ticket through which the consumer reports its verdict on the message.
@@ -60,14 +61,14 @@ pub struct Heard {
 pub struct Ticket {
     message: Option<MessageId>,
     peer: PeerId,
-    topic: Topic,
-    commands: mpsc::Sender<Command>,
-    _room: [[OwnedSemaphorePermit; 2]; 2],
+    topic: GossipTopic,
+    commands: mpsc::Sender<NetworkCommand>,
+    _permits: [[OwnedSemaphorePermit; 2]; 2],
 }
 
 /// The result of validating a gossip message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum GossipVerdict {
     /// The message is valid and is forwarded to other peers.
     Accept,
     /// The message is not forwarded, and its sender is not penalized.
@@ -78,15 +79,15 @@ pub enum Verdict {
 
 /// A peer's request that the network's event loop cannot handle itself, and passes to a consumer.
 #[derive(Debug)]
-pub struct Request {
+pub struct PeerRequest {
     /// The peer that sent the request.
     pub peer: PeerId,
     /// The protocol of the request.
-    pub protocol: Protocol,
+    pub protocol: RequestProtocol,
     /// The request's bytes.
     pub bytes: Vec<u8>,
     pub(crate) id: InboundRequestId,
-    pub(crate) channel: ResponseChannel<Response>,
+    pub(crate) channel: ResponseChannel<PeerResponse>,
 }
 
 /// The sending ends of the four queues for incoming proposals, attestations, transactions and requests.
@@ -94,20 +95,20 @@ pub(crate) struct Queues {
     proposals: Queue,
     attestations: Queue,
     transactions: Queue,
-    pub(crate) requests: mpsc::Sender<Request>,
-    commands: mpsc::Sender<Command>,
+    pub(crate) requests: mpsc::Sender<PeerRequest>,
+    commands: mpsc::Sender<NetworkCommand>,
 }
 
 struct Queue {
-    sender: mpsc::Sender<Heard>,
-    room: Room,
+    sender: mpsc::Sender<ReceivedGossip>,
+    capacity: QueueCapacity,
     /// The maximum number of messages and bytes that one peer may have in the queue.
     share: (usize, usize),
-    peer_shares: HashMap<PeerId, Room>,
+    peer_shares: HashMap<PeerId, QueueCapacity>,
 }
 
 /// The remaining capacity of a queue, or of one peer's share of it, in messages and in bytes.
-struct Room {
+struct QueueCapacity {
     messages: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
 }
@@ -120,34 +121,35 @@ impl Ticket {
 
     /// Reports the verdict on the message. Gossipsub caches a message for only six heartbeats, so a later `Accept` forwards
     /// nothing.
-    pub fn judge(mut self, verdict: Verdict) {
+    pub fn report(mut self, verdict: GossipVerdict) {
         self.send(verdict);
     }
 
-    fn send(&mut self, verdict: Verdict) {
+    fn send(&mut self, verdict: GossipVerdict) {
         let Some(message) = self.message.take() else { return };
         let word = match verdict {
-            Verdict::Accept => "accepted",
-            Verdict::Ignore => "ignored",
-            Verdict::Reject(_) => "rejected",
+            GossipVerdict::Accept => "accepted",
+            GossipVerdict::Ignore => "ignored",
+            GossipVerdict::Reject(_) => "rejected",
         };
         metrics::counter!("ollin_p2p_messages_total", "topic" => self.topic.name(), "verdict" => word).increment(1);
         // Sending fails if the event loop has stopped or is far behind. That is harmless, because gossipsub expires the message
         // by itself.
-        drop(self.commands.try_send(Command::Judge { message, peer: self.peer, verdict }));
+        drop(self.commands.try_send(NetworkCommand::ReportVerdict { message, peer: self.peer, verdict }));
     }
 }
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.send(Verdict::Ignore);
+        self.send(GossipVerdict::Ignore);
     }
 }
 
 impl Queues {
-    pub(crate) fn new(commands: mpsc::Sender<Command>) -> (Self, Inbound) {
-        let (proposals, attestations, transactions) = (Queue::new(PROPOSALS), Queue::new(ATTESTATIONS), Queue::new(TRANSACTIONS));
-        let requests = mpsc::channel(REQUESTS);
+    pub(crate) fn new(commands: mpsc::Sender<NetworkCommand>) -> (Self, Inbound) {
+        let (proposals, attestations, transactions) =
+            (Queue::new(PROPOSAL_QUEUE_CAPACITY), Queue::new(ATTESTATION_QUEUE_CAPACITY), Queue::new(TRANSACTION_QUEUE_CAPACITY));
+        let requests = mpsc::channel(REQUEST_QUEUE_CAPACITY);
         (
             Self {
                 proposals: proposals.0,
@@ -161,15 +163,15 @@ impl Queues {
     }
 
     /// Adds a message to the queue for its topic. Returns `None` if the queue or the peer's share of it is full.
-    pub(crate) fn push(&mut self, peer: PeerId, message: MessageId, topic: Topic, bytes: Vec<u8>) -> Option<()> {
+    pub(crate) fn push(&mut self, peer: PeerId, message: MessageId, topic: GossipTopic, bytes: Vec<u8>) -> Option<()> {
         let queue = match topic {
-            Topic::BlockProposal | Topic::CheckpointProposal => &mut self.proposals,
-            Topic::CheckpointAttestation => &mut self.attestations,
-            Topic::Tx => &mut self.transactions,
+            GossipTopic::BlockProposal | GossipTopic::CheckpointProposal => &mut self.proposals,
+            GossipTopic::CheckpointAttestation => &mut self.attestations,
+            GossipTopic::Tx => &mut self.transactions,
         };
         let room = queue.reserve(peer, bytes.len())?;
-        let ticket = Ticket { message: Some(message), peer, topic, commands: self.commands.clone(), _room: room };
-        queue.sender.try_send(Heard { topic, bytes, ticket }).ok()
+        let ticket = Ticket { message: Some(message), peer, topic, commands: self.commands.clone(), _permits: room };
+        queue.sender.try_send(ReceivedGossip { topic, bytes, ticket }).ok()
     }
 
     /// Removes the per-peer accounting of peers that have no queued messages.
@@ -181,20 +183,20 @@ impl Queues {
 }
 
 impl Queue {
-    fn new((messages, bytes): (usize, usize)) -> (Self, mpsc::Receiver<Heard>) {
+    fn new((messages, bytes): (usize, usize)) -> (Self, mpsc::Receiver<ReceivedGossip>) {
         let (sender, receiver) = mpsc::channel(messages);
-        let share = (messages / PEER_SHARE.0, bytes / PEER_SHARE.1);
-        (Self { sender, room: Room::new((messages, bytes)), share, peer_shares: HashMap::new() }, receiver)
+        let share = (messages / PEER_SHARE_DIVISORS.0, bytes / PEER_SHARE_DIVISORS.1);
+        (Self { sender, capacity: QueueCapacity::new((messages, bytes)), share, peer_shares: HashMap::new() }, receiver)
     }
 
     fn reserve(&mut self, peer: PeerId, bytes: usize) -> Option<[[OwnedSemaphorePermit; 2]; 2]> {
         let counted = bytes.saturating_sub(UNCOUNTED_BYTES).try_into().ok()?;
-        let share = self.peer_shares.entry(peer).or_insert_with(|| Room::new(self.share));
-        Some([share.take(counted)?, self.room.take(counted)?])
+        let share = self.peer_shares.entry(peer).or_insert_with(|| QueueCapacity::new(self.share));
+        Some([share.take(counted)?, self.capacity.take(counted)?])
     }
 }
 
-impl Room {
+impl QueueCapacity {
     fn new((messages, bytes): (usize, usize)) -> Self {
         Self { messages: Arc::new(Semaphore::new(messages)), bytes: Arc::new(Semaphore::new(bytes)) }
     }
@@ -210,24 +212,24 @@ mod tests {
 
     #[test]
     fn a_flood_displaces_neither_another_kind_nor_another_peer() {
-        let (mut queues, mut inbound) = Queues::new(mpsc::channel(COMMANDS).0);
+        let (mut queues, mut inbound) = Queues::new(mpsc::channel(COMMAND_QUEUE_CAPACITY).0);
         let [flooder, honest, third] = [(); 3].map(|()| PeerId::random());
         let mut taken = |peer, topic, count: usize, bytes: usize| {
             (0..count).filter_map(|_| queues.push(peer, MessageId::new(&[]), topic, vec![0; bytes])).count()
         };
-        assert_eq!(taken(flooder, Topic::Tx, 1_000, 10), 64);
-        assert_eq!(taken(honest, Topic::Tx, 1, 10), 1);
-        assert_eq!(taken(third, Topic::Tx, 64, 512 << 10), 16, "a peer's bytes are bounded too");
+        assert_eq!(taken(flooder, GossipTopic::Tx, 1_000, 10), 64);
+        assert_eq!(taken(honest, GossipTopic::Tx, 1, 10), 1);
+        assert_eq!(taken(third, GossipTopic::Tx, 64, 512 << 10), 16, "a peer's bytes are bounded too");
         let largest =
-            [flooder, third, PeerId::random(), PeerId::random()].map(|peer| taken(peer, Topic::BlockProposal, 9, 10 << 20));
+            [flooder, third, PeerId::random(), PeerId::random()].map(|peer| taken(peer, GossipTopic::BlockProposal, 9, 10 << 20));
         assert_eq!(largest, [1, 1, 1, 0]);
         assert_eq!(
-            taken(honest, Topic::CheckpointProposal, 16, 8_000),
+            taken(honest, GossipTopic::CheckpointProposal, 16, 8_000),
             16,
             "no bytes are left, and ordinary proposals need none"
         );
-        assert_eq!(taken(honest, Topic::CheckpointAttestation, 1, Topic::CheckpointAttestation.max_bytes()), 1);
-        inbound.transactions.try_recv().unwrap().ticket.judge(Verdict::Accept);
-        assert_eq!(taken(flooder, Topic::Tx, 9, 10), 1, "a verdict frees the message's place");
+        assert_eq!(taken(honest, GossipTopic::CheckpointAttestation, 1, GossipTopic::CheckpointAttestation.max_bytes()), 1);
+        inbound.transactions.try_recv().unwrap().ticket.report(GossipVerdict::Accept);
+        assert_eq!(taken(flooder, GossipTopic::Tx, 9, 10), 1, "a verdict frees the message's place");
     }
 }

@@ -15,49 +15,49 @@ use libp2p::request_response::OutboundRequestId;
 use libp2p::swarm::SwarmEvent;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId, Swarm, multiaddr};
-use ollin_protocol::gossip::{ProtocolVersion, Topic};
-use ollin_protocol::request::Status;
+use ollin_protocol::gossip::{GossipTopic, ProtocolVersion};
+use ollin_protocol::request::StatusMessage;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::memory_kib;
 use crate::behaviour::{self, Behaviour, BehaviourEvent};
-use crate::codec::{Protocol, Response, identify_message};
+use crate::codec::{PeerResponse, RequestProtocol, identify_message};
 use crate::config::NetworkConfig;
 use crate::discovery::Discovery;
 use crate::gossip::{self, Topics};
-use crate::handle::{Command, Handle, NetworkView, PublishError, RequestError};
+use crate::handle::{NetworkCommand, NetworkHandle, NetworkView, PublishError, RequestError};
 use crate::identity::{NodeRecord, PeerKey};
-use crate::inbound::{COMMANDS, Inbound, Queues, Verdict};
-use crate::peers::{Action, Event, Goodbye, Peers};
+use crate::inbound::{COMMAND_QUEUE_CAPACITY, GossipVerdict, Inbound, Queues};
+use crate::inbound_limiter::memory_kib;
+use crate::peers::{Goodbye, PeerAction, PeerEvent, PeerTable};
 use crate::quota::Quotas;
-use crate::unread::UnreadAnswers;
+use crate::unread::UnreadResponses;
 
 /// The interval of the periodic work: dialling, disconnecting unwanted peers and refreshing the `NetworkView`.
-const TICK: Duration = Duration::from_millis(250);
+const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// The delay between sending a goodbye and closing the connection, so that the goodbye can reach the peer.
-const GOODBYE_TIME: Duration = Duration::from_millis(300);
+const GOODBYE_DELAY: Duration = Duration::from_millis(300);
 
 /// The p2p network's event loop, which owns the swarm and all peer state.
-pub struct Network {
+pub struct P2pNetwork {
     swarm: Swarm<Behaviour>,
-    peers: Peers,
+    peers: PeerTable,
     topics: Topics,
     version: ProtocolVersion,
     discovery: Option<Discovery>,
     queues: Queues,
-    commands: mpsc::Receiver<Command>,
-    handle: Handle,
+    commands: mpsc::Receiver<NetworkCommand>,
+    handle: NetworkHandle,
     view: watch::Sender<Arc<NetworkView>>,
     own_record: watch::Sender<NodeRecord>,
     identify: Vec<u8>,
     /// The rate limits for incoming requests, by protocol and peer. A `None` peer stands for the limit shared by all peers.
-    served: Quotas<(Protocol, Option<PeerId>)>,
+    inbound_quotas: Quotas<(RequestProtocol, Option<PeerId>)>,
     /// The rate limits for outgoing requests, by peer.
-    asked: Quotas<PeerId>,
-    awaited: HashMap<OutboundRequestId, oneshot::Sender<Result<Response, RequestError>>>,
-    unread: UnreadAnswers<libp2p::request_response::InboundRequestId>,
+    outbound_quotas: Quotas<PeerId>,
+    awaited: HashMap<OutboundRequestId, oneshot::Sender<Result<PeerResponse, RequestError>>>,
+    unread: UnreadResponses<libp2p::request_response::InboundRequestId>,
     /// The peers that were sent a goodbye, each with the time at which to disconnect it.
     leaving: VecDeque<(Instant, PeerId)>,
 }
@@ -82,7 +82,7 @@ pub enum NetworkError {
     Discovery(String),
 }
 
-impl Network {
+impl P2pNetwork {
     /// Binds the ports and subscribes to the topics in `subscribed`. It must be called on the Tokio runtime that will run the
     /// network.
     ///
@@ -94,8 +94,8 @@ impl Network {
         config: &NetworkConfig,
         key: &PeerKey,
         (version, slot): (ProtocolVersion, Duration),
-        subscribed: &[Topic],
-    ) -> Result<(Self, Handle, Inbound), NetworkError> {
+        subscribed: &[GossipTopic],
+    ) -> Result<(Self, NetworkHandle, Inbound), NetworkError> {
         let topics = Topics::of(&version);
         let mut gossip = gossip::behaviour(&topics, config.mesh, slot).map_err(NetworkError::Setup)?;
         for topic in subscribed {
@@ -118,14 +118,14 @@ impl Network {
             refused_by_listed: Vec::new(),
         };
         let view = watch::Sender::new(Arc::new(view));
-        let (sender, commands) = mpsc::channel(COMMANDS);
+        let (sender, commands) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
         let (queues, inbound) = Queues::new(sender.clone());
-        let status = watch::Sender::new(Status { version: version.to_string(), ..Status::default() });
-        let handle = Handle { commands: sender, view: view.subscribe(), status };
+        let status = watch::Sender::new(StatusMessage { version: version.to_string(), ..StatusMessage::default() });
+        let handle = NetworkHandle { commands: sender, view: view.subscribe(), status };
         let listed = config.listed.iter().chain(&config.preferred).map(|record| (record.peer_id(), record.tcp_address()));
         let network = Self {
             swarm,
-            peers: Peers::new(key.peer_id(), config.max_peers, listed, Instant::now()),
+            peers: PeerTable::new(key.peer_id(), config.max_peers, listed, Instant::now()),
             topics,
             discovery: Discovery::new(config, key, &record, &version),
             version,
@@ -135,10 +135,10 @@ impl Network {
             view,
             own_record: watch::Sender::new(record),
             identify: identify_message(&key.keypair().public().encode_protobuf()),
-            served: Quotas::new(),
-            asked: Quotas::new(),
+            inbound_quotas: Quotas::new(),
+            outbound_quotas: Quotas::new(),
             awaited: HashMap::new(),
-            unread: UnreadAnswers::new(),
+            unread: UnreadResponses::new(),
             leaving: VecDeque::new(),
         };
         Ok((network, handle, inbound))
@@ -157,7 +157,7 @@ impl Network {
                 None => std::future::pending().await,
             }
         });
-        let mut tick = tokio::time::interval(TICK);
+        let mut tick = tokio::time::interval(TICK_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             tokio::select! {
@@ -169,9 +169,9 @@ impl Network {
             }
         }
         let connected: Vec<PeerId> = self.swarm.connected_peers().copied().collect();
-        connected.iter().for_each(|peer| self.perform(Action::SayGoodbye(*peer, Goodbye::Shutdown)));
+        connected.iter().for_each(|peer| self.perform(PeerAction::SayGoodbye(*peer, Goodbye::Shutdown)));
         if !connected.is_empty() {
-            drop(tokio::time::timeout(GOODBYE_TIME, self.swarm.by_ref().count()).await);
+            drop(tokio::time::timeout(GOODBYE_DELAY, self.swarm.by_ref().count()).await);
         }
         Ok(())
     }
@@ -179,38 +179,38 @@ impl Network {
     fn tick(&mut self) {
         let now = Instant::now();
         self.swarm.behaviour_mut().admission.tick(now, memory_kib());
-        self.served.prune(now);
-        self.asked.prune(now);
+        self.inbound_quotas.prune(now);
+        self.outbound_quotas.prune(now);
         self.queues.prune();
         self.unread.prune(now);
         while let Some((_, peer)) = self.leaving.pop_front_if(|(at, _)| *at <= now) {
-            self.perform(Action::Disconnect(peer));
+            self.perform(PeerAction::Disconnect(peer));
         }
-        self.tell(Event::Tick);
+        self.handle_peer_event(PeerEvent::Tick);
         self.refresh_view();
     }
 
-    fn handle_command(&mut self, command: Command) {
+    fn handle_command(&mut self, command: NetworkCommand) {
         match command {
-            Command::Publish { topic, bytes, outcome } => drop(outcome.send(self.publish(topic, bytes))),
-            Command::Judge { message, peer, verdict } => {
+            NetworkCommand::Publish { topic, bytes, outcome } => drop(outcome.send(self.publish(topic, bytes))),
+            NetworkCommand::ReportVerdict { message, peer, verdict } => {
                 let acceptance = match verdict {
-                    Verdict::Accept => MessageAcceptance::Accept,
-                    Verdict::Ignore => MessageAcceptance::Ignore,
-                    Verdict::Reject(_) => MessageAcceptance::Reject,
+                    GossipVerdict::Accept => MessageAcceptance::Accept,
+                    GossipVerdict::Ignore => MessageAcceptance::Ignore,
+                    GossipVerdict::Reject(_) => MessageAcceptance::Reject,
                 };
                 self.swarm.behaviour_mut().gossip.report_message_validation_result(&message, &peer, acceptance);
-                if let Verdict::Reject(penalty) = verdict {
-                    self.tell(Event::Penalized(peer, penalty));
+                if let GossipVerdict::Reject(penalty) = verdict {
+                    self.handle_peer_event(PeerEvent::Penalized(peer, penalty));
                 }
             }
-            Command::AskBlockTxs { peer, bytes, answer } => self.ask_block_txs(peer, bytes, answer),
-            Command::Respond { request, response } => self.respond_within_memory(request, response),
-            Command::Tell(event) => self.tell(event),
+            NetworkCommand::RequestBlockTxs { peer, bytes, answer } => self.request_block_txs(peer, bytes, answer),
+            NetworkCommand::Respond { request, response } => self.respond_within_memory(request, response),
+            NetworkCommand::PeerEvent(event) => self.handle_peer_event(event),
         }
     }
 
-    fn publish(&mut self, topic: Topic, bytes: Vec<u8>) -> Result<(), PublishError> {
+    fn publish(&mut self, topic: GossipTopic, bytes: Vec<u8>) -> Result<(), PublishError> {
         match self.swarm.behaviour_mut().gossip.publish(self.topics.named(topic).hash(), bytes) {
             Ok(_) => {
                 metrics::counter!("ollin_p2p_published_total", "topic" => topic.name()).increment(1);
@@ -231,16 +231,16 @@ impl Network {
             SwarmEvent::Behaviour(BehaviourEvent::BlockTxs(event)) => self.on_block_txs(event),
             SwarmEvent::ConnectionEstablished { peer_id, num_established, .. } if num_established.get() == 1 => {
                 tracing::debug!(peer = %peer_id, "peer connected");
-                self.tell(Event::Connected(peer_id));
+                self.handle_peer_event(PeerEvent::Connected(peer_id));
             }
             SwarmEvent::ConnectionClosed { peer_id, num_established: 0, cause, .. } => {
                 tracing::debug!(peer = %peer_id, cause = cause.map(|cause| cause.to_string()), "peer disconnected");
-                self.tell(Event::Disconnected(peer_id));
+                self.handle_peer_event(PeerEvent::Disconnected(peer_id));
                 self.refresh_view();
             }
             SwarmEvent::OutgoingConnectionError { peer_id: Some(peer), error, .. } => {
                 tracing::debug!(%peer, error = printable(&error.to_string()), "a peer cannot be dialled");
-                self.tell(Event::DialFailed(peer));
+                self.handle_peer_event(PeerEvent::DialFailed(peer));
             }
             _ => {}
         }
@@ -248,42 +248,42 @@ impl Network {
 
     fn on_gossip(&mut self, event: gossipsub::Event) {
         let gossipsub::Event::Message { propagation_source: peer, message_id, message } = event else { return };
-        self.tell(Event::Delivered(peer));
+        self.handle_peer_event(PeerEvent::Delivered(peer));
         let topic = self.topics.find(&message.topic);
         if topic.and_then(|topic| self.queues.push(peer, message_id.clone(), topic, message.data)).is_none() {
             metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
-            self.handle_command(Command::Judge { message: message_id, peer, verdict: Verdict::Ignore });
+            self.handle_command(NetworkCommand::ReportVerdict { message: message_id, peer, verdict: GossipVerdict::Ignore });
         }
     }
 
-    fn tell(&mut self, event: Event) {
+    fn handle_peer_event(&mut self, event: PeerEvent) {
         for action in self.peers.step(Instant::now(), event) {
             self.perform(action);
         }
     }
 
-    fn perform(&mut self, action: Action) {
+    fn perform(&mut self, action: PeerAction) {
         match action {
-            Action::Dial(peer, address) => {
+            PeerAction::Dial(peer, address) => {
                 // The dial uses a new port. If it reused the listening port, a restarted process would collide with connections
                 // left over from the previous process.
                 let dial = DialOpts::peer_id(peer).addresses(vec![tcp_multiaddr(address)]).allocate_new_port().build();
                 if self.swarm.dial(dial).is_err() {
-                    self.tell(Event::DialFailed(peer));
+                    self.handle_peer_event(PeerEvent::DialFailed(peer));
                 }
             }
-            Action::AskStatus(peer) => {
+            PeerAction::RequestStatus(peer) => {
                 let status = self.handle.status().encode();
-                self.swarm.behaviour_mut().status.send_request(&peer, (Protocol::Status, status));
+                self.swarm.behaviour_mut().status.send_request(&peer, (RequestProtocol::Status, status));
             }
-            Action::SayGoodbye(peer, reason) => {
+            PeerAction::SayGoodbye(peer, reason) => {
                 metrics::counter!("ollin_p2p_goodbyes_total", "reason" => reason.name()).increment(1);
-                self.swarm.behaviour_mut().goodbye.send_request(&peer, (Protocol::Goodbye, vec![reason as u8]));
-                self.leaving.push_back((Instant::now() + GOODBYE_TIME, peer));
+                self.swarm.behaviour_mut().goodbye.send_request(&peer, (RequestProtocol::Goodbye, vec![reason as u8]));
+                self.leaving.push_back((Instant::now() + GOODBYE_DELAY, peer));
             }
             // Disconnecting fails only if the peer is already disconnected.
-            Action::Disconnect(peer) => self.swarm.disconnect_peer_id(peer).unwrap_or_default(),
-            Action::SetScore(peer, score) => {
+            PeerAction::Disconnect(peer) => self.swarm.disconnect_peer_id(peer).unwrap_or_default(),
+            PeerAction::SetScore(peer, score) => {
                 self.swarm.behaviour_mut().gossip.set_application_score(&peer, score);
             }
         }

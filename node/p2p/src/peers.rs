@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 pub use record::Penalty;
-use record::{Connection, Link, Record};
+use record::{ConnectionState, PeerConnection, PeerRecord};
 
 use crate::behaviour::MAX_DIALS;
 use crate::handle::{PeerView, Siblings};
@@ -23,25 +23,25 @@ use crate::handle::{PeerView, Siblings};
 const DISCONNECT_BELOW: f64 = -50.0;
 const BAN_BELOW: f64 = -100.0;
 /// The maximum number of disconnected peers whose records are kept.
-const MAX_REMEMBERED: usize = 1024;
-/// The number of consecutive failures after which a discovered peer is not dialled for [`PAUSE`].
+const MAX_DISCONNECTED_PEERS: usize = 1024;
+/// The number of consecutive failures after which a discovered peer is not dialled for [`UNREACHABLE_BACKOFF`].
 const MAX_FAILED_DIALS: u32 = 3;
 /// The time for which a peer is not dialled after it was unreachable or turned out to be on another network.
-const PAUSE: Duration = Duration::from_secs(300);
+const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(300);
 /// The time within which an official node disconnects after it refuses an authentication. It is that node's 30 s heartbeat plus a
 /// margin.
 const REFUSAL_WINDOW: Duration = Duration::from_secs(35);
 /// The time for which no replica dials a node that refused a replica's authentication. Such a node bans the whole IP address
 /// after four refusals.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(3600);
+const REFUSAL_BACKOFF: Duration = Duration::from_secs(3600);
 /// The minimum interval between two rounds of reconnecting to validator-only nodes. A round is triggered when another replica
 /// becomes unreachable.
-const RECONNECT_EVERY: Duration = Duration::from_secs(60);
+const MIN_RECONNECT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The state machine that tracks all known peers and decides which to dial, disconnect or ban.
 #[derive(Debug)]
-pub(crate) struct Peers {
-    records: BTreeMap<PeerId, Record>,
+pub(crate) struct PeerTable {
+    records: BTreeMap<PeerId, PeerRecord>,
     own: PeerId,
     max_peers: usize,
     siblings: Siblings,
@@ -52,7 +52,7 @@ pub(crate) struct Peers {
 
 /// An input to the peer state machine.
 #[derive(Clone, Debug)]
-pub(crate) enum Event {
+pub(crate) enum PeerEvent {
     /// The periodic timer fired.
     Tick,
     Discovered(PeerId, SocketAddrV4),
@@ -82,9 +82,9 @@ pub(crate) enum Handshake {
 
 /// An output of the peer state machine, which the network's event loop carries out.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Action {
+pub(crate) enum PeerAction {
     Dial(PeerId, SocketAddrV4),
-    AskStatus(PeerId),
+    RequestStatus(PeerId),
     /// The event loop sends the peer a goodbye with this reason, and then disconnects.
     SayGoodbye(PeerId, Goodbye),
     Disconnect(PeerId),
@@ -112,36 +112,39 @@ impl Goodbye {
     }
 }
 
-impl Peers {
+impl PeerTable {
     pub(crate) fn new(
         own: PeerId,
         max_peers: usize,
         listed: impl Iterator<Item = (PeerId, Option<SocketAddrV4>)>,
         now: Instant,
     ) -> Self {
-        let records = listed.map(|(peer, address)| (peer, Record { address, is_listed: true, ..Record::new(now) })).collect();
+        let records =
+            listed.map(|(peer, address)| (peer, PeerRecord { address, is_listed: true, ..PeerRecord::new(now) })).collect();
         Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None }
     }
 
     /// Processes one event and returns the actions to perform.
-    pub(crate) fn step(&mut self, now: Instant, event: Event) -> Vec<Action> {
+    pub(crate) fn step(&mut self, now: Instant, event: PeerEvent) -> Vec<PeerAction> {
         let action = match event {
-            Event::Tick => return self.tick(now),
-            Event::Discovered(peer, address) => {
+            PeerEvent::Tick => return self.tick(now),
+            PeerEvent::Discovered(peer, address) => {
                 let record = self.record(peer, now);
                 // A configured address takes precedence over a discovered one.
                 record.address = record.address.filter(|_| record.is_listed).or(Some(address));
                 None
             }
-            Event::DialFailed(peer) => self.dial_failed(peer, now),
-            Event::Connected(peer) => Some(self.connected(peer, now)),
-            Event::Disconnected(peer) => self.disconnected(peer, now),
-            Event::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
-            Event::Penalized(peer, penalty) => Some(Action::SetScore(peer, self.record(peer, now).penalize(penalty, now))),
-            Event::Delivered(peer) => self.note(peer, |connection| connection.has_delivered = true),
-            Event::Challenged(peer) => self.note(peer, |connection| connection.challenged_at = Some(now)),
-            Event::SaidGoodbye(peer) => self.leave(Action::Disconnect(peer)),
-            Event::Siblings(siblings) => self.set_siblings(siblings, now),
+            PeerEvent::DialFailed(peer) => self.dial_failed(peer, now),
+            PeerEvent::Connected(peer) => Some(self.connected(peer, now)),
+            PeerEvent::Disconnected(peer) => self.disconnected(peer, now),
+            PeerEvent::Handshake(peer, outcome) => self.handshake(peer, outcome, now),
+            PeerEvent::Penalized(peer, penalty) => {
+                Some(PeerAction::SetScore(peer, self.record(peer, now).penalize(penalty, now)))
+            }
+            PeerEvent::Delivered(peer) => self.update_connection(peer, |connection| connection.has_delivered = true),
+            PeerEvent::Challenged(peer) => self.update_connection(peer, |connection| connection.challenged_at = Some(now)),
+            PeerEvent::SaidGoodbye(peer) => self.leave(PeerAction::Disconnect(peer)),
+            PeerEvent::Siblings(siblings) => self.set_siblings(siblings, now),
         };
         action.into_iter().collect()
     }
@@ -164,18 +167,18 @@ impl Peers {
         peers
     }
 
-    fn tick(&mut self, now: Instant) -> Vec<Action> {
+    fn tick(&mut self, now: Instant) -> Vec<PeerAction> {
         let mut leaving = self.unwanted(now);
-        leaving.extend(self.reconnect_mute(now));
-        let mut actions: Vec<Action> = leaving.into_iter().filter_map(|action| self.leave(action)).collect();
+        leaving.extend(self.reconnect_silent_peers(now));
+        let mut actions: Vec<PeerAction> = leaving.into_iter().filter_map(|action| self.leave(action)).collect();
         let penalized = self.connections().filter(|(_, record, _)| record.was_penalized());
-        actions.extend(penalized.map(|(peer, record, _)| Action::SetScore(peer, record.score(now))));
+        actions.extend(penalized.map(|(peer, record, _)| PeerAction::SetScore(peer, record.score(now))));
         actions.extend(self.dial(now));
         actions
     }
 
     /// Returns actions that disconnect unwanted peers: other replicas, banned or low-scoring peers, and peers above the limit.
-    fn unwanted(&mut self, now: Instant) -> Vec<Action> {
+    fn unwanted(&mut self, now: Instant) -> Vec<PeerAction> {
         let (mut actions, mut kept) = (Vec::new(), Vec::new());
         for (peer, record) in &mut self.records {
             let score = record.score(now);
@@ -184,11 +187,11 @@ impl Peers {
             }
             let Some(connection) = record.connection() else { continue };
             if self.siblings.ids.contains(peer) {
-                actions.push(Action::Disconnect(*peer));
+                actions.push(PeerAction::Disconnect(*peer));
             } else if record.is_banned(now) {
-                actions.push(Action::SayGoodbye(*peer, Goodbye::Banned));
+                actions.push(PeerAction::SayGoodbye(*peer, Goodbye::Banned));
             } else if !record.is_listed && score < DISCONNECT_BELOW {
-                actions.push(Action::SayGoodbye(*peer, Goodbye::LowScore));
+                actions.push(PeerAction::SayGoodbye(*peer, Goodbye::LowScore));
             } else {
                 kept.push((*peer, record.is_listed, score, connection.since));
             }
@@ -198,7 +201,7 @@ impl Peers {
         // The lowest scores are disconnected first, and among equal scores the newest connections, so that a flood of new peers
         // displaces no existing peer.
         kept.sort_by(|one, other| one.2.total_cmp(&other.2).then(other.3.cmp(&one.3)));
-        actions.extend(kept.into_iter().take(excess).map(|(peer, ..)| Action::SayGoodbye(peer, Goodbye::MaxPeers)));
+        actions.extend(kept.into_iter().take(excess).map(|(peer, ..)| PeerAction::SayGoodbye(peer, Goodbye::MaxPeers)));
         actions
     }
 
@@ -207,50 +210,50 @@ impl Peers {
     ///
     /// Such a node accepts only the first replica that authenticates as a given attester, and challenges only new connections.
     /// Reconnecting lets this replica take over from a replica that was lost.
-    fn reconnect_mute(&mut self, now: Instant) -> Vec<Action> {
+    fn reconnect_silent_peers(&mut self, now: Instant) -> Vec<PeerAction> {
         let Some((_, is_pending @ true)) = self.reconnect.as_mut().filter(|(at, _)| *at <= now) else { return Vec::new() };
         *is_pending = false;
         let mute =
             self.connections().filter(|(_, _, connection)| connection.challenged_at.is_some() && !connection.has_delivered);
-        mute.map(|(peer, ..)| Action::Disconnect(peer)).collect()
+        mute.map(|(peer, ..)| PeerAction::Disconnect(peer)).collect()
     }
 
-    fn dial(&mut self, now: Instant) -> Vec<Action> {
-        let dialling = self.records.values().filter(|record| record.link == Link::Dialling).count();
+    fn dial(&mut self, now: Instant) -> Vec<PeerAction> {
+        let dialling = self.records.values().filter(|record| record.link == ConnectionState::Dialling).count();
         let mut room =
             self.max_peers.saturating_sub(self.connections().count() + dialling).min(MAX_DIALS.saturating_sub(dialling));
         let mut actions = Vec::new();
         for (peer, record) in &mut self.records {
             let is_avoided = *peer == self.own || self.siblings.ids.contains(peer) || self.siblings.refused_by.contains(peer);
             let is_wanted = record.is_listed || room > 0 && !record.is_banned(now) && record.score(now) >= DISCONNECT_BELOW;
-            let is_due = record.link == Link::None && record.next_dial <= now;
+            let is_due = record.link == ConnectionState::None && record.next_dial <= now;
             if let Some(address) = record.address.filter(|_| is_due && is_wanted && !is_avoided) {
-                record.link = Link::Dialling;
+                record.link = ConnectionState::Dialling;
                 room = room.saturating_sub(1);
-                actions.push(Action::Dial(*peer, address));
+                actions.push(PeerAction::Dial(*peer, address));
             }
         }
         actions
     }
 
-    fn dial_failed(&mut self, peer: PeerId, now: Instant) -> Option<Action> {
-        let record = self.records.get_mut(&peer).filter(|record| record.link == Link::Dialling)?;
+    fn dial_failed(&mut self, peer: PeerId, now: Instant) -> Option<PeerAction> {
+        let record = self.records.get_mut(&peer).filter(|record| record.link == ConnectionState::Dialling)?;
         record.back_off(now);
         give_up_after_failures(record, now);
         None
     }
 
-    fn connected(&mut self, peer: PeerId, now: Instant) -> Action {
+    fn connected(&mut self, peer: PeerId, now: Instant) -> PeerAction {
         let is_sibling = self.siblings.ids.contains(&peer);
         let record = self.record(peer, now);
         let is_refused = is_sibling || record.is_banned(now);
-        record.link = Link::Open(Connection { is_leaving: is_refused, ..Connection::new(now) });
-        if is_refused { Action::Disconnect(peer) } else { Action::AskStatus(peer) }
+        record.link = ConnectionState::Open(PeerConnection { is_leaving: is_refused, ..PeerConnection::new(now) });
+        if is_refused { PeerAction::Disconnect(peer) } else { PeerAction::RequestStatus(peer) }
     }
 
-    fn disconnected(&mut self, peer: PeerId, now: Instant) -> Option<Action> {
+    fn disconnected(&mut self, peer: PeerId, now: Instant) -> Option<PeerAction> {
         let record = self.records.get_mut(&peer)?;
-        let Link::Open(connection) = record.link else { return None };
+        let ConnectionState::Open(connection) = record.link else { return None };
         record.back_off(now);
         give_up_after_failures(record, now);
         // A quick disconnect after a challenge, without any gossip, counts as a refusal. A validator-only node gossips only to
@@ -258,31 +261,31 @@ impl Peers {
         let is_unanswered = !connection.is_leaving && !connection.has_delivered;
         record.has_refused = is_unanswered && connection.challenged_at.is_some_and(|at| now <= at + REFUSAL_WINDOW);
         if record.has_refused {
-            record.next_dial = now + REFUSAL_PAUSE;
+            record.next_dial = now + REFUSAL_BACKOFF;
         }
         None
     }
 
-    fn handshake(&mut self, peer: PeerId, outcome: Handshake, now: Instant) -> Option<Action> {
+    fn handshake(&mut self, peer: PeerId, outcome: Handshake, now: Instant) -> Option<PeerAction> {
         match outcome {
-            Handshake::Passed => self.note(peer, |connection| connection.has_passed = true),
+            Handshake::Passed => self.update_connection(peer, |connection| connection.has_passed = true),
             // A configured peer is kept after a failed handshake. Only being on another network disconnects it.
-            Handshake::Failed if self.is_listed(&peer) => self.note(peer, |connection| connection.has_passed = true),
-            Handshake::Failed => self.leave(Action::Disconnect(peer)),
+            Handshake::Failed if self.is_listed(&peer) => self.update_connection(peer, |connection| connection.has_passed = true),
+            Handshake::Failed => self.leave(PeerAction::Disconnect(peer)),
             Handshake::OtherNetwork => {
-                self.record(peer, now).next_dial = now + PAUSE;
-                self.leave(Action::Disconnect(peer))
+                self.record(peer, now).next_dial = now + UNREACHABLE_BACKOFF;
+                self.leave(PeerAction::Disconnect(peer))
             }
         }
     }
 
-    fn set_siblings(&mut self, siblings: Siblings, now: Instant) -> Option<Action> {
+    fn set_siblings(&mut self, siblings: Siblings, now: Instant) -> Option<PeerAction> {
         let has_lost_one = !self.siblings.ids.is_subset(&siblings.ids);
         if has_lost_one && self.reconnect.is_none_or(|(_, is_pending)| !is_pending) {
             // The delay of one to ten seconds is derived from this replica's random peer id, so that the replicas reconnect at
             // different times.
             let spread = self.own.to_bytes().last().map_or(0, |byte| u64::from(*byte) * 9_000 / 255);
-            let earliest = self.reconnect.map_or(now, |(last, _)| now.max(last + RECONNECT_EVERY));
+            let earliest = self.reconnect.map_or(now, |(last, _)| now.max(last + MIN_RECONNECT_INTERVAL));
             self.reconnect = Some((earliest + Duration::from_millis(1_000 + spread), true));
         }
         self.siblings = siblings;
@@ -291,44 +294,44 @@ impl Peers {
 
     /// Marks the connection that `action` closes as closing. Returns the action, or `None` if the connection is already closing
     /// or closed.
-    fn leave(&mut self, action: Action) -> Option<Action> {
-        let (Action::Disconnect(peer) | Action::SayGoodbye(peer, _)) = action else { return Some(action) };
-        let Link::Open(connection) = &mut self.records.get_mut(&peer)?.link else { return None };
+    fn leave(&mut self, action: PeerAction) -> Option<PeerAction> {
+        let (PeerAction::Disconnect(peer) | PeerAction::SayGoodbye(peer, _)) = action else { return Some(action) };
+        let ConnectionState::Open(connection) = &mut self.records.get_mut(&peer)?.link else { return None };
         (!std::mem::replace(&mut connection.is_leaving, true)).then_some(action)
     }
 
-    fn note(&mut self, peer: PeerId, change: impl FnOnce(&mut Connection)) -> Option<Action> {
-        if let Link::Open(connection) = &mut self.records.get_mut(&peer)?.link {
+    fn update_connection(&mut self, peer: PeerId, change: impl FnOnce(&mut PeerConnection)) -> Option<PeerAction> {
+        if let ConnectionState::Open(connection) = &mut self.records.get_mut(&peer)?.link {
             change(connection);
         }
         None
     }
 
     /// Returns the open connections that are not being closed.
-    fn connections(&self) -> impl Iterator<Item = (PeerId, &Record, Connection)> {
+    fn connections(&self) -> impl Iterator<Item = (PeerId, &PeerRecord, PeerConnection)> {
         self.records.iter().filter_map(|(peer, record)| Some((*peer, record, record.connection()?)))
     }
 
     /// Returns a peer's record, creating it if needed. If too many records are kept, a disconnected peer's record is evicted, and
     /// banned peers are evicted last.
-    fn record(&mut self, peer: PeerId, now: Instant) -> &mut Record {
-        let idle = || self.records.iter().filter(|(_, record)| record.link == Link::None && !record.is_listed);
+    fn record(&mut self, peer: PeerId, now: Instant) -> &mut PeerRecord {
+        let idle = || self.records.iter().filter(|(_, record)| record.link == ConnectionState::None && !record.is_listed);
         if !self.records.contains_key(&peer)
-            && idle().count() >= MAX_REMEMBERED
+            && idle().count() >= MAX_DISCONNECTED_PEERS
             && let Some((to_forget, _)) =
                 idle().max_by_key(|(_, record)| (!record.is_banned(now), !record.has_refused, Reverse(record.known_since)))
         {
             let to_forget = *to_forget;
             self.records.remove(&to_forget);
         }
-        self.records.entry(peer).or_insert_with(|| Record::new(now))
+        self.records.entry(peer).or_insert_with(|| PeerRecord::new(now))
     }
 }
 
 /// Removes the address of a discovered peer that is repeatedly unreachable or keeps disconnecting. The peer is dialled again only
 /// if discovery finds it again.
-fn give_up_after_failures(record: &mut Record, now: Instant) {
+fn give_up_after_failures(record: &mut PeerRecord, now: Instant) {
     if !record.is_listed && record.failures >= MAX_FAILED_DIALS {
-        (record.address, record.next_dial, record.failures) = (None, record.next_dial.max(now + PAUSE), 0);
+        (record.address, record.next_dial, record.failures) = (None, record.next_dial.max(now + UNREACHABLE_BACKOFF), 0);
     }
 }

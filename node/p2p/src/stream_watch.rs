@@ -29,7 +29,7 @@ pub(crate) struct WatchedMuxer {
 pub(crate) struct WatchedStream {
     inner: SubstreamBox,
     streams: Arc<GossipStreams>,
-    kind: Kind,
+    kind: StreamKind,
 }
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ struct GossipStreams {
     muxer: AtomicWaker,
 }
 
-enum Kind {
+enum StreamKind {
     /// The peer opened the stream, and its protocol is not yet known. The value holds the bytes read so far.
     Opening(Vec<u8>),
     Gossip,
@@ -51,7 +51,7 @@ impl WatchedMuxer {
         Self { inner, streams: Arc::default() }
     }
 
-    fn watch(&self, inner: SubstreamBox, kind: Kind) -> WatchedStream {
+    fn watch(&self, inner: SubstreamBox, kind: StreamKind) -> WatchedStream {
         WatchedStream { inner, streams: Arc::clone(&self.streams), kind }
     }
 }
@@ -61,11 +61,11 @@ impl StreamMuxer for WatchedMuxer {
     type Error = io::Error;
 
     fn poll_inbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<WatchedStream>> {
-        self.inner.poll_inbound_unpin(context).map_ok(|stream| self.watch(stream, Kind::Opening(Vec::new())))
+        self.inner.poll_inbound_unpin(context).map_ok(|stream| self.watch(stream, StreamKind::Opening(Vec::new())))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<WatchedStream>> {
-        self.inner.poll_outbound_unpin(context).map_ok(|stream| self.watch(stream, Kind::Other))
+        self.inner.poll_outbound_unpin(context).map_ok(|stream| self.watch(stream, StreamKind::Other))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -84,13 +84,13 @@ impl StreamMuxer for WatchedMuxer {
 impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let count = ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
-        if let Kind::Opening(opening) = &mut self.kind {
+        if let StreamKind::Opening(opening) = &mut self.kind {
             opening.extend(buffer[..count].iter().take(OPENING_BYTES - opening.len()));
             if opening.windows(GOSSIP_PROTOCOL.len()).any(|window| window == GOSSIP_PROTOCOL) {
                 self.streams.open.fetch_add(1, Ordering::AcqRel);
-                self.kind = Kind::Gossip;
+                self.kind = StreamKind::Gossip;
             } else if opening.len() == OPENING_BYTES {
-                self.kind = Kind::Other;
+                self.kind = StreamKind::Other;
             }
         }
         Poll::Ready(Ok(count))
@@ -113,7 +113,7 @@ impl AsyncWrite for WatchedStream {
 
 impl Drop for WatchedStream {
     fn drop(&mut self) {
-        if matches!(self.kind, Kind::Gossip) && self.streams.open.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if matches!(self.kind, StreamKind::Gossip) && self.streams.open.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.streams.last_has_ended.store(true, Ordering::Release);
             self.streams.muxer.wake();
         }

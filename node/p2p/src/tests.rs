@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use ollin_protocol::gossip::{ProtocolVersion, Topic, unwrap_message};
+use ollin_protocol::gossip::{GossipTopic, ProtocolVersion, unwrap_message};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::*;
@@ -11,15 +11,15 @@ use super::*;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Node {
-    handle: Handle,
+    handle: NetworkHandle,
     inbound: Inbound,
     config: NetworkConfig,
     _running: DropGuard,
 }
 
-fn open(config: &NetworkConfig) -> Result<(Network, Handle, Inbound), NetworkError> {
+fn open(config: &NetworkConfig) -> Result<(P2pNetwork, NetworkHandle, Inbound), NetworkError> {
     let version = ProtocolVersion::new(31_337, [7; 20].into(), 1);
-    Network::open(config, &PeerKey::generate(), (version, Duration::from_secs(12)), &Topic::ALL)
+    P2pNetwork::open(config, &PeerKey::generate(), (version, Duration::from_secs(12)), &GossipTopic::ALL)
 }
 
 impl Node {
@@ -53,10 +53,10 @@ impl Node {
     }
 
     async fn meshed(&self, peers: usize) {
-        self.until(|view| view.peers.len() == peers && view.mesh.get(&Topic::CheckpointAttestation) == Some(&peers)).await;
+        self.until(|view| view.peers.len() == peers && view.mesh.get(&GossipTopic::CheckpointAttestation) == Some(&peers)).await;
     }
 
-    async fn hear(&mut self) -> Heard {
+    async fn hear(&mut self) -> ReceivedGossip {
         tokio::time::timeout(PATIENCE, self.inbound.attestations.recv()).await.unwrap().unwrap()
     }
 }
@@ -64,21 +64,21 @@ impl Node {
 #[tokio::test]
 async fn only_an_accepted_message_is_forwarded_and_a_sender_of_bad_ones_is_dropped() {
     let mut middle = Node::start(&[], None);
-    assert_eq!(middle.handle.publish(Topic::CheckpointAttestation, b"alone").await, Err(PublishError::NoPeers));
+    assert_eq!(middle.handle.publish(GossipTopic::CheckpointAttestation, b"alone").await, Err(PublishError::NoPeers));
     let (sender, mut far) = (Node::start(&[&middle], None), Node::start(&[&middle], None));
     tokio::join!(sender.meshed(1), far.meshed(1), middle.meshed(2));
-    for (message, verdict) in [(&b"ignored"[..], Verdict::Ignore), (b"accepted", Verdict::Accept)] {
-        sender.handle.publish(Topic::CheckpointAttestation, message).await.unwrap();
-        middle.hear().await.ticket.judge(verdict);
+    for (message, verdict) in [(&b"ignored"[..], GossipVerdict::Ignore), (b"accepted", GossipVerdict::Accept)] {
+        sender.handle.publish(GossipTopic::CheckpointAttestation, message).await.unwrap();
+        middle.hear().await.ticket.report(verdict);
     }
     assert_eq!(unwrap_message(&far.hear().await.bytes), Ok(&b"accepted"[..]));
 
     for filler in 0..3 {
-        sender.handle.publish(Topic::CheckpointAttestation, &[filler; 6 << 10]).await.unwrap();
+        sender.handle.publish(GossipTopic::CheckpointAttestation, &[filler; 6 << 10]).await.unwrap();
     }
     for oversized in [middle.hear().await, middle.hear().await, middle.hear().await] {
         assert!(unwrap_message(&oversized.bytes).is_err() && oversized.bytes.len() < 100, "it is never decompressed");
-        oversized.ticket.judge(Verdict::Reject(Penalty::Severe));
+        oversized.ticket.report(GossipVerdict::Reject(Penalty::Severe));
     }
     middle.until(|view| view.peers == [PeerView { id: far.record().peer_id(), score: 0.0 }]).await;
 }
@@ -88,14 +88,14 @@ async fn a_request_is_answered_by_whoever_reads_the_queue() {
     let mut server = Node::start(&[], None);
     let client = Node::start(&[&server], None);
     client.meshed(1).await;
-    let asked = client.handle.ask_block_txs(server.record().peer_id(), vec![1, 2]);
+    let asked = client.handle.request_block_txs(server.record().peer_id(), vec![1, 2]);
     let answered = async {
         let request = server.inbound.requests.recv().await.unwrap();
-        assert_eq!((request.protocol, &request.bytes[..]), (Protocol::BlockTxs, &[1, 2][..]));
-        server.handle.respond(request, Response::Success(vec![9; 300_000])).await;
+        assert_eq!((request.protocol, &request.bytes[..]), (RequestProtocol::BlockTxs, &[1, 2][..]));
+        server.handle.respond(request, PeerResponse::Success(vec![9; 300_000])).await;
     };
-    assert_eq!(tokio::join!(asked, answered).0, Ok(Response::Success(vec![9; 300_000])));
-    assert_eq!(client.handle.ask_block_txs(PeerId::random(), vec![1]).await, Err(RequestError::NoAnswer));
+    assert_eq!(tokio::join!(asked, answered).0, Ok(PeerResponse::Success(vec![9; 300_000])));
+    assert_eq!(client.handle.request_block_txs(PeerId::random(), vec![1]).await, Err(RequestError::NoAnswer));
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use libp2p::PeerId;
 
-use crate::behaviour::ANSWER_TIME;
+use crate::behaviour::INBOUND_REQUEST_TIMEOUT;
 
 /// The number of unread response bytes at which a peer gets no further responses.
 const MAX_BYTES_OF_PEER: usize = 4 << 20;
@@ -15,15 +15,15 @@ const MAX_BYTES: usize = 32 << 20;
 
 /// The responses that are still being written, by request id, each with its peer, size and start time.
 #[derive(Debug)]
-pub(crate) struct UnreadAnswers<Id>(HashMap<Id, (PeerId, usize, Instant)>);
+pub(crate) struct UnreadResponses<Id>(HashMap<Id, (PeerId, usize, Instant)>);
 
-impl<Id: Eq + std::hash::Hash> UnreadAnswers<Id> {
+impl<Id: Eq + std::hash::Hash> UnreadResponses<Id> {
     pub(crate) fn new() -> Self {
         Self(HashMap::new())
     }
 
     /// Checks whether the limits on unread bytes allow another response to this peer.
-    pub(crate) fn has_room(&self, peer: PeerId, is_listed: bool) -> bool {
+    pub(crate) fn has_capacity(&self, peer: PeerId, is_listed: bool) -> bool {
         let of_all: usize = self.0.values().map(|(_, bytes, _)| bytes).sum();
         let of_peer: usize = self.0.values().filter(|(to, ..)| *to == peer).map(|(_, bytes, _)| bytes).sum();
         of_peer < MAX_BYTES_OF_PEER && (is_listed || of_all < MAX_BYTES)
@@ -40,7 +40,7 @@ impl<Id: Eq + std::hash::Hash> UnreadAnswers<Id> {
 
     /// Removes the responses whose streams have timed out. This covers a response whose end was reported before it was inserted.
     pub(crate) fn prune(&mut self, now: Instant) {
-        self.0.retain(|_, (.., since)| now < *since + ANSWER_TIME);
+        self.0.retain(|_, (.., since)| now < *since + INBOUND_REQUEST_TIMEOUT);
     }
 }
 
@@ -50,15 +50,15 @@ mod tests {
 
     #[test]
     fn peers_that_do_not_read_get_no_further_answers_and_cannot_shut_out_a_listed_one() {
-        let (mut unread, now, honest) = (UnreadAnswers::new(), Instant::now(), PeerId::random());
+        let (mut unread, now, honest) = (UnreadResponses::new(), Instant::now(), PeerId::random());
         let hostile = [(); 8].map(|()| PeerId::random());
         unread.insert(0, hostile[0], MAX_BYTES_OF_PEER, now);
-        assert_eq!([unread.has_room(hostile[0], false), unread.has_room(honest, false)], [false, true]);
+        assert_eq!([unread.has_capacity(hostile[0], false), unread.has_capacity(honest, false)], [false, true]);
         hostile.iter().enumerate().for_each(|(request, peer)| unread.insert(request, *peer, MAX_BYTES_OF_PEER, now));
-        assert_eq!([unread.has_room(honest, false), unread.has_room(honest, true)], [false, true]);
+        assert_eq!([unread.has_capacity(honest, false), unread.has_capacity(honest, true)], [false, true]);
         unread.remove(&0);
-        assert!(unread.has_room(hostile[0], false));
-        unread.prune(now + ANSWER_TIME);
-        assert!(unread.has_room(hostile[1], false));
+        assert!(unread.has_capacity(hostile[0], false));
+        unread.prune(now + INBOUND_REQUEST_TIMEOUT);
+        assert!(unread.has_capacity(hostile[1], false));
     }
 }

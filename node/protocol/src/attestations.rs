@@ -13,7 +13,7 @@ const SIGNATURE_BYTES: usize = 65;
 const ADDRESS_BYTES: usize = 20;
 /// The maximum number of entries that `CommitteeAttestations::signatures` reads. It is five times the largest committee of any
 /// known rollup.
-const MOST_ENTRIES_READ: usize = 256;
+const MAX_ENTRIES_READ: usize = 256;
 
 /// The domain separator for the message in which the proposer signs the attestations and their signers. Source: npm @aztec/stdlib
 /// 4.1.2, `src/p2p/signature_utils.ts`.
@@ -163,7 +163,7 @@ impl CommitteeAttestations {
     pub fn signatures(&self) -> Vec<RawSignature> {
         let mut rest = self.signatures_or_addresses.as_slice();
         let mut found = Vec::new();
-        for index in 0..MOST_ENTRIES_READ {
+        for index in 0..MAX_ENTRIES_READ {
             let signed = self.signature_indices.get(index / 8).is_some_and(|bits| bits & mask(index) != 0);
             let Some((entry, tail)) = rest.split_at_checked(if signed { SIGNATURE_BYTES } else { ADDRESS_BYTES }) else { break };
             if let (true, Ok(bytes)) = (signed, entry.try_into()) {

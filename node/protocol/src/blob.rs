@@ -41,7 +41,7 @@ pub struct Blob(Box<[u8; BLOB_BYTES]>);
 /// An error from packing field elements into blobs, or from decoding a checkpoint from blobs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum BlobError {
+pub enum BlobCodecError {
     /// The input does not have the length of a blob.
     #[error("a blob has {BLOB_BYTES} bytes, got {0}")]
     Length(usize),
@@ -88,10 +88,10 @@ impl Blob {
     /// Creates a blob from exactly 131072 bytes. The elements are not validated until they are read.
     ///
     /// # Errors
-    /// [`BlobError::Length`].
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BlobError> {
+    /// [`BlobCodecError::Length`].
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BlobCodecError> {
         let boxed: Box<[u8]> = bytes.into();
-        boxed.try_into().map(Self).map_err(|_| BlobError::Length(bytes.len()))
+        boxed.try_into().map(Self).map_err(|_| BlobCodecError::Length(bytes.len()))
     }
 
     /// Returns the blob's bytes, as they are sent to L1.
@@ -118,33 +118,33 @@ impl std::fmt::Debug for Blob {
 /// Packs a checkpoint's fields into blobs, the last one padded with zeros.
 ///
 /// # Errors
-/// [`BlobError::Empty`] without fields, [`BlobError::TooManyBlobs`] above 6 blobs.
+/// [`BlobCodecError::Empty`] without fields, [`BlobCodecError::TooManyBlobs`] above 6 blobs.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/blob_utils.ts`.
-pub fn blobs_from_fields(fields: &[Fr]) -> Result<Vec<Blob>, BlobError> {
+pub fn blobs_from_fields(fields: &[Fr]) -> Result<Vec<Blob>, BlobCodecError> {
     let count = fields.len().div_ceil(FIELDS_PER_BLOB);
     match count {
-        0 => Err(BlobError::Empty),
+        0 => Err(BlobCodecError::Empty),
         1..=MAX_BLOBS => Ok(fields.chunks(FIELDS_PER_BLOB).map(Blob::from_fields).collect()),
-        _ => Err(BlobError::TooManyBlobs { count, limit: MAX_BLOBS }),
+        _ => Err(BlobCodecError::TooManyBlobs { count, limit: MAX_BLOBS }),
     }
 }
 
 /// Returns all field elements of the blobs, including the padding.
 ///
 /// # Errors
-/// [`BlobError::Element`] for an element that is not canonical, also in the padding; [`BlobError::Empty`],
-/// [`BlobError::TooManyBlobs`].
-pub fn fields_from_blobs(blobs: &[Blob]) -> Result<Vec<Fr>, BlobError> {
+/// [`BlobCodecError::Element`] for an element that is not canonical, also in the padding; [`BlobCodecError::Empty`],
+/// [`BlobCodecError::TooManyBlobs`].
+pub fn fields_from_blobs(blobs: &[Blob]) -> Result<Vec<Fr>, BlobCodecError> {
     match blobs.len() {
-        0 => return Err(BlobError::Empty),
+        0 => return Err(BlobCodecError::Empty),
         1..=MAX_BLOBS => {}
-        count => return Err(BlobError::TooManyBlobs { count, limit: MAX_BLOBS }),
+        count => return Err(BlobCodecError::TooManyBlobs { count, limit: MAX_BLOBS }),
     }
     let elements = blobs.iter().flat_map(|blob| blob.0.chunks_exact(FIELD_BYTES));
     elements
         .enumerate()
-        .map(|(index, bytes)| Fr::try_from_slice(bytes).map_err(|source| BlobError::Element { index, source }))
+        .map(|(index, bytes)| Fr::try_from_slice(bytes).map_err(|source| BlobCodecError::Element { index, source }))
         .collect()
 }
 
@@ -170,12 +170,12 @@ pub fn blob_commitments_hash(previous: Option<Fr>, commitments: &[BlobCommitment
 /// commitments.
 ///
 /// # Errors
-/// [`BlobError::Empty`] without commitments, [`BlobError::TooManyBlobs`] above 255.
-pub fn encode_blob_input(commitments: &[BlobCommitment]) -> Result<Vec<u8>, BlobError> {
+/// [`BlobCodecError::Empty`] without commitments, [`BlobCodecError::TooManyBlobs`] above 255.
+pub fn encode_blob_input(commitments: &[BlobCommitment]) -> Result<Vec<u8>, BlobCodecError> {
     let count = u8::try_from(commitments.len())
-        .map_err(|_| BlobError::TooManyBlobs { count: commitments.len(), limit: usize::from(u8::MAX) })?;
+        .map_err(|_| BlobCodecError::TooManyBlobs { count: commitments.len(), limit: usize::from(u8::MAX) })?;
     if count == 0 {
-        return Err(BlobError::Empty);
+        return Err(BlobCodecError::Empty);
     }
     Ok(std::iter::once(count).chain(commitments.iter().flat_map(|commitment| *commitment.as_bytes())).collect())
 }
@@ -183,16 +183,16 @@ pub fn encode_blob_input(commitments: &[BlobCommitment]) -> Result<Vec<u8>, Blob
 /// Reads the `blobInput` argument of `propose`.
 ///
 /// # Errors
-/// [`BlobError::Empty`] for no bytes or no blobs, [`BlobError::Input`] unless the length is that of the announced commitments.
-pub fn decode_blob_input(bytes: &[u8]) -> Result<Vec<BlobCommitment>, BlobError> {
-    let (count, rest) = bytes.split_first().ok_or(BlobError::Empty)?;
+/// [`BlobCodecError::Empty`] for no bytes or no blobs, [`BlobCodecError::Input`] unless the length is that of the announced commitments.
+pub fn decode_blob_input(bytes: &[u8]) -> Result<Vec<BlobCommitment>, BlobCodecError> {
+    let (count, rest) = bytes.split_first().ok_or(BlobCodecError::Empty)?;
     let count = usize::from(*count);
     if count == 0 {
-        return Err(BlobError::Empty);
+        return Err(BlobCodecError::Empty);
     }
     let (chunks, tail) = rest.as_chunks::<COMMITMENT_BYTES>();
     if chunks.len() != count || !tail.is_empty() {
-        return Err(BlobError::Input { count, found: bytes.len() });
+        return Err(BlobCodecError::Input { count, found: bytes.len() });
     }
     Ok(chunks.iter().map(|chunk| BlobCommitment::new(*chunk)).collect())
 }
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_blob_with_an_element_above_the_curve_s_modulus_has_no_commitment() {
-        assert_eq!(Blob::from_bytes(&[0xff; BLOB_BYTES]).unwrap().commitment(), Err(BlobError::Kzg));
+        assert_eq!(Blob::from_bytes(&[0xff; BLOB_BYTES]).unwrap().commitment(), Err(BlobCodecError::Kzg));
     }
 
     #[test]
@@ -242,19 +242,19 @@ mod tests {
         let mut bytes = vec![0; BLOB_BYTES];
         bytes[BLOB_BYTES - FIELD_BYTES] = 0xff;
         let blob = Blob::from_bytes(&bytes).unwrap();
-        assert!(matches!(fields_from_blobs(&[blob]), Err(BlobError::Element { index: 4095, .. })));
+        assert!(matches!(fields_from_blobs(&[blob]), Err(BlobCodecError::Element { index: 4095, .. })));
     }
 
     #[test]
     fn blobs_of_another_length_and_seven_blobs_are_refused() {
-        assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES - 1]), Err(BlobError::Length(BLOB_BYTES - 1)));
-        assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES + 1]), Err(BlobError::Length(BLOB_BYTES + 1)));
-        assert_eq!(blobs_from_fields(&[]), Err(BlobError::Empty));
+        assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES - 1]), Err(BlobCodecError::Length(BLOB_BYTES - 1)));
+        assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES + 1]), Err(BlobCodecError::Length(BLOB_BYTES + 1)));
+        assert_eq!(blobs_from_fields(&[]), Err(BlobCodecError::Empty));
         assert_eq!(blobs_from_fields(&vec![Fr::ZERO; 24_576]).unwrap().len(), 6);
-        assert_eq!(blobs_from_fields(&vec![Fr::ZERO; 24_577]), Err(BlobError::TooManyBlobs { count: 7, limit: 6 }));
+        assert_eq!(blobs_from_fields(&vec![Fr::ZERO; 24_577]), Err(BlobCodecError::TooManyBlobs { count: 7, limit: 6 }));
         let blob = Blob::from_fields(&[]);
         assert!(fields_from_blobs(&vec![blob; 7]).is_err());
-        assert_eq!(fields_from_blobs(&[]), Err(BlobError::Empty));
+        assert_eq!(fields_from_blobs(&[]), Err(BlobCodecError::Empty));
     }
 
     proptest! {

@@ -5,7 +5,7 @@ use alloy_primitives::Address;
 use crate::field::{FieldError, Fr};
 
 /// A cursor over untrusted bytes. Every read is bounds-checked.
-pub(crate) struct Reader<'a> {
+pub(crate) struct ByteReader<'a> {
     rest: &'a [u8],
     /// True if any non-zero flag value is read as 1, which is how the official decoders behave.
     pub(crate) is_tolerant: bool,
@@ -14,7 +14,7 @@ pub(crate) struct Reader<'a> {
 /// An error from reading a serialized value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ReadError {
+pub enum ByteReadError {
     /// The buffer ended early.
     #[error("{wanted} more bytes expected, {left} left")]
     Truncated { wanted: usize, left: usize },
@@ -32,7 +32,7 @@ pub enum ReadError {
     TooMany { count: usize, limit: usize },
 }
 
-impl<'a> Reader<'a> {
+impl<'a> ByteReader<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, is_tolerant: false }
     }
@@ -47,51 +47,51 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a length or a count of four bytes, and refuses one above `limit`.
-    pub(crate) fn count(&mut self, limit: usize) -> Result<usize, ReadError> {
+    pub(crate) fn count(&mut self, limit: usize) -> Result<usize, ByteReadError> {
         let count = usize::try_from(self.u32()?).unwrap_or(usize::MAX);
-        if count > limit { Err(ReadError::TooMany { count, limit }) } else { Ok(count) }
+        if count > limit { Err(ByteReadError::TooMany { count, limit }) } else { Ok(count) }
     }
 
-    pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], ReadError> {
+    pub(crate) fn take(&mut self, count: usize) -> Result<&'a [u8], ByteReadError> {
         let (head, rest) =
-            self.rest.split_at_checked(count).ok_or(ReadError::Truncated { wanted: count, left: self.rest.len() })?;
+            self.rest.split_at_checked(count).ok_or(ByteReadError::Truncated { wanted: count, left: self.rest.len() })?;
         self.rest = rest;
         Ok(head)
     }
 
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], ReadError> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], ByteReadError> {
         let mut array = [0; N];
         array.copy_from_slice(self.take(N)?);
         Ok(array)
     }
 
-    pub(crate) fn field(&mut self) -> Result<Fr, ReadError> {
+    pub(crate) fn field(&mut self) -> Result<Fr, ByteReadError> {
         Ok(Fr::from_be_bytes(&self.array()?)?)
     }
 
-    pub(crate) fn byte(&mut self) -> Result<u8, ReadError> {
+    pub(crate) fn byte(&mut self) -> Result<u8, ByteReadError> {
         Ok(u8::from_be_bytes(self.array()?))
     }
 
-    pub(crate) fn u32(&mut self) -> Result<u32, ReadError> {
+    pub(crate) fn u32(&mut self) -> Result<u32, ByteReadError> {
         Ok(u32::from_be_bytes(self.array()?))
     }
 
-    pub(crate) fn u64(&mut self) -> Result<u64, ReadError> {
+    pub(crate) fn u64(&mut self) -> Result<u64, ByteReadError> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    pub(crate) fn u128(&mut self) -> Result<u128, ReadError> {
+    pub(crate) fn u128(&mut self) -> Result<u128, ByteReadError> {
         Ok(u128::from_be_bytes(self.array()?))
     }
 
-    pub(crate) fn address(&mut self) -> Result<Address, ReadError> {
+    pub(crate) fn address(&mut self) -> Result<Address, ByteReadError> {
         Ok(Address::new(self.array()?))
     }
 
     /// Finishes reading, and fails if any bytes remain.
-    pub(crate) fn finish(self) -> Result<(), ReadError> {
-        if self.rest.is_empty() { Ok(()) } else { Err(ReadError::Trailing(self.rest.len())) }
+    pub(crate) fn finish(self) -> Result<(), ByteReadError> {
+        if self.rest.is_empty() { Ok(()) } else { Err(ByteReadError::Trailing(self.rest.len())) }
     }
 }
 

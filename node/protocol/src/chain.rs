@@ -7,14 +7,14 @@ mod error;
 
 use serde::{Deserialize, Serialize};
 
-use crate::header::{BlockHeader, PartialState, Snapshot, StateReference};
+use crate::header::{BlockHeader, PartialState, StateReference, TreeSnapshot};
 use crate::tree::{ARCHIVE_HEIGHT, Frontier, MESSAGE_TREE_HEIGHT, MESSAGES_PER_CHECKPOINT};
 use crate::units::{BlockNumber, CheckpointNumber};
 
 pub use builder::{CheckpointBuilder, MAX_BLOCKS_PER_CHECKPOINT, build_checkpoint};
 pub use checkpoint::{BuiltBlock, BuiltCheckpoint, CheckpointInputs};
 pub use content::BlockContent;
-pub use error::ChainError;
+pub use error::CheckpointBuildError;
 
 /// The state of the chain's Merkle trees that is needed to build the next block. The archive tree (of block hashes) and the
 /// L1-to-L2 message tree are stored as frontiers, which is enough to append leaves. Only the root and size are stored for the
@@ -46,12 +46,12 @@ impl ChainState {
     }
 
     /// Returns the root and size of the archive tree, which has one leaf per block, including genesis.
-    pub fn archive(&self) -> Snapshot {
+    pub fn archive(&self) -> TreeSnapshot {
         self.archive.snapshot()
     }
 
     /// Returns the root and size of the L1-to-L2 message tree.
-    pub fn messages(&self) -> Snapshot {
+    pub fn messages(&self) -> TreeSnapshot {
         self.messages.snapshot()
     }
 
@@ -72,7 +72,7 @@ impl ChainState {
 
     /// Checks that the checkpoint number and first block number in `inputs` directly follow this state, judging by the sizes of
     /// the trees.
-    fn check_order(&self, inputs: &CheckpointInputs) -> Result<(), ChainError> {
+    fn check_order(&self, inputs: &CheckpointInputs) -> Result<(), CheckpointBuildError> {
         let per_checkpoint = u64::try_from(MESSAGES_PER_CHECKPOINT).unwrap_or(u64::MAX);
         let checkpoints = self.messages.size() / per_checkpoint;
         let blocks = self.archive.size().saturating_sub(1);
@@ -81,7 +81,7 @@ impl ChainState {
         if follows {
             Ok(())
         } else {
-            Err(ChainError::Order { block: inputs.first_block, checkpoint: inputs.checkpoint, blocks, checkpoints })
+            Err(CheckpointBuildError::Order { block: inputs.first_block, checkpoint: inputs.checkpoint, blocks, checkpoints })
         }
     }
 }
@@ -89,7 +89,7 @@ impl ChainState {
 /// Returns the default genesis trees. The note hash tree is empty, and the nullifier and public data trees each start with 128
 /// padding leaves.
 fn genesis_partial_state() -> PartialState {
-    let snapshot = |root: &str, next_available_leaf_index| Snapshot {
+    let snapshot = |root: &str, next_available_leaf_index| TreeSnapshot {
         root: root.parse().expect("the roots below are canonical"),
         next_available_leaf_index,
     };

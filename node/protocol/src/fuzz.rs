@@ -146,7 +146,7 @@ fn a_checkpoint_that_is_read_from_blob_fields_has_those_fields() {
         let written = checkpoint.blocks.iter().flat_map(|block| block.to_fields().unwrap()).collect();
         assert_eq!(checkpoint_fields(written).unwrap(), fields[..usize::try_from(checkpoint.num_fields).unwrap()]);
         for transaction in checkpoint.blocks.into_iter().flat_map(|block| block.transactions) {
-            judge(transaction);
+            assert_effect_round_trip(transaction);
         }
     });
 }
@@ -154,16 +154,16 @@ fn a_checkpoint_that_is_read_from_blob_fields_has_those_fields() {
 #[test]
 fn a_transaction_that_is_read_from_blob_fields_has_those_fields() {
     let seeds = each("state.json", "txEffects", |vector| words(&vector["blobFields"]));
-    Fuzz::new("transaction-fields").seeds(seeds).longest(48 << 10).run(|bytes| {
+    Fuzz::new("transaction-fields").seeds(seeds).max_input_bytes(48 << 10).run(|bytes| {
         let fields = fields(bytes);
         let Ok(transaction) = decode_transaction(&fields) else { return };
         assert_eq!(transaction.to_fields(), fields);
-        judge(transaction);
+        assert_effect_round_trip(transaction);
     });
 }
 
 /// Asserts that a transaction, if it is a valid effect, survives a round trip through blob fields and through bytes.
-fn judge(transaction: crate::blob::TxFields) {
+fn assert_effect_round_trip(transaction: crate::blob::TxFields) {
     let Ok(effect) = TxEffect::try_from(transaction) else { return };
     let written = effect.to_fields().unwrap();
     assert_eq!(TxEffect::try_from(written).unwrap(), effect);
@@ -173,7 +173,7 @@ fn judge(transaction: crate::blob::TxFields) {
 #[test]
 fn a_transaction_effect_is_read_as_it_is_written() {
     let seeds = each("state.json", "txEffects", |vector| bytes(&vector["bytes"]));
-    Fuzz::new("transaction-effect").seeds(seeds).longest(200 << 10).run(|bytes| {
+    Fuzz::new("transaction-effect").seeds(seeds).max_input_bytes(200 << 10).run(|bytes| {
         let Ok(effect) = TxEffect::from_bytes(bytes) else { return };
         assert_eq!(effect.to_bytes(), bytes);
         effect.to_fields().unwrap();
@@ -184,7 +184,7 @@ fn a_transaction_effect_is_read_as_it_is_written() {
 #[test]
 fn blobs_give_the_fields_that_they_were_made_of() {
     let seeds = each("state.json", "blobDecoding/cases", |case| words(&case["fields"]));
-    Fuzz::new("blob").seeds(seeds).bytes_per_byte(1024).longest(4096).run(|bytes| {
+    Fuzz::new("blob").seeds(seeds).bytes_per_byte(1024).max_input_bytes(4096).run(|bytes| {
         assert!(Blob::from_bytes(bytes).is_err(), "{} bytes", bytes.len());
         let mut whole = vec![0; crate::blob::BLOB_BYTES];
         whole[..bytes.len()].copy_from_slice(bytes);
@@ -209,7 +209,7 @@ fn signatures_are_read_in_all_forms_as_they_are_written() {
     let signature = |vector: &Value| bytes(&vector["signature"]["hex65"]);
     let seeds = [each("p2p.json", "checkpointProposals", signature), each("p2p.json", "blockProposals", signature)].concat();
     let root = SigningRoot::new(B256::repeat_byte(7));
-    Fuzz::new("signature").seeds(seeds).longest(256).run(|bytes| {
+    Fuzz::new("signature").seeds(seeds).max_input_bytes(256).run(|bytes| {
         if let Ok(signature) = Signature::from_rsv65(bytes) {
             assert_eq!(signature.to_rsv65().as_slice(), bytes);
             assert_eq!(signature.to_string().parse::<Signature>().unwrap(), signature);
@@ -253,7 +253,7 @@ fn packed_votes_are_read_as_they_are_written() {
 fn calls_of_votes_are_read_or_refused() {
     let calls = |section| each("l1.json", section, |vector| bytes(&vector["calldata"]));
     let seeds = [calls("governanceSignal"), calls("slashVotes")].concat();
-    Fuzz::new("vote-call").seeds(seeds).longest(1024).run(|bytes| {
+    Fuzz::new("vote-call").seeds(seeds).max_input_bytes(1024).run(|bytes| {
         let _ = decode_signal_call(bytes);
         if let Ok((votes, _)) = decode_vote_call(bytes) {
             assert!(votes.len() <= bytes.len());
@@ -265,7 +265,7 @@ fn calls_of_votes_are_read_or_refused() {
 /// computed.
 #[test]
 fn stored_trees_are_read_as_they_are_written() {
-    Fuzz::new("chain-state").seeds([postcard::to_allocvec(&ChainState::genesis()).unwrap()]).longest(2048).run(|bytes| {
+    Fuzz::new("chain-state").seeds([postcard::to_allocvec(&ChainState::genesis()).unwrap()]).max_input_bytes(2048).run(|bytes| {
         let Ok(state) = postcard::from_bytes::<ChainState>(bytes) else { return };
         let written = postcard::to_allocvec(&state).unwrap();
         let again: ChainState = postcard::from_bytes(&written).unwrap();

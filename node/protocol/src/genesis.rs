@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::field::Fr;
 use crate::hash::poseidon2_hash_with_separator;
-use crate::header::{BlockHeader, PartialState, Snapshot, StateReference};
+use crate::header::{BlockHeader, PartialState, StateReference, TreeSnapshot};
 use crate::tree::{
     ARCHIVE_HEIGHT, Frontier, GENESIS_LEAVES, IndexedLeaf, MESSAGE_TREE_HEIGHT, NOTE_HASH_TREE_HEIGHT, NULLIFIER_TREE_HEIGHT,
     PUBLIC_DATA_TREE_HEIGHT,
@@ -63,7 +63,7 @@ pub struct Genesis {
     public_data: Vec<IndexedLeaf>,
     state: StateReference,
     block_hash: Fr,
-    archive: Snapshot,
+    archive: TreeSnapshot,
 }
 
 /// An error from computing the genesis state for a set of funded accounts.
@@ -102,13 +102,17 @@ impl Genesis {
                 return Err(GenesisError::FundedTwice(address));
             }
         }
-        if balances.len() >= GENESIS_LEAVES { Err(GenesisError::TooMany(balances.len())) } else { Ok(Self::with(&balances)) }
+        if balances.len() >= GENESIS_LEAVES {
+            Err(GenesisError::TooMany(balances.len()))
+        } else {
+            Ok(Self::from_public_data(&balances))
+        }
     }
 
     /// Finds the genesis state whose archive root is `root`, and the settings that produce it. Tries `given` first, and then
     /// every combination of the two flags, with and without the given addresses. The root commits to every leaf, so a matching
     /// guess is correct.
-    pub fn with_root(root: Fr, given: &GenesisSettings) -> Option<(Self, GenesisSettings)> {
+    pub fn find_by_root(root: Fr, given: &GenesisSettings) -> Option<(Self, GenesisSettings)> {
         let guesses =
             [given.prefund_addresses.as_slice(), &[]].into_iter().flat_map(|addresses| {
                 [(false, false), (true, false), (true, true), (false, true)].map(|(test_accounts, sponsored_fpc)| {
@@ -122,12 +126,12 @@ impl Genesis {
 
     /// Builds the genesis state with the given public data. `prefilled` must have fewer than 128 entries, and its keys must be
     /// greater than those of the padding leaves.
-    fn with(prefilled: &BTreeMap<Fr, Fr>) -> Self {
+    fn from_public_data(prefilled: &BTreeMap<Fr, Fr>) -> Self {
         let padding = |count: usize| (0..).map(Fr::from_u64).take(count);
         let nullifiers: Vec<_> = padding(GENESIS_LEAVES).map(|key| (key, None)).collect();
         let padded = padding(GENESIS_LEAVES - prefilled.len()).map(|slot| (slot, Some(Fr::ZERO)));
         let public_data: Vec<_> = padded.chain(prefilled.iter().map(|(slot, value)| (*slot, Some(*value)))).collect();
-        let (nullifiers, public_data) = (IndexedLeaf::list(&nullifiers), IndexedLeaf::list(&public_data));
+        let (nullifiers, public_data) = (IndexedLeaf::linked_list(&nullifiers), IndexedLeaf::linked_list(&public_data));
         let state = StateReference {
             l1_to_l2_message: Frontier::new(MESSAGE_TREE_HEIGHT).snapshot(),
             partial: PartialState {
@@ -169,7 +173,7 @@ impl Genesis {
     }
 
     /// Returns the root and size of the archive tree that holds only block 0.
-    pub const fn archive(&self) -> Snapshot {
+    pub const fn archive(&self) -> TreeSnapshot {
         self.archive
     }
 }
@@ -177,7 +181,7 @@ impl Genesis {
 impl Default for Genesis {
     /// Returns the genesis state without funded accounts, as used by public networks.
     fn default() -> Self {
-        Self::with(&BTreeMap::new())
+        Self::from_public_data(&BTreeMap::new())
     }
 }
 
@@ -194,7 +198,7 @@ pub fn public_data_slot(contract: Fr, storage_slot: Fr) -> Fr {
     poseidon2_hash_with_separator(&[contract, storage_slot], PUBLIC_LEAF_SLOT)
 }
 
-fn snapshot(height: u8, leaves: &[IndexedLeaf]) -> Snapshot {
+fn snapshot(height: u8, leaves: &[IndexedLeaf]) -> TreeSnapshot {
     let nodes: Vec<Fr> = leaves.iter().map(IndexedLeaf::hash).collect();
     let mut tree = Frontier::new(height);
     tree.append_padded_subtree(GENESIS_SUBTREE_HEIGHT, &nodes).expect("128 leaves fill a subtree of height 7");
@@ -209,7 +213,7 @@ mod tests {
     fn the_switches_are_told_by_the_root_and_addresses_are_not() {
         let funded = GenesisSettings { prefund_addresses: vec![Fr::from_u64(7)], ..GenesisSettings::TEST_ACCOUNTS };
         let found = |deployed: &GenesisSettings, given: &GenesisSettings| {
-            Genesis::with_root(Genesis::new(deployed).unwrap().archive().root, given).map(|(_, settings)| settings)
+            Genesis::find_by_root(Genesis::new(deployed).unwrap().archive().root, given).map(|(_, settings)| settings)
         };
         let none = GenesisSettings::default();
         assert_eq!(found(&GenesisSettings::TEST_ACCOUNTS, &none), Some(GenesisSettings::TEST_ACCOUNTS));

@@ -12,7 +12,7 @@ mod wire;
 
 pub use domain::{SigningDomain, challenge_hash};
 pub(crate) use domain::{attestation_message, block_message, checkpoint_message};
-pub use message::{Attestation, BlockProposal, CheckpointProposal, CheckpointTerms, ConsensusMessage, EmbeddedTxs};
-pub use topic::{ProtocolVersion, Topic, message_id, unwrap_message, wrap_message};
-pub use wire::WireError;
+pub use message::{Attestation, BlockProposal, CheckpointProposal, CheckpointSignedFields, ConsensusMessage, EmbeddedTxs};
+pub use topic::{GossipTopic, ProtocolVersion, message_id, unwrap_message, wrap_message};
+pub use wire::PeerMessageError;
 pub(crate) use wire::{read_hashes, read_signature, read_txs, write_hashes};

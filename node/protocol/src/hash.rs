@@ -5,7 +5,7 @@ use alloy_primitives::U256;
 use sha2::{Digest, Sha256};
 
 use crate::field::Fr;
-use crate::poseidon2::{State, add, permute, permute_all};
+use crate::poseidon2::{Poseidon2State, add, permute, permute_all};
 
 /// The hash domain separator for block headers. Source: npm @aztec/constants 4.1.2, `BLOCK_HEADER_HASH`.
 pub const BLOCK_HEADER_HASH: u32 = 4_195_546_849;
@@ -84,7 +84,7 @@ fn truncate(digest: [u8; 32]) -> Fr {
     Fr::from_31_bytes(&tail)
 }
 
-fn digest(state: &State) -> Fr {
+fn digest(state: &Poseidon2State) -> Fr {
     Fr::from_u256(state[0]).expect("a permutation returns field elements")
 }
 
@@ -96,7 +96,7 @@ fn length(inputs: &[Fr]) -> u64 {
 /// inputs cost max(1, ceil(n / 3)) permutations.
 #[derive(Clone, Debug)]
 struct Sponge {
-    state: State,
+    state: Poseidon2State,
     pending: usize,
 }
 

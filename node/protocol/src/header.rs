@@ -3,10 +3,10 @@
 mod block;
 mod checkpoint;
 
-pub use block::{BLOCK_HEADER_BYTES, BlockHeader, GlobalVariables, HeaderError, PartialState, Snapshot, StateReference};
+pub use block::{BLOCK_HEADER_BYTES, BlockHeader, GlobalVariables, HeaderError, PartialState, StateReference, TreeSnapshot};
 pub use checkpoint::{CHECKPOINT_HEADER_BYTES, CheckpointHeader, GasFees};
 
-pub use crate::bytes::ReadError;
+pub use crate::bytes::ByteReadError;
 
 #[cfg(test)]
 mod tests {
@@ -39,7 +39,7 @@ mod tests {
             let header = CheckpointHeader::from_bytes(&bytes).unwrap();
             prop_assert_eq!(header.to_bytes().to_vec(), bytes.clone());
             bytes[187] = 1;
-            prop_assert_eq!(CheckpointHeader::from_bytes(&bytes), Err(ReadError::SlotTooLarge));
+            prop_assert_eq!(CheckpointHeader::from_bytes(&bytes), Err(ByteReadError::SlotTooLarge));
         }
     }
 

@@ -40,7 +40,7 @@ pub struct Invalidation {
 impl Invalidation {
     /// Builds the invalidation call for `fault`. Returns `None` if the attestations are malformed for this committee, because the
     /// rollup contract cannot have accepted such a checkpoint.
-    pub fn of(
+    pub fn for_fault(
         fault: &AttestationFault,
         checkpoint: CheckpointNumber,
         attestations: CommitteeAttestations,
@@ -87,7 +87,7 @@ mod tests {
     fn each_fault_is_answered_by_its_own_call() {
         let of = |fault: &AttestationFault| {
             let committee = vec![Address::repeat_byte(1); 4];
-            Invalidation::of(fault, CheckpointNumber::new(7), CommitteeAttestations::default(), committee)
+            Invalidation::for_fault(fault, CheckpointNumber::new(7), CommitteeAttestations::default(), committee)
         };
         let too_few = of(&AttestationFault::Insufficient { have: 1, needed: 3 }).unwrap().encode();
         assert_eq!(too_few[..4], [0xaf, 0x58, 0x4d, 0xd3]);

@@ -44,7 +44,7 @@ pub enum HashForm {
 /// An EIP-712 type that official nodes of versions 5 and 6 sign in the rollup contract's domain. Each type has the single field
 /// `bytes32 payloadHash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RollupType {
+pub enum RollupEip712Type {
     /// The signed data is a block proposal.
     BlockProposal,
     /// The signed data is a checkpoint proposal.
@@ -118,7 +118,7 @@ impl HashForm {
     }
 }
 
-impl RollupType {
+impl RollupEip712Type {
     /// The name of the rollup contract's EIP-712 domain.
     pub const DOMAIN: &str = "Aztec Rollup";
     /// All types that an official node requests signatures for. `AttesterExit` uses the same domain but is left out, because it
@@ -143,7 +143,7 @@ impl RollupType {
     }
 
     /// Returns the EIP-712 type that is signed for a duty, or `None` for votes, which have their own domains.
-    pub const fn of(kind: DutyKind) -> Option<Self> {
+    pub const fn for_duty(kind: DutyKind) -> Option<Self> {
         match kind {
             DutyKind::BlockProposal { .. } => Some(Self::BlockProposal),
             DutyKind::CheckpointProposal => Some(Self::CheckpointProposal),
@@ -180,6 +180,6 @@ mod tests {
             b256!("1ee76a2a235d5d5a2399dfc6f4516d0782aa8cc786a567e80262057ff5805373"),
             b256!("bcf670ab106e5591575b8020b298616f965b0fb7130b773ea6f84bce80c5d982"),
         ];
-        assert_eq!(RollupType::ALL.map(|one| *one.root(1, rollup, B256::repeat_byte(0x11)).get()), expected);
+        assert_eq!(RollupEip712Type::ALL.map(|one| *one.root(1, rollup, B256::repeat_byte(0x11)).get()), expected);
     }
 }

@@ -1,7 +1,7 @@
 //! Defines the payloads that claims store in the signing log, and computes their signing roots. A payload holds enough data for
 //! the next leader to continue with exactly the same bytes.
 
-mod checked;
+mod codec;
 
 use alloy_primitives::{Address, B256, keccak256};
 use serde::{Deserialize, Serialize};
@@ -20,8 +20,8 @@ use crate::units::{BlockIndex, CheckpointNumber, L1BlockNumber, SigningRoot, Slo
 use crate::vote::{GovernanceSignal, SlashingVote};
 
 #[cfg(test)]
-pub(crate) use checked::tests::samples;
-pub use checked::{MAX_PAYLOAD_BYTES, MAX_SIGNERS, MAX_TX_HASHES, MAX_VOTE_BYTES, PAYLOAD_VERSION, PayloadError};
+pub(crate) use codec::tests::samples;
+pub use codec::{MAX_PAYLOAD_BYTES, MAX_SIGNERS, MAX_TX_HASHES, MAX_VOTE_BYTES, PAYLOAD_VERSION, PayloadError};
 
 /// The content of the message that is signed for a duty, as stored in the signing log. The order of the variants is part of the
 /// stored format. Append new variants, and never reorder them.

@@ -2,9 +2,9 @@
 //!
 //! Source: npm @aztec/p2p 4.1.2, `src/services/reqresp/protocols`.
 
-use crate::bytes::{ReadError, Reader, wire_count, wire_u32};
+use crate::bytes::{ByteReadError, ByteReader, wire_count, wire_u32};
 use crate::field::Fr;
-use crate::gossip::{WireError, read_hashes, read_signature, read_txs, write_hashes};
+use crate::gossip::{PeerMessageError, read_hashes, read_signature, read_txs, write_hashes};
 use crate::payload::MAX_TX_HASHES;
 use crate::signature::Signature;
 use crate::tx::Tx;
@@ -15,7 +15,7 @@ const MAX_BLOCK_HASH_BYTES: usize = 128;
 
 /// The status message that two peers exchange as a handshake after they connect. Official nodes compare only the version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Status {
+pub struct StatusMessage {
     /// The network's version string.
     pub version: String,
     /// Number of the node's newest block.
@@ -30,7 +30,7 @@ pub struct Status {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthRequest {
     /// The status of the node that sends the request.
-    pub status: Status,
+    pub status: StatusMessage,
     /// The challenge that the peer must sign with an attester key. See [`crate::gossip::challenge_hash`].
     pub challenge: Fr,
 }
@@ -39,7 +39,7 @@ pub struct AuthRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthResponse {
     /// The status of the responding node.
-    pub status: Status,
+    pub status: StatusMessage,
     /// An attester's signature of the challenge.
     pub signature: Signature,
 }
@@ -70,7 +70,7 @@ pub struct BlockTxsResponse {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BitVector(Vec<bool>);
 
-impl Status {
+impl StatusMessage {
     /// Writes the status.
     pub fn encode(&self) -> Vec<u8> {
         let text = |text: &str| [&wire_count(text.len())[..], text.as_bytes()].concat();
@@ -81,12 +81,12 @@ impl Status {
     /// Reads a status.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        Ok(Self::read(&mut Reader::new(bytes))?)
+    /// [`PeerMessageError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, PeerMessageError> {
+        Ok(Self::read(&mut ByteReader::new(bytes))?)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self {
             version: read_text(reader, MAX_VERSION_BYTES)?,
             latest_block: BlockNumber::new(reader.u32()?.into()),
@@ -100,10 +100,10 @@ impl AuthRequest {
     /// Reads the request.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let reader = &mut Reader::new(bytes);
-        Ok(Self { status: Status::read(reader)?, challenge: reader.field()? })
+    /// [`PeerMessageError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, PeerMessageError> {
+        let reader = &mut ByteReader::new(bytes);
+        Ok(Self { status: StatusMessage::read(reader)?, challenge: reader.field()? })
     }
 }
 
@@ -116,10 +116,10 @@ impl AuthResponse {
     /// Reads the response.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let reader = &mut Reader::new(bytes);
-        Ok(Self { status: Status::read(reader)?, signature: read_signature(reader)? })
+    /// [`PeerMessageError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, PeerMessageError> {
+        let reader = &mut ByteReader::new(bytes);
+        Ok(Self { status: StatusMessage::read(reader)?, signature: read_signature(reader)? })
     }
 }
 
@@ -135,9 +135,9 @@ impl BlockTxsRequest {
     /// Reads the request.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let reader = &mut Reader::new(bytes);
+    /// [`PeerMessageError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, PeerMessageError> {
+        let reader = &mut ByteReader::new(bytes);
         Ok(Self { archive: reader.field()?, tx_hashes: read_hashes(reader)?, wanted: BitVector::read(reader)? })
     }
 }
@@ -153,9 +153,9 @@ impl BlockTxsResponse {
     /// Reads the response.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        let reader = &mut Reader::tolerant(bytes);
+    /// [`PeerMessageError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, PeerMessageError> {
+        let reader = &mut ByteReader::tolerant(bytes);
         Ok(Self { archive: reader.field()?, txs: read_txs(reader)?, available: BitVector::read(reader)? })
     }
 }
@@ -163,9 +163,9 @@ impl BlockTxsResponse {
 /// Decodes a request of the `tx` request-response protocol, which is a list of transaction hashes.
 ///
 /// # Errors
-/// [`WireError`].
-pub fn decode_tx_request(bytes: &[u8]) -> Result<Vec<Fr>, WireError> {
-    Ok(read_hashes(&mut Reader::new(bytes))?)
+/// [`PeerMessageError`].
+pub fn decode_tx_request(bytes: &[u8]) -> Result<Vec<Fr>, PeerMessageError> {
+    Ok(read_hashes(&mut ByteReader::new(bytes))?)
 }
 
 /// Encodes a response of the `tx` request-response protocol, from transactions that are already serialized.
@@ -180,7 +180,7 @@ impl BitVector {
     }
 
     /// Reads the number of bits, followed by the packed bits. Each byte starts with its least significant bit.
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         let length = reader.count(MAX_TX_HASHES)?;
         let bytes = reader.take(length.div_ceil(8))?;
         Ok((0..length).map(|index| (bytes[index / 8] >> (index % 8)) & 1 == 1).collect())
@@ -198,7 +198,7 @@ impl FromIterator<bool> for BitVector {
     }
 }
 
-fn read_text(reader: &mut Reader<'_>, limit: usize) -> Result<String, ReadError> {
+fn read_text(reader: &mut ByteReader<'_>, limit: usize) -> Result<String, ByteReadError> {
     let length = reader.count(limit)?;
     Ok(String::from_utf8_lossy(reader.take(length)?).into_owned())
 }

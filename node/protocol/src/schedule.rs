@@ -5,7 +5,7 @@ mod timetable;
 mod window;
 
 pub use timetable::{Timetable, TimetableError};
-pub use window::{SlotWindow, Timing};
+pub use window::{MessageTiming, SlotWindow};
 
 use crate::units::{Epoch, Slot};
 

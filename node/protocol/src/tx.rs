@@ -24,7 +24,7 @@ pub use gas::{FeeTooLow, Gas, GasSettings};
 pub use grumpkin::Point;
 pub use hash::TxHash;
 pub use kernel_output::{KernelEnd, KernelOutput, TxConstants};
-pub use padded::{Padded, TooWide};
+pub use padded::{Padded, TooManyItems};
 pub use public_part::{MAX_PUBLIC_CALLS, PhaseInput, PublicCallRequest, PublicPart};
 pub use side_effects::{
     ContractClassLogHash, L2ToL1Message, MAX_CONTRACT_CLASS_LOGS, MAX_L2_TO_L1_MESSAGES, MAX_NOTE_HASHES, MAX_NULLIFIERS,
@@ -33,8 +33,8 @@ pub use side_effects::{
 
 use alloy_primitives::{B256, b256};
 
-use self::wire::Wire;
-use crate::bytes::{ReadError, Reader};
+use self::wire::TxEncoding;
+use crate::bytes::{ByteReadError, ByteReader};
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::poseidon2_hash;
 use crate::header::HeaderError;
@@ -95,7 +95,7 @@ pub struct Expiry(u64);
 pub enum TxError {
     /// The serialized transaction is malformed.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] ByteReadError),
     /// The transaction's anchor, the header of the block that it was built against, is malformed.
     #[error(transparent)]
     Anchor(#[from] HeaderError),
@@ -122,7 +122,7 @@ impl Tx {
     /// # Errors
     /// [`TxError`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TxError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ByteReader::new(bytes);
         let tx = Self::read(&mut reader)?;
         reader.finish()?;
         Ok(tx)
@@ -136,10 +136,10 @@ impl Tx {
     /// # Errors
     /// [`TxError`].
     pub fn from_peer_bytes(bytes: &[u8]) -> Result<Self, TxError> {
-        Self::read(&mut Reader::tolerant(bytes))
+        Self::read(&mut ByteReader::tolerant(bytes))
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+    pub(crate) fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             hash: TxHash::new(reader.field()?),
             data: KernelOutput::read(reader)?,
@@ -204,7 +204,7 @@ impl Expiry {
     }
 }
 
-fn read_proof(reader: &mut Reader<'_>) -> Result<Proof, TxError> {
+fn read_proof(reader: &mut ByteReader<'_>) -> Result<Proof, TxError> {
     let count = usize::try_from(reader.u32()?).unwrap_or(usize::MAX);
     if count == PROOF_FIELDS { Padded::read(reader) } else { Err(TxError::ProofLength(count)) }
 }

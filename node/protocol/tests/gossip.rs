@@ -9,13 +9,13 @@ mod compact;
 mod fixture;
 
 use alloy_primitives::Address;
-use compact::spelled_out;
+use compact::expand_hex;
 use fixture::*;
 use ollin_protocol::gossip::{
-    ConsensusMessage, ProtocolVersion, SigningDomain, Topic, challenge_hash, message_id, unwrap_message, wrap_message,
+    ConsensusMessage, GossipTopic, ProtocolVersion, SigningDomain, challenge_hash, message_id, unwrap_message, wrap_message,
 };
 use ollin_protocol::request::{
-    AuthRequest, AuthResponse, BitVector, BlockTxsRequest, BlockTxsResponse, Status, decode_tx_request,
+    AuthRequest, AuthResponse, BitVector, BlockTxsRequest, BlockTxsResponse, StatusMessage, decode_tx_request,
 };
 use ollin_protocol::signature::{eip191, recover};
 use ollin_protocol::tx::Tx;
@@ -26,7 +26,7 @@ fn main() {
     vectors.each("versions", version);
     vectors.each("messages", message);
     vectors.each("statusMessages", |entry| {
-        let status = Status::decode(&bytes(&entry["bytes"])).unwrap();
+        let status = StatusMessage::decode(&bytes(&entry["bytes"])).unwrap();
         assert_eq!(status.version, text(&entry["compressedComponentsVersion"]));
         assert_eq!(status.latest_block.get(), number(&entry["latestBlockNumber"]));
         assert_eq!(status.encode(), bytes(&entry["bytes"]));
@@ -40,11 +40,11 @@ fn main() {
         assert_eq!(request.encode(), bytes(&entry["bytes"]));
     });
     vectors.each("blockTxsResponses", |entry| {
-        let official = spelled_out(&entry["bytes"]);
+        let official = expand_hex(&entry["bytes"]);
         let BlockTxsResponse { archive, txs, available } = BlockTxsResponse::decode(&official).unwrap();
         assert_set_bits(&available, &entry["availableIndices"]);
         assert_eq!(BlockTxsResponse::encode(archive, &txs.iter().map(Tx::to_bytes).collect::<Vec<_>>(), &available), official);
-        txs.iter().for_each(other_spellings);
+        txs.iter().for_each(check_non_canonical_encodings);
     });
     vectors.finish(&[]);
 }
@@ -53,20 +53,20 @@ fn version(entry: &Value) {
     let version =
         ProtocolVersion::new(number(&entry["l1ChainId"]), address(&entry["l1RollupAddress"]), number(&entry["rollupVersion"]));
     assert_eq!(version.as_str(), text(&entry["compressed"]));
-    for topic in Topic::ALL {
+    for topic in GossipTopic::ALL {
         assert_eq!(version.topic(topic), text(&entry["topics"][topic.name()]));
     }
 }
 
 fn message(entry: &Value) {
-    let (name, official) = (text(&entry["topic"]), spelled_out(&entry["bytes"]));
-    let topic = Topic::ALL.into_iter().find(|topic| name.split('/').nth(2) == Some(topic.name())).unwrap();
+    let (name, official) = (text(&entry["topic"]), expand_hex(&entry["bytes"]));
+    let topic = GossipTopic::ALL.into_iter().find(|topic| name.split('/').nth(2) == Some(topic.name())).unwrap();
     let wrapped = wrap_message(&official);
     assert_eq!(message_id(name, &wrapped).to_vec(), bytes(&entry["messageId"]));
     assert_eq!(unwrap_message(&wrapped), Ok(&official[..]));
 
     let (message, embedded) = ConsensusMessage::decode(topic, &official).unwrap();
-    let (domain, signer) = (SigningDomain::of_version_4(1, Address::ZERO), address(&entry["signer"]));
+    let (domain, signer) = (SigningDomain::v4(1, Address::ZERO), address(&entry["signer"]));
     let (root, signature) = match &message {
         ConsensusMessage::Block(block) => (domain.block_root(block), block.signature),
         ConsensusMessage::Checkpoint(checkpoint) => (domain.checkpoint_root(&checkpoint.terms), checkpoint.signature),
@@ -92,7 +92,7 @@ fn auth(entry: &Value) {
 
 /// Checks that only the decoder for peers accepts a transaction with trailing bytes and a non-canonical first flag, which is the
 /// byte after the hash.
-fn other_spellings(tx: &Tx) {
+fn check_non_canonical_encodings(tx: &Tx) {
     let mut spelling = [tx.to_bytes(), vec![1, 2, 3]].concat();
     spelling[32] *= 7;
     assert_eq!(Tx::from_peer_bytes(&spelling).as_ref(), Ok(tx));

@@ -41,13 +41,13 @@ fn main() {
     proposals(&mut vectors);
     invalidations(&mut vectors);
     time(&mut vectors);
-    vectors.later("reverts", "used whole by the tests of ollin-l1");
+    vectors.skip("reverts", "used whole by the tests of ollin-l1");
     for section in ["epochAvailability", "prune", "fees"] {
-        vectors.later(section, "answers of one deployment: a replica asks its own contracts");
+        vectors.skip(section, "answers of one deployment: a replica asks its own contracts");
     }
-    vectors.later("attesterView", "staking is not read yet");
-    vectors.later("bn254Registration", "registration of validators");
-    vectors.later("newEthPerFeeAsset", "L1 computes it; the proposed modifier is zero");
+    vectors.skip("attesterView", "staking is not read yet");
+    vectors.skip("bn254Registration", "registration of validators");
+    vectors.skip("newEthPerFeeAsset", "L1 computes it; the proposed modifier is zero");
     vectors.finish(&["protocol", "comment", "how", "deployment"]);
 }
 
@@ -381,18 +381,18 @@ fn invalidations(vectors: &mut Fixture) {
                 signatures_or_addresses: calldata[260..385].to_vec(),
             };
             let fault = AttestationFault::Insufficient { have: 1, needed: 3 };
-            assert_eq!(Invalidation::of(&fault, checkpoint, attestations, committee).unwrap().encode(), calldata);
+            assert_eq!(Invalidation::for_fault(&fault, checkpoint, attestations, committee).unwrap().encode(), calldata);
         } else {
             let attestations = CommitteeAttestations {
                 signature_indices: bytes(&entry["attestations"]["signatureIndices"]),
                 signatures_or_addresses: bytes(&entry["attestations"]["signaturesOrAddresses"]),
             };
             let fault = attestations.validate(&committee, &eip191(word(&entry["payloadDigest"]))).unwrap_err();
-            let invalidation = Invalidation::of(&fault, checkpoint, attestations, committee).unwrap();
+            let invalidation = Invalidation::for_fault(&fault, checkpoint, attestations, committee).unwrap();
             assert_eq!(invalidation.wrong_attestation, Some(number(&entry["invalidIndex"])));
         }
     });
-    vectors.later_part("invalidations (refused)", refusals, "what the contract says to a wrong call");
+    vectors.skip_part("invalidations (refused)", refusals, "what the contract says to a wrong call");
 }
 
 fn time(vectors: &mut Fixture) {

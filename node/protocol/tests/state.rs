@@ -74,12 +74,12 @@ fn constants(vectors: &mut Fixture) {
         number(&constants["FIELDS_PER_BLOB"]) * number(&constants["BLOBS_PER_CHECKPOINT"])
     );
     let others = constants.as_object().unwrap().len() - expected.len();
-    vectors.later_part("constants (others)", others, "of indexed trees and transactions; their limits are tested by txEffects");
+    vectors.skip_part("constants (others)", others, "of indexed trees and transactions; their limits are tested by txEffects");
     let separators = vectors.at("domainSeparators");
     vectors.entries("domainSeparators BLOCK_HEADER_HASH", &[separators["BLOCK_HEADER_HASH"].clone()], |entry| {
         assert_eq!(number(entry), u64::from(BLOCK_HEADER_HASH));
     });
-    vectors.later_part("domainSeparators (others)", separators.as_object().unwrap().len() - 1, "of transactions and contracts");
+    vectors.skip_part("domainSeparators (others)", separators.as_object().unwrap().len() - 1, "of transactions and contracts");
 }
 
 fn hashes(vectors: &mut Fixture) {
@@ -115,7 +115,7 @@ fn headers(vectors: &mut Fixture) {
         assert_eq!(header.hash(), fr(&entry["hash"]));
         assert_eq!(postcard::from_bytes::<BlockHeader>(&postcard::to_allocvec(&header).unwrap()).unwrap(), header);
         refuses_other_lengths(&written, BlockHeader::from_bytes);
-        refuses_wild_elements(&written, &[0, 36, 72, 108, 144, 180, 212, 244, 312, 376, 408], |wild| {
+        refuses_non_canonical_elements(&written, &[0, 36, 72, 108, 144, 180, 212, 244, 312, 376, 408], |wild| {
             BlockHeader::from_bytes(wild).is_err()
         });
     });
@@ -127,14 +127,14 @@ fn headers(vectors: &mut Fixture) {
         assert_eq!(header.hash(), fr(&entry["hash"]));
         refuses_other_lengths(&written, CheckpointHeader::from_bytes);
         let elements = [0, 32, 64, 96, 128, 160, 220, 284];
-        refuses_wild_elements(&written, &elements, |wild| CheckpointHeader::from_bytes(wild).is_err());
+        refuses_non_canonical_elements(&written, &elements, |wild| CheckpointHeader::from_bytes(wild).is_err());
     });
     vectors.each("blockHeadersHash", |entry| assert_eq!(blocks_root(&frs(&entry["blockHashes"])), fr(&entry["out"])));
 }
 
 /// Asserts that the input is rejected when the field element at any of `offsets` is overwritten with 0xff bytes, which exceed the
 /// modulus.
-fn refuses_wild_elements(written: &[u8], offsets: &[usize], refused: impl Fn(&[u8]) -> bool) {
+fn refuses_non_canonical_elements(written: &[u8], offsets: &[usize], refused: impl Fn(&[u8]) -> bool) {
     for offset in offsets {
         let mut wild = written.to_vec();
         wild[*offset..offset + FIELD_BYTES].fill(0xff);
@@ -169,7 +169,7 @@ fn messages(vectors: &mut Fixture) {
     vectors.entries("derived.feePayerBalance", &[derived["feePayerBalance"].clone()], |entry| {
         assert_eq!(fee_juice_balance_slot(fr(&entry["feePayer"])), fr(&entry["leafSlot"]));
     });
-    vectors.later_part("derived (others)", derived.as_object().unwrap().len() - 3, "of transactions and contracts");
+    vectors.skip_part("derived (others)", derived.as_object().unwrap().len() - 3, "of transactions and contracts");
     vectors.each("inHash", |entry| {
         let messages = match entry.get("messages") {
             Some(messages) => frs(messages),
@@ -238,8 +238,8 @@ fn trees(vectors: &mut Fixture) {
         let stored = postcard::to_allocvec(tree).unwrap();
         assert_eq!(&postcard::from_bytes::<Frontier>(&stored).unwrap(), tree);
     });
-    vectors.later_part("treeOps (indexed)", indexed.len(), "used whole by the tests of ollin-world-state");
-    vectors.later("nullifierDuplicates", "used whole by the tests of ollin-world-state");
+    vectors.skip_part("treeOps (indexed)", indexed.len(), "used whole by the tests of ollin-world-state");
+    vectors.skip("nullifierDuplicates", "used whole by the tests of ollin-world-state");
 }
 
 fn effects(vectors: &mut Fixture) {

@@ -10,10 +10,10 @@ mod fixture;
 mod compact;
 
 use alloy_primitives::B256;
-use compact::spelled_out;
+use compact::expand_hex;
 use fixture::*;
 use ollin_protocol::field::{FIELD_BYTES, Fr};
-use ollin_protocol::header::ReadError;
+use ollin_protocol::header::ByteReadError;
 use ollin_protocol::tx::{
     Calldata, ContractClass, ContractClassError, ContractInstance, Gas, GasSettings, KernelEnd, KernelOutput, Tx, TxError,
     bytecode_commitment,
@@ -33,7 +33,7 @@ fn main() {
     let transactions = vectors.at("transactions");
     vectors.each("contractClasses", |entry| {
         let published = list(&transactions).iter().find(|transaction| transaction["name"] == entry["transaction"]).unwrap();
-        contract_class(entry, &Tx::from_bytes(&spelled_out(&published["bytes"])).unwrap());
+        contract_class(entry, &Tx::from_bytes(&expand_hex(&published["bytes"])).unwrap());
     });
     vectors.each("bytecodeCommitments", |entry| {
         let code: Vec<u8> = (0..count(&entry["length"])).map(|index| (index * 7 + 1).to_le_bytes()[0]).collect();
@@ -54,7 +54,7 @@ fn gas(value: &Value) -> Gas {
 }
 
 fn transaction(entry: &Value) {
-    let written = spelled_out(&entry["bytes"]);
+    let written = expand_hex(&entry["bytes"]);
     let tx = Tx::from_bytes(&written).unwrap();
     assert!(tx.to_bytes() == written, "the transaction is written otherwise");
     assert_eq!((tx.size(), written.len()), (count(&entry["size"]), count(&entry["size"])));
@@ -83,13 +83,13 @@ fn transaction(entry: &Value) {
     assert_eq!(settings.max_fees_per_gas, gas_fees(&entry["maxFeesPerGas"]));
     assert_eq!(settings.fee_limit(), fr(&entry["feeLimit"]));
 
-    refuses_lies(&tx, &written);
+    refuses_wrong_flags_and_counts(&tx, &written);
     refuses_other_lengths(&written, Tx::from_bytes);
     refuses_other_lengths(&tx.data.to_bytes(), KernelOutput::from_bytes);
 }
 
 /// Checks that a transaction is rejected if a flag or a count does not match the data that follows.
-fn refuses_lies(tx: &Tx, written: &[u8]) {
+fn refuses_wrong_flags_and_counts(tx: &Tx, written: &[u8]) {
     let with = |offset: usize, bytes: &[u8]| {
         let mut lie = written.to_vec();
         lie[offset..offset + bytes.len()].copy_from_slice(bytes);
@@ -102,7 +102,7 @@ fn refuses_lies(tx: &Tx, written: &[u8]) {
     assert_eq!(answer, "Invalid ChonkProof length: 1934");
     if let Some(last) = tx.calldata.last() {
         let count = written.len() - (last.values.len() + 1) * FIELD_BYTES - 4;
-        assert!(matches!(with(count, &u32::MAX.to_be_bytes()), Err(TxError::Read(ReadError::Truncated { .. }))));
+        assert!(matches!(with(count, &u32::MAX.to_be_bytes()), Err(TxError::Read(ByteReadError::Truncated { .. }))));
     }
 }
 

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, B256};
 use ollin_consensus::RecordedAttempt;
-use ollin_l1::{EndpointAnswer, L1, L1Error, Receipt};
+use ollin_l1::{EndpointResponse, L1, L1Error, L1Receipt};
 use ollin_planted::{Fault, planted};
 
 use crate::origin;
 
 /// The time after which unresponsive endpoints are ignored, provided that no responding endpoint contradicts the absence.
-const SILENCE: Duration = Duration::from_secs(600);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An error reporting that the L1 endpoints do not agree that a transaction is absent. It groups the endpoints by their response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
@@ -35,11 +35,11 @@ pub(crate) struct Dispute {
 
 impl Dispute {
     /// Checks whether the disagreement still prevents settling the nonce at `now`. It expires only if its sole cause is endpoints
-    /// that have been unresponsive for `SILENCE`.
-    pub(crate) fn stands(&self, now: Instant) -> bool {
+    /// that have been unresponsive for `UNRESPONSIVE_TIMEOUT`.
+    pub(crate) fn is_blocking(&self, now: Instant) -> bool {
         let Disagreement { gone, not_gone, .. } = &self.disagreement;
         let is_contradicted = gone.is_empty() || !not_gone.is_empty();
-        is_contradicted || now.saturating_duration_since(self.since) < SILENCE
+        is_contradicted || now.saturating_duration_since(self.since) < UNRESPONSIVE_TIMEOUT
     }
 }
 
@@ -49,7 +49,7 @@ fn list(endpoints: &[String]) -> String {
 
 /// A query for which transaction spent a nonce, with the attempts recorded at that nonce.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sought<'a> {
+pub(crate) struct SpenderQuery<'a> {
     pub(crate) publisher: Address,
     pub(crate) nonce: u64,
     pub(crate) open: &'a [RecordedAttempt],
@@ -61,24 +61,24 @@ pub(crate) struct Sought<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Spender {
     /// One of our recorded attempts spent the nonce.
-    Ours(Box<RecordedAttempt>, Receipt),
+    Ours(Box<RecordedAttempt>, L1Receipt),
     /// Another transaction spent the nonce. All nonces up to and including `up_to` are spent.
     Others { up_to: u64 },
 }
 
 /// One L1 endpoint's view of a nonce.
 #[derive(Debug)]
-struct Sight {
+struct EndpointNonceView {
     /// The number of the publisher's mined transactions.
     count: u64,
-    ours: Option<(RecordedAttempt, Receipt)>,
+    ours: Option<(RecordedAttempt, L1Receipt)>,
 }
 
-impl Sought<'_> {
+impl SpenderQuery<'_> {
     /// Queries all endpoints for the transaction that spent the nonce. It counts as ours if any endpoint shows one of our
     /// attempts, and as someone else's only if all endpoints agree.
-    pub(crate) async fn on_all(self, l1: &L1) -> Result<Spender, Disagreement> {
-        let answers = l1.ask_each(|one| self.on(one)).await;
+    pub(crate) async fn query_all(self, l1: &L1) -> Result<Spender, Disagreement> {
+        let answers = l1.query_each_endpoint(|one| self.query_one(one)).await;
         let Err(disagreement) = agree(&answers, |sight| sight.count > self.nonce && sight.ours.is_none()) else {
             let counts = answers.iter().filter_map(|one| one.answer.as_ref()).map(|sight| sight.count);
             let up_to = counts.min().map_or(self.nonce, |count| count.saturating_sub(1));
@@ -91,19 +91,19 @@ impl Sought<'_> {
         ours.map(|(attempt, receipt)| Spender::Ours(Box::new(attempt), receipt)).ok_or(disagreement)
     }
 
-    async fn on(self, l1: L1) -> Result<Sight, L1Error> {
+    async fn query_one(self, l1: L1) -> Result<EndpointNonceView, L1Error> {
         let count = l1.transaction_count(self.publisher).await?;
         for (attempt, hash) in self.hashes {
             if let Some(receipt) = l1.receipt(*hash).await? {
-                return Ok(Sight { count, ours: Some((*attempt, receipt)) });
+                return Ok(EndpointNonceView { count, ours: Some((*attempt, receipt)) });
             }
         }
-        Ok(Sight { count, ours: self.by_nonce(&l1).await? })
+        Ok(EndpointNonceView { count, ours: self.by_nonce(&l1).await? })
     }
 
     /// Finds the attempt that spent the nonce by searching L1 for the nonce itself. This is needed only if some attempt can no
     /// longer be signed again, so that its hash is unknown.
-    pub(crate) async fn by_nonce(self, l1: &L1) -> Result<Option<(RecordedAttempt, Receipt)>, L1Error> {
+    pub(crate) async fn by_nonce(self, l1: &L1) -> Result<Option<(RecordedAttempt, L1Receipt)>, L1Error> {
         let Self { publisher, nonce, open, hashes } = self;
         if hashes.len() == open.len() {
             return Ok(None);
@@ -119,7 +119,7 @@ impl Sought<'_> {
             Err(error) => return Err(error),
         };
         let Some(spent) = spent else { return Ok(None) };
-        let Some(attempt) = origin::of_attempts(open, l1.contracts().multicall, &spent) else { return Ok(None) };
+        let Some(attempt) = origin::match_attempt(open, l1.contracts().multicall, &spent) else { return Ok(None) };
         let receipt = l1.receipt(spent.transaction).await?;
         Ok(receipt.map(|receipt| (*attempt, receipt)))
     }
@@ -130,18 +130,18 @@ pub(crate) async fn confirm_gone(l1: &L1, publisher: Address, nonce: u64, transa
     let is_gone = |one: L1| async move {
         Ok(one.receipt(transaction).await?.is_none() && one.transaction_count(publisher).await? <= nonce)
     };
-    agree(&l1.ask_each(is_gone).await, |is_gone| *is_gone)
+    agree(&l1.query_each_endpoint(is_gone).await, |is_gone| *is_gone)
 }
 
 /// Confirms that all endpoints agree that a nonce is unspent.
 pub(crate) async fn confirm_unspent(l1: &L1, publisher: Address, nonce: u64) -> Result<(), Disagreement> {
     let is_unspent = |one: L1| async move { Ok(one.transaction_count(publisher).await? <= nonce) };
-    agree(&l1.ask_each(is_unspent).await, |is_unspent| *is_unspent)
+    agree(&l1.query_each_endpoint(is_unspent).await, |is_unspent| *is_unspent)
 }
 
-fn agree<T>(answers: &[EndpointAnswer<T>], is_gone: impl Fn(&T) -> bool) -> Result<(), Disagreement> {
+fn agree<T>(answers: &[EndpointResponse<T>], is_gone: impl Fn(&T) -> bool) -> Result<(), Disagreement> {
     let mut said = Disagreement::default();
-    for EndpointAnswer { url_redacted, answer } in answers {
+    for EndpointResponse { url_redacted, answer } in answers {
         let endpoints = match answer {
             Some(answer) if is_gone(answer) => &mut said.gone,
             Some(_) => &mut said.not_gone,

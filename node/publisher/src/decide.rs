@@ -6,7 +6,7 @@ use ollin_protocol::units::Slot;
 
 /// The inputs for choosing the publisher's next action while a bundle is not yet on L1.
 #[derive(Clone, Debug)]
-pub struct Facts<'a> {
+pub struct PublishFacts<'a> {
     /// The bundle's slot.
     pub slot: Slot,
     /// The attempts recorded at the nonce that L1 mines next, oldest first.
@@ -38,7 +38,7 @@ pub struct Facts<'a> {
 
 /// The publisher's next step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum PublishAction {
     /// The publisher looks up which attempt was mined at the open nonce.
     Resolve,
     /// The publisher reopens the lower nonce that L1 still expects.
@@ -55,45 +55,45 @@ pub enum Action {
 
 /// Decides the next action. It first handles a spent nonce, then checks the slot's time window, and then looks at the newest
 /// attempt.
-pub fn decide(facts: &Facts<'_>) -> Action {
+pub fn decide(facts: &PublishFacts<'_>) -> PublishAction {
     if facts.spent {
-        return Action::Resolve;
+        return PublishAction::Resolve;
     }
     let next_block = facts.head_time.saturating_add(facts.l1_slot_duration);
-    if facts.block_to_come().max(facts.now) >= facts.slot_end && !planted(Fault::PastSlotSent) {
-        return Action::SlotOver;
+    if facts.next_block_time().max(facts.now) >= facts.slot_end && !planted(Fault::PastSlotSent) {
+        return PublishAction::SlotOver;
     }
     if next_block < facts.slot_start {
-        return Action::Wait;
+        return PublishAction::Wait;
     }
-    let Some(newest) = facts.open.last() else { return facts.unless_behind_gap(Action::Record) };
+    let Some(newest) = facts.open.last() else { return facts.unless_behind_gap(PublishAction::Record) };
     let is_stalled = facts.sent_at.is_some_and(|sent_at| facts.head_time >= sent_at.saturating_add(facts.stall));
     if matches!(newest.request.content, AttemptContent::Cancellation) {
         // A cancellation is valid in any slot, so resend it until it is mined. Replace it only if L1's fees have risen above its
         // own.
         let is_due = facts.sent_at.is_none() || is_stalled;
-        let action = if is_stalled && facts.outpriced { Action::Record } else { Action::Send };
-        return if is_due { facts.unless_behind_gap(action) } else { Action::Wait };
+        let action = if is_stalled && facts.outpriced { PublishAction::Record } else { PublishAction::Send };
+        return if is_due { facts.unless_behind_gap(action) } else { PublishAction::Wait };
     }
     if newest.request.slot < facts.slot && !planted(Fault::OldAttemptResent) {
-        return facts.unless_behind_gap(Action::Record);
+        return facts.unless_behind_gap(PublishAction::Record);
     }
     if facts.sent_at.is_none() {
-        return Action::Send;
+        return PublishAction::Send;
     }
     let of_slot = facts.open.iter().filter(|attempt| attempt.request.slot == facts.slot).count();
     match is_stalled {
-        true if of_slot < facts.max_attempts => facts.unless_behind_gap(Action::Record),
+        true if of_slot < facts.max_attempts => facts.unless_behind_gap(PublishAction::Record),
         // Resend the stalled attempt, because L1's transaction pools may have dropped it.
-        true => Action::Send,
-        false => Action::Wait,
+        true => PublishAction::Send,
+        false => PublishAction::Wait,
     }
 }
 
-impl Facts<'_> {
+impl PublishFacts<'_> {
     /// Returns the timestamp of the next L1 block that could include a transaction sent now. Blocks arrive shortly after their
     /// timestamp, so a block that is due counts as built even if we have not seen it.
-    fn block_to_come(&self) -> u64 {
+    fn next_block_time(&self) -> u64 {
         let duration = self.l1_slot_duration.max(1);
         let built = self.now.saturating_sub(self.head_time).saturating_sub(1) / duration;
         self.head_time.saturating_add(duration.saturating_mul(built.saturating_add(1)))
@@ -101,8 +101,8 @@ impl Facts<'_> {
 
     /// Returns `CloseGap` instead of `action` if there is a nonce gap. Nothing can be mined past a gap, so each new attempt would
     /// only double the fees again.
-    fn unless_behind_gap(&self, action: Action) -> Action {
-        if self.behind_gap { Action::CloseGap } else { action }
+    fn unless_behind_gap(&self, action: PublishAction) -> PublishAction {
+        if self.behind_gap { PublishAction::CloseGap } else { action }
     }
 }
 
@@ -136,8 +136,8 @@ mod tests {
         RecordedAttempt { number, request, holds_blobs: true, root: None }
     }
 
-    fn facts(open: &[RecordedAttempt]) -> Facts<'_> {
-        Facts {
+    fn facts(open: &[RecordedAttempt]) -> PublishFacts<'_> {
+        PublishFacts {
             slot: Slot::new(9),
             open,
             spent: false,
@@ -156,24 +156,28 @@ mod tests {
 
     #[test]
     fn nothing_is_sent_before_it_was_recorded() {
-        assert_eq!(decide(&facts(&[])), Action::Record);
-        assert_eq!(decide(&facts(&[attempt(9, 0)])), Action::Send);
+        assert_eq!(decide(&facts(&[])), PublishAction::Record);
+        assert_eq!(decide(&facts(&[attempt(9, 0)])), PublishAction::Send);
     }
 
     #[test]
     fn an_attempt_of_an_earlier_slot_is_replaced_and_never_sent() {
-        assert_eq!(decide(&facts(&[attempt(8, 0)])), Action::Record);
+        assert_eq!(decide(&facts(&[attempt(8, 0)])), PublishAction::Record);
     }
 
     #[test]
     fn a_stalled_attempt_is_bumped_a_limited_number_of_times() {
         let one = [attempt(9, 0)];
-        let sent = Facts { sent_at: Some(997), ..facts(&one) };
-        assert_eq!(decide(&sent), Action::Record);
-        assert_eq!(decide(&Facts { sent_at: Some(998), ..sent.clone() }), Action::Wait);
+        let sent = PublishFacts { sent_at: Some(997), ..facts(&one) };
+        assert_eq!(decide(&sent), PublishAction::Record);
+        assert_eq!(decide(&PublishFacts { sent_at: Some(998), ..sent.clone() }), PublishAction::Wait);
         let four = [attempt(9, 0), attempt(9, 1), attempt(9, 2), attempt(9, 3)];
-        assert_eq!(decide(&Facts { sent_at: Some(900), ..facts(&four) }), Action::Send, "the pools may have lost it");
-        assert_eq!(decide(&Facts { sent_at: Some(998), ..facts(&four) }), Action::Wait);
+        assert_eq!(
+            decide(&PublishFacts { sent_at: Some(900), ..facts(&four) }),
+            PublishAction::Send,
+            "the pools may have lost it"
+        );
+        assert_eq!(decide(&PublishFacts { sent_at: Some(998), ..facts(&four) }), PublishAction::Wait);
     }
 
     #[test]
@@ -187,51 +191,51 @@ mod tests {
         let mut cancelled = [attempt(7, 0), attempt(8, 1)];
         cancelled[1].request.content = AttemptContent::Cancellation;
         let facts = facts(&cancelled);
-        assert_eq!(decide(&facts), Action::Send);
-        assert_eq!(decide(&Facts { sent_at: Some(998), ..facts.clone() }), Action::Wait);
-        assert_eq!(decide(&Facts { sent_at: Some(997), ..facts.clone() }), Action::Send);
-        let dear = Facts { outpriced: true, ..facts };
-        assert_eq!(decide(&dear), Action::Send, "the price may fall again");
+        assert_eq!(decide(&facts), PublishAction::Send);
+        assert_eq!(decide(&PublishFacts { sent_at: Some(998), ..facts.clone() }), PublishAction::Wait);
+        assert_eq!(decide(&PublishFacts { sent_at: Some(997), ..facts.clone() }), PublishAction::Send);
+        let dear = PublishFacts { outpriced: true, ..facts };
+        assert_eq!(decide(&dear), PublishAction::Send, "the price may fall again");
         assert_eq!(
-            decide(&Facts { sent_at: Some(997), ..dear }),
-            Action::Record,
+            decide(&PublishFacts { sent_at: Some(997), ..dear }),
+            PublishAction::Record,
             "else it would stand there as long as L1 is dear"
         );
     }
 
     #[test]
     fn behind_a_gap_nothing_is_begun_and_what_was_begun_is_sent() {
-        let behind = |open: &[RecordedAttempt]| decide(&Facts { behind_gap: true, ..facts(open) });
-        assert_eq!(behind(&[]), Action::CloseGap);
-        assert_eq!(behind(&[attempt(8, 0)]), Action::CloseGap);
-        assert_eq!(behind(&[attempt(9, 0)]), Action::Send, "one endpoint may count less than the others");
+        let behind = |open: &[RecordedAttempt]| decide(&PublishFacts { behind_gap: true, ..facts(open) });
+        assert_eq!(behind(&[]), PublishAction::CloseGap);
+        assert_eq!(behind(&[attempt(8, 0)]), PublishAction::CloseGap);
+        assert_eq!(behind(&[attempt(9, 0)]), PublishAction::Send, "one endpoint may count less than the others");
         let mut cancelled = [attempt(8, 0)];
         cancelled[0].request.content = AttemptContent::Cancellation;
-        assert_eq!(behind(&cancelled), Action::CloseGap);
+        assert_eq!(behind(&cancelled), PublishAction::CloseGap);
     }
 
     #[test]
     fn a_transaction_of_a_past_slot_is_never_started() {
         let one = [attempt(9, 0)];
-        assert_eq!(decide(&Facts { head_time: 1011, ..facts(&one) }), Action::SlotOver);
-        assert_eq!(decide(&Facts { now: 1012, ..facts(&one) }), Action::SlotOver);
-        let ethereum = Facts { l1_slot_duration: 12, slot_end: 1_072, head_time: 1_048, ..facts(&one) };
-        assert_eq!(decide(&Facts { now: 1_059, ..ethereum.clone() }), Action::Send);
+        assert_eq!(decide(&PublishFacts { head_time: 1011, ..facts(&one) }), PublishAction::SlotOver);
+        assert_eq!(decide(&PublishFacts { now: 1012, ..facts(&one) }), PublishAction::SlotOver);
+        let ethereum = PublishFacts { l1_slot_duration: 12, slot_end: 1_072, head_time: 1_048, ..facts(&one) };
+        assert_eq!(decide(&PublishFacts { now: 1_059, ..ethereum.clone() }), PublishAction::Send);
         assert_eq!(
-            decide(&Facts { now: 1_062, ..ethereum }),
-            Action::SlotOver,
+            decide(&PublishFacts { now: 1_062, ..ethereum }),
+            PublishAction::SlotOver,
             "the slot's last L1 block is built, though not seen"
         );
     }
 
     #[test]
     fn nothing_is_sent_before_the_next_l1_block_is_in_the_slot() {
-        assert_eq!(decide(&Facts { head_time: 998, ..facts(&[]) }), Action::Wait);
+        assert_eq!(decide(&PublishFacts { head_time: 998, ..facts(&[]) }), PublishAction::Wait);
     }
 
     #[test]
     fn a_spent_nonce_is_resolved_first_even_after_the_slot() {
         let one = [attempt(9, 0)];
-        assert_eq!(decide(&Facts { spent: true, now: 2000, ..facts(&one) }), Action::Resolve);
+        assert_eq!(decide(&PublishFacts { spent: true, now: 2000, ..facts(&one) }), PublishAction::Resolve);
     }
 }

@@ -7,7 +7,7 @@ use ollin_planted::{Fault, planted};
 
 /// The current gas prices at the L1 head, in wei per gas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Market {
+pub struct L1GasPrices {
     /// The base fee of the head block.
     pub base_fee_wei: u128,
     /// The base fee for blob gas.
@@ -18,13 +18,13 @@ pub struct Market {
 
 /// The ratio of priority fee to market price above which the nonce is spent on a cancellation instead of a bundle. A cancellation
 /// uses a twentieth of the gas, and the bundle can then use the next nonce at market price.
-const DEAR: u128 = 8;
+const EXCESSIVE_TIP_FACTOR: u128 = 8;
 
-impl Market {
+impl L1GasPrices {
     /// Checks whether repeated doubling has pushed the priority fee in `fees` far above the market price.
     pub fn is_far_below(&self, fees: &Fees) -> bool {
         let asked = self.base_fee_wei.saturating_add(self.priority_fee_wei);
-        fees.max_priority_fee_per_gas > asked.saturating_mul(DEAR)
+        fees.max_priority_fee_per_gas > asked.saturating_mul(EXCESSIVE_TIP_FACTOR)
     }
 }
 
@@ -43,7 +43,7 @@ pub struct FeeCaps {
 impl FeeCaps {
     /// Returns the caps for a cancellation, with the per-gas limits doubled. A cancellation must pay twice the fees of a bundle
     /// that may already be at the cap. It still costs less, because it uses a fraction of the gas.
-    pub fn of_cancellation(&self) -> Self {
+    pub fn for_cancellation(&self) -> Self {
         Self {
             max_fee_wei: self.max_fee_wei.saturating_mul(2),
             max_blob_fee_wei: self.max_blob_fee_wei.saturating_mul(2),
@@ -55,7 +55,7 @@ impl FeeCaps {
 impl FeeCaps {
     /// Returns the caps lowered to what an account with `balance` can pay. The blob fee is capped at the highest price possible
     /// in the next block, and the remaining balance caps the gas price.
-    pub fn within(&self, balance: U256, market: &Market, gas: u64, gas_per_blob: u64, blobs: usize) -> Self {
+    pub fn affordable_with(&self, balance: U256, market: &L1GasPrices, gas: u64, gas_per_blob: u64, blobs: usize) -> Self {
         let max_blob_fee_wei = self.max_blob_fee_wei.min(market.blob_base_fee_wei.saturating_mul(9).div_ceil(8).max(1));
         let of_blobs = U256::from(gas_per_blob) * U256::from(blobs) * U256::from(max_blob_fee_wei);
         let left = balance.saturating_sub(of_blobs) / U256::from(gas.max(1));
@@ -99,7 +99,7 @@ fn gwei(wei: u128) -> String {
 ///
 /// # Errors
 /// [`AboveCap`] if the required fees exceed a cap.
-pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
+pub fn next_fees_for(gas_limit: u64, market: &L1GasPrices, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
     next_fees(market, earlier, caps)?;
     let max_fee_wei = caps.max_fee_wei.min(caps.transaction_wei / u128::from(gas_limit.max(1)));
     next_fees(market, earlier, &FeeCaps { max_fee_wei, ..*caps })
@@ -115,7 +115,7 @@ pub fn next_fees_for(gas_limit: u64, market: &Market, earlier: &[Fees], caps: &F
 ///
 /// # Errors
 /// [`AboveCap`] if the required fees exceed a cap. No attempt may be recorded then.
-pub fn next_fees(market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
+pub fn next_fees(market: &L1GasPrices, earlier: &[Fees], caps: &FeeCaps) -> Result<Fees, AboveCap> {
     // Lower the priority fee to fit under the cap, as the official node does.
     let tip = (market.priority_fee_wei.saturating_mul(6) / 5).min(caps.max_fee_wei.saturating_sub(market.base_fee_wei));
     let highest = |of: fn(&Fees) -> u128| {
@@ -152,11 +152,11 @@ pub fn next_fees(market: &Market, earlier: &[Fees], caps: &FeeCaps) -> Result<Fe
 mod tests {
     use super::*;
 
-    const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
+    const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 
     #[test]
     fn nothing_is_offered_that_clients_refuse_as_too_dear() {
-        let at = |gwei| next_fees_for(10_000_000, &Market { base_fee_wei: gwei * GWEI, ..MARKET }, &[], &FeeCaps::default());
+        let at = |gwei| next_fees_for(10_000_000, &L1GasPrices { base_fee_wei: gwei * GWEI, ..MARKET }, &[], &FeeCaps::default());
         assert_eq!(at(80).unwrap().max_fee_per_gas, 100 * GWEI);
         assert!(at(101).unwrap_err().to_string().ends_with("OLLIN_L1_TX_FEE_CAP allows 100"));
         assert_eq!(at(2_001).unwrap_err().setting, "L1_GAS_PRICE_MAX");
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_market_that_rose_fourfold_is_met_by_one_bump() {
         let first = next_fees(&MARKET, &[], &FeeCaps::default()).unwrap();
-        let risen = Market { base_fee_wei: 400, ..MARKET };
+        let risen = L1GasPrices { base_fee_wei: 400, ..MARKET };
         assert!(first.max_fee_per_gas < 400);
         assert!(next_fees(&risen, &[first], &FeeCaps::default()).unwrap().max_fee_per_gas >= 800);
     }
@@ -198,10 +198,10 @@ mod tests {
 
     #[test]
     fn a_price_below_the_cap_is_paid_though_twice_the_price_is_above_it() {
-        let dear = Market { base_fee_wei: 1_500 * GWEI, blob_base_fee_wei: 1_600 * GWEI, priority_fee_wei: 10 };
+        let dear = L1GasPrices { base_fee_wei: 1_500 * GWEI, blob_base_fee_wei: 1_600 * GWEI, priority_fee_wei: 10 };
         let fees = next_fees(&dear, &[], &FeeCaps::default()).unwrap();
         assert_eq!((fees.max_fee_per_gas, fees.max_fee_per_blob_gas), (2_000 * GWEI, 3_000 * GWEI));
-        let dearer = Market { blob_base_fee_wei: 3_001 * GWEI, ..MARKET };
+        let dearer = L1GasPrices { blob_base_fee_wei: 3_001 * GWEI, ..MARKET };
         assert_eq!(next_fees(&dearer, &[], &FeeCaps::default()).unwrap_err().needed_wei, 3_001 * GWEI);
     }
 
@@ -210,7 +210,7 @@ mod tests {
         let (gas, gas_per_blob) = (1_000, 100);
         let cost = |fees: Fees| fees.max_fee_per_gas * 1_000 + fees.max_fee_per_blob_gas * 100;
         let needed = cost(next_fees(&MARKET, &[], &FeeCaps::default()).unwrap());
-        let affordable = |balance| FeeCaps::default().within(U256::from(balance), &MARKET, gas, gas_per_blob, 1);
+        let affordable = |balance| FeeCaps::default().affordable_with(U256::from(balance), &MARKET, gas, gas_per_blob, 1);
         let fees = next_fees(&MARKET, &[], &affordable(needed / 2 + 10_000)).unwrap();
         assert!((112..212).contains(&fees.max_fee_per_gas) && cost(fees) <= needed / 2 + 10_000, "{fees:?}");
         let least = next_fees(&MARKET, &[], &affordable(102_000)).unwrap();

@@ -8,38 +8,38 @@ use alloy::primitives::{Address, B256};
 use ollin_consensus::PublisherState;
 use ollin_protocol::units::Slot;
 
-use crate::material::Material;
-use crate::report::{Obstacle, PublishHindrance, PublishReport};
+use crate::report::{LatestMissCause, PublishMissCause, PublishReport};
+use crate::signed_bundle::SignedBundle;
 
 /// The state of publishing one slot's bundle to L1.
-pub(crate) struct Job {
+pub(crate) struct PublishJob {
     pub(crate) slot: Slot,
     /// The L1 account that sends the transaction.
     pub(crate) publisher: Address,
-    pub(crate) material: Material,
+    pub(crate) material: SignedBundle,
     /// The checkpoint's blobs.
     pub(crate) blobs: BlobTransactionSidecarVariant,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     pub(crate) sent_at: BTreeMap<(u64, u32), u64>,
-    rest: Option<Rest>,
+    rest: Option<IdleState>,
     /// The hash of the L1 block on which the bundle was last simulated, and the gas limit that resulted.
     pub(crate) gas_limit: Option<(B256, u64)>,
     /// The number of this slot's transactions that were mined without the rollup accepting the checkpoint.
     pub(crate) reverted: u32,
     /// The reason why the checkpoint is not on L1 yet.
-    obstacle: Obstacle,
+    obstacle: LatestMissCause,
 }
 
 /// The state of L1 and the log when the job last had nothing to do. The job stays idle for a while unless either changes.
-struct Rest {
+struct IdleState {
     /// The hash of the L1 head.
     head: B256,
     state: PublisherState,
     since: Instant,
 }
 
-impl Job {
-    pub(crate) fn new(publisher: Address, material: Material, blobs: BlobTransactionSidecarVariant) -> Self {
+impl PublishJob {
+    pub(crate) fn new(publisher: Address, material: SignedBundle, blobs: BlobTransactionSidecarVariant) -> Self {
         Self {
             slot: material.duty.slot,
             publisher,
@@ -49,23 +49,23 @@ impl Job {
             rest: None,
             gas_limit: None,
             reverted: 0,
-            obstacle: Obstacle::default(),
+            obstacle: LatestMissCause::default(),
         }
     }
 
     /// Marks the job as idle until L1 or the log changes. Polling without a change is wasteful, because each poll calls an L1
     /// endpoint and may write to the log.
     pub(crate) fn rest(&mut self, head: B256, state: PublisherState) {
-        self.rest = Some(Rest { head, state, since: Instant::now() });
+        self.rest = Some(IdleState { head, state, since: Instant::now() });
     }
 
     /// Checks whether the job is still idle, meaning that neither L1 nor the log has changed and `pause` has not elapsed.
-    pub(crate) fn rests(&self, head: B256, state: &PublisherState, pause: Duration) -> bool {
+    pub(crate) fn is_idle(&self, head: B256, state: &PublisherState, pause: Duration) -> bool {
         self.rest.as_ref().is_some_and(|rest| rest.head == head && rest.state == *state && rest.since.elapsed() < pause)
     }
 
     /// Records why the checkpoint is not on L1 yet. A repeated reason is logged only once.
-    pub(crate) fn hindered(&mut self, hindrance: PublishHindrance, reason: String) {
+    pub(crate) fn note_problem(&mut self, hindrance: PublishMissCause, reason: String) {
         if self.obstacle.note(hindrance, reason.clone()) {
             tracing::warn!(slot = %self.slot, publisher = %self.publisher, reason, "not published yet");
         }
@@ -75,24 +75,24 @@ impl Job {
     pub(crate) fn sent(&mut self, nonce: u64, number: u32, at: u64) {
         self.sent_at.insert((nonce, number), at);
         let detail = format!("attempt {number} at nonce {nonce} was sent, and no block of the slot took it");
-        self.obstacle.note(PublishHindrance::NotMined, detail);
+        self.obstacle.note(PublishMissCause::NotMined, detail);
     }
 
     /// Records why an attempt that was sent but not mined is not being replaced with higher fees.
-    pub(crate) fn not_raised(&mut self, reason: &str) {
+    pub(crate) fn note_not_replaced(&mut self, reason: &str) {
         let detail = format!("what was sent was taken by no block of the slot, and is not raised: {reason}");
-        self.hindered(PublishHindrance::NotMined, detail);
+        self.note_problem(PublishMissCause::NotMined, detail);
     }
 
     /// Switches the job to another publisher account, and forgets the send times of the previous account's attempts.
-    pub(crate) fn hand_on(&mut self, publisher: Address) {
+    pub(crate) fn switch_publisher(&mut self, publisher: Address) {
         self.publisher = publisher;
         self.sent_at.clear();
     }
 
     /// Returns the final report for a slot whose checkpoint did not reach L1.
-    pub(crate) fn missed(self) -> PublishReport {
-        let (hindrance, detail) = self.obstacle.told();
-        PublishReport { slot: self.slot, hindrance, detail }
+    pub(crate) fn into_miss_report(self) -> PublishReport {
+        let (hindrance, detail) = self.obstacle.into_cause();
+        PublishReport { slot: self.slot, cause: hindrance, detail }
     }
 }

@@ -13,24 +13,24 @@
 //! 4. The publisher records the attempt in the log, signs it and sends it.
 //! 5. Once the nonce is spent, the publisher looks up which attempt was mined. [`origin`] matches the mined transaction to an
 //!    attempt if the attempt can no longer be signed again to get its hash.
-//! 6. [`follow`] tracks the mined transaction until it is final or lost in a reorg.
+//! 6. [`finality`] tracks the mined transaction until it is final or lost in a reorg.
 //!
-//! [`decide`], [`fees`], [`origin`] and [`follow`] are pure. The `absence` and `first_nonce` modules handle the facts on which
+//! [`decide`], [`fees`], [`origin`] and [`finality`] are pure. The `absence` and `first_nonce` modules handle the facts on which
 //! all L1 endpoints must agree (rule R21).
 
 mod absence;
 pub mod decide;
-#[cfg(test)]
-mod endpoint;
 pub mod fees;
+pub mod finality;
 mod first_nonce;
-pub mod follow;
 mod job;
-mod material;
+#[cfg(test)]
+mod mock_endpoint;
 pub mod origin;
 mod publisher;
 mod report;
 mod sidecar;
+mod signed_bundle;
 
 pub use publisher::{Publisher, PublisherConfig};
-pub use report::{PublishHindrance, PublishReport};
+pub use report::{PublishMissCause, PublishReport};

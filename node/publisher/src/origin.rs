@@ -10,7 +10,7 @@ use ollin_l1::SpentNonce;
 
 /// Returns the attempt in `open` with the same target, gas limit and fees as the mined transaction `spent`. At most one attempt
 /// can match, because each attempt at a nonce doubles the fees.
-pub fn of_attempts<'a>(open: &'a [RecordedAttempt], multicall: Address, spent: &SpentNonce) -> Option<&'a RecordedAttempt> {
+pub fn match_attempt<'a>(open: &'a [RecordedAttempt], multicall: Address, spent: &SpentNonce) -> Option<&'a RecordedAttempt> {
     open.iter().rev().find(|attempt| {
         let request = &attempt.request;
         let blob_cap = attempt.holds_blobs.then_some(request.fees.max_fee_per_blob_gas);
@@ -68,7 +68,7 @@ mod tests {
     fn a_mined_attempt_is_known_by_its_target_gas_and_fees() {
         let open = [attempt(0), attempt(1), attempt(2)];
         for one in &open {
-            assert_eq!(of_attempts(&open, MULTICALL, &mined(one)), Some(one));
+            assert_eq!(match_attempt(&open, MULTICALL, &mined(one)), Some(one));
         }
     }
 
@@ -77,9 +77,9 @@ mod tests {
         let mut cancelled = attempt(0);
         cancelled.request.content = AttemptContent::Cancellation;
         let spent = mined(&cancelled);
-        assert_eq!(of_attempts(&[cancelled], MULTICALL, &spent), None);
+        assert_eq!(match_attempt(&[cancelled], MULTICALL, &spent), None);
         let to_itself = SpentNonce { to: Some(cancelled.request.publisher), ..spent };
-        assert_eq!(of_attempts(&[cancelled], MULTICALL, &to_itself), Some(&cancelled));
+        assert_eq!(match_attempt(&[cancelled], MULTICALL, &to_itself), Some(&cancelled));
     }
 
     #[test]
@@ -98,7 +98,7 @@ mod tests {
             SpentNonce { max_fee_per_blob_gas: Some(1), ..ours },
         ];
         for other in others {
-            assert_eq!(of_attempts(&open, MULTICALL, &other), None, "{other:?}");
+            assert_eq!(match_attempt(&open, MULTICALL, &other), None, "{other:?}");
         }
     }
 }

@@ -16,7 +16,7 @@ use ollin_clock::slot_to_publish;
 use ollin_consensus::{AttemptContent, ClaimRequest, Fees, RecordedAttempt, Role, SigningLog, Term, failpoint};
 use ollin_guard::{Duty, DutyKind};
 use ollin_keystore::Keystore;
-use ollin_l1::{L1, L1Head, Receipt};
+use ollin_l1::{L1, L1Head, L1Receipt};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::Slot;
@@ -24,21 +24,21 @@ use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use self::error::StepError;
-use self::outcome::{LOOK_AGAIN, Looks};
+use self::error::PublishStepError;
+use self::outcome::{InconclusivePolls, POLL_BACKOFF};
 use crate::absence::Dispute;
-use crate::decide::{Action, Facts, decide};
+use crate::decide::{PublishAction, PublishFacts, decide};
 use crate::fees::FeeCaps;
 use crate::first_nonce;
-use crate::job::Job;
-use crate::material::Material;
-use crate::report::{PublishHindrance, PublishReport};
-use crate::sidecar::{self, Proofs};
+use crate::job::PublishJob;
+use crate::report::{PublishMissCause, PublishReport};
+use crate::sidecar::{self, ProofFormat};
+use crate::signed_bundle::SignedBundle;
 
 /// The interval at which the loop polls when no event wakes it.
-const TICK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between checks of the transactions that are mined but not final yet.
-const SETTLE_EVERY: Duration = Duration::from_secs(2);
+const SETTLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The publisher's limits on fees, retries and waiting.
 #[derive(Clone, Debug)]
@@ -55,13 +55,13 @@ pub struct PublisherConfig {
 
 /// The result of one publishing step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Look {
+enum PublishPollOutcome {
     /// The checkpoint is on L1, so the slot needs no more work.
     Concluded,
     /// The step changed what must happen next, so the next step can run without waiting for L1.
-    Again,
+    PollAgain,
     /// Nothing more can be done until L1 advances.
-    Rest,
+    WaitForL1,
 }
 
 /// The task that sends the bundles in the signing log to L1. It acts only while this replica is the active leader.
@@ -72,7 +72,7 @@ pub struct Publisher {
     archiver: ArchiverHandle,
     config: PublisherConfig,
     schedule: Schedule,
-    job: Option<Job>,
+    job: Option<PublishJob>,
     /// The latest slot that this process has finished publishing.
     concluded: Option<Slot>,
     /// The slot being published, once the archiver has read its checkpoint from L1. It is kept to detect a reorg that removes the
@@ -81,7 +81,7 @@ pub struct Publisher {
     /// The Raft term in which `job` and `concluded` were derived from the log. A new term resets both.
     term: Option<Term>,
     /// The publisher accounts with a nonce on which L1 and the log disagree, each with the number and time of the polls so far.
-    unresolved: BTreeMap<Address, Looks>,
+    unresolved: BTreeMap<Address, InconclusivePolls>,
     /// The transaction hashes of the attempts signed in this term. They are cached because L1 is polled for their outcome every
     /// few seconds.
     hashes: HashMap<RecordedAttempt, B256>,
@@ -131,7 +131,7 @@ impl Publisher {
         let mut role = self.log.role();
         let mut applied = self.log.applied();
         let mut view = self.archiver.view();
-        let mut tick = tokio::time::interval(TICK);
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut settle_at = Instant::now();
         loop {
@@ -161,7 +161,7 @@ impl Publisher {
             self.publish(&seen).await;
             if Instant::now() >= settle_at {
                 self.settle_all().await;
-                settle_at = Instant::now() + SETTLE_EVERY;
+                settle_at = Instant::now() + SETTLE_INTERVAL;
             }
         }
     }
@@ -177,7 +177,7 @@ impl Publisher {
             self.concluded = Some(job.slot);
         }
         if self.job.as_ref().is_some_and(|job| job.slot != slot) {
-            self.missed();
+            self.report_missed_slot();
         }
         if view.tip.slot.is_some_and(|tip| tip >= slot) {
             self.read_on_l1 = Some(slot);
@@ -195,60 +195,60 @@ impl Publisher {
         }
         if self.job.is_none() {
             // // Limit the rate of retries. Each try writes to the log, which wakes this loop again at once.
-            if self.not_ready_at.is_some_and(|at| at.elapsed() < LOOK_AGAIN) {
+            if self.not_ready_at.is_some_and(|at| at.elapsed() < POLL_BACKOFF) {
                 return;
             }
             let Some(duty) = self.bound_bundle(slot) else { return };
             failpoint::reach("bundle-claimed", slot).await;
-            match self.take_up(duty).await {
+            match self.start_job(duty).await {
                 Ok(job) => self.job = Some(job),
                 Err(error) => self.not_ready(slot, &error),
             }
         }
         let log = &self.log;
-        let is_due = |job: &mut Job| !job.rests(head.hash, &log.publisher_state(job.publisher), LOOK_AGAIN);
+        let is_due = |job: &mut PublishJob| !job.is_idle(head.hash, &log.publisher_state(job.publisher), POLL_BACKOFF);
         let Some(mut job) = self.job.take_if(is_due) else { return };
         match self.step(&mut job, head).await {
-            Ok(Look::Concluded) => {
+            Ok(PublishPollOutcome::Concluded) => {
                 self.concluded = Some(slot);
                 return;
             }
-            Ok(Look::Again) => {}
-            Ok(Look::Rest) => job.rest(head.hash, self.log.publisher_state(job.publisher)),
+            Ok(PublishPollOutcome::PollAgain) => {}
+            Ok(PublishPollOutcome::WaitForL1) => job.rest(head.hash, self.log.publisher_state(job.publisher)),
             Err(error) => {
                 // // For an unresolved nonce, do not wait for the next L1 block. The receipt appears shortly after the
                 // transaction count rises, not with a new block.
-                if !matches!(error, StepError::Unresolved { .. }) {
+                if !matches!(error, PublishStepError::Unresolved { .. }) {
                     job.rest(head.hash, self.log.publisher_state(job.publisher));
                 }
-                job.hindered(error.hindrance(), error.to_string());
+                job.note_problem(error.miss_cause(), error.to_string());
             }
         }
         self.job = Some(job);
     }
 
-    fn missed(&mut self) {
+    fn report_missed_slot(&mut self) {
         if let Some(job) = self.job.take() {
-            let report = job.missed();
+            let report = job.into_miss_report();
             tracing::warn!(slot = %report.slot, reason = report.detail, "slot missed: its bundle did not land");
-            self.tell(report);
+            self.send_report(report);
             metrics::counter!("ollin_slots_missed_total").increment(1);
         }
     }
 
     /// Reports that publishing cannot be started for a claimed bundle. It is reported now because no job exists that would report
     /// it at the end of the slot.
-    fn not_ready(&mut self, slot: Slot, error: &StepError) {
+    fn not_ready(&mut self, slot: Slot, error: &PublishStepError) {
         self.not_ready_at = Some(Instant::now());
-        let report = PublishReport { slot, hindrance: error.hindrance(), detail: error.to_string() };
+        let report = PublishReport { slot, cause: error.miss_cause(), detail: error.to_string() };
         if self.not_ready.as_ref() != Some(&report) {
             tracing::warn!(%slot, %error, "the claimed bundle cannot be published yet");
-            self.tell(report.clone());
+            self.send_report(report.clone());
             self.not_ready = Some(report);
         }
     }
 
-    fn tell(&self, report: PublishReport) {
+    fn send_report(&self, report: PublishReport) {
         if let Err(error) = self.reports.try_send(report) {
             tracing::debug!(%error, "a report about a slot is lost");
         }
@@ -267,18 +267,18 @@ impl Publisher {
 
     /// Creates the job that publishes a claimed bundle. It chooses the publisher account, signs the bundle, and rebuilds the
     /// checkpoint's blobs.
-    async fn take_up(&self, duty: Duty) -> Result<Job, StepError> {
+    async fn start_job(&self, duty: Duty) -> Result<PublishJob, PublishStepError> {
         let checkpoint_duty = Duty { kind: DutyKind::CheckpointProposal, ..duty };
         let Some(DutyPayload::Checkpoint(checkpoint)) = self.payload(checkpoint_duty) else {
-            return Err(StepError::PayloadGone { duty: checkpoint_duty });
+            return Err(PublishStepError::PayloadGone { duty: checkpoint_duty });
         };
-        let publisher = self.publisher_for(&duty).ok_or(StepError::NoPublisher { attester: duty.attester })?;
-        let (proofs, material) = (self.proofs().await, self.material(duty).await?);
+        let publisher = self.publisher_for(&duty).ok_or(PublishStepError::NoPublisher { attester: duty.attester })?;
+        let (proofs, material) = (self.proofs().await, self.sign_bundle(duty).await?);
         let archiver = self.archiver.clone();
         let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
         // // Build the blobs on a blocking thread, because the runtime's threads also send Raft's heartbeats.
         let blobs = tokio::task::spawn_blocking(make).await??;
-        Ok(Job::new(publisher, material, blobs))
+        Ok(PublishJob::new(publisher, material, blobs))
     }
 
     /// Chooses the publisher account for a slot's bundle. An account that already has an attempt for the slot comes first, even
@@ -304,7 +304,7 @@ impl Publisher {
     /// Switches the job to the attester's next publisher account after the current account has failed. There is no switch once an
     /// attempt is recorded for the slot, because two accounts would then pay for one checkpoint. After the last account, the
     /// first is tried again at the next poll.
-    fn hand_on(&self, job: &mut Job, hindered: StepError) -> Result<Look, StepError> {
+    fn switch_account(&self, job: &mut PublishJob, hindered: PublishStepError) -> Result<PublishPollOutcome, PublishStepError> {
         let publishers = self.keystore.publishers_of(&job.material.duty.attester);
         if publishers.len() < 2 || self.has_begun(job.publisher, job.slot) {
             return Err(hindered);
@@ -313,54 +313,56 @@ impl Publisher {
         if let Some(next) = next {
             tracing::debug!(slot = %job.slot, publisher = %job.publisher, %next, error = %hindered, "switching to the attester's next publisher");
         }
-        job.hand_on(next.or(publishers.first()).copied().unwrap_or(job.publisher));
-        if next.is_some() { Ok(Look::Again) } else { Err(hindered) }
+        job.switch_publisher(next.or(publishers.first()).copied().unwrap_or(job.publisher));
+        if next.is_some() { Ok(PublishPollOutcome::PollAgain) } else { Err(hindered) }
     }
 
-    async fn proofs(&self) -> Proofs {
-        match Proofs::of_chain(self.l1.constants().chain_id) {
+    async fn proofs(&self) -> ProofFormat {
+        match ProofFormat::of_chain(self.l1.constants().chain_id) {
             Some(proofs) => proofs,
-            None if self.l1.has_osaka().await => Proofs::OfCells,
-            None => Proofs::OfBlob,
+            None if self.l1.has_osaka().await => ProofFormat::OfCells,
+            None => ProofFormat::OfBlob,
         }
     }
 
     /// Claims the slot's bundle again to get a grant, and signs it. The resulting bytes are the same on whichever replica does
     /// this.
-    async fn material(&self, duty: Duty) -> Result<Material, StepError> {
+    async fn sign_bundle(&self, duty: Duty) -> Result<SignedBundle, PublishStepError> {
         let Some(payload @ DutyPayload::Bundle(_)) = self.payload(duty) else {
-            return Err(StepError::PayloadGone { duty });
+            return Err(PublishStepError::PayloadGone { duty });
         };
         let mut verdicts = self.log.claim(vec![ClaimRequest { duties: vec![duty], payload }], self.deadline()).await?.into_iter();
-        let grant =
-            verdicts.next().ok_or(StepError::PayloadGone { duty })?.map_err(|refusal| StepError::Refused(Box::new(refusal)))?;
+        let grant = verdicts
+            .next()
+            .ok_or(PublishStepError::PayloadGone { duty })?
+            .map_err(|refusal| PublishStepError::Refused(Box::new(refusal)))?;
         let signed = self.keystore.sign(grant, self.deadline()).await?;
         let DutyPayload::Bundle(bundle) = signed.payload.as_ref() else {
-            return Err(StepError::PayloadGone { duty });
+            return Err(PublishStepError::PayloadGone { duty });
         };
-        Ok(Material { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
+        Ok(SignedBundle { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
     }
 
     /// Takes the next action for the job. If that fails for a reason specific to the publisher account, tries to switch to
     /// another account.
-    async fn step(&mut self, job: &mut Job, head: &L1Head) -> Result<Look, StepError> {
+    async fn step(&mut self, job: &mut PublishJob, head: &L1Head) -> Result<PublishPollOutcome, PublishStepError> {
         match self.act(job, head).await {
-            Err(error) if error.is_the_accounts() => self.hand_on(job, error),
+            Err(error) if error.is_account_specific() => self.switch_account(job, error),
             looked => looked,
         }
     }
 
-    async fn act(&mut self, job: &mut Job, head: &L1Head) -> Result<Look, StepError> {
+    async fn act(&mut self, job: &mut PublishJob, head: &L1Head) -> Result<PublishPollOutcome, PublishStepError> {
         let publisher = job.publisher;
         let state = self.log.publisher_state(publisher);
         let count = self.l1.transaction_count(publisher).await?;
         let open = state.at_next_nonce();
         let newest = open.last();
-        let facts = Facts {
+        let facts = PublishFacts {
             slot: job.slot,
             open,
-            spent: state.is_spent(count),
-            behind_gap: state.is_behind_gap(count),
+            spent: state.has_spent_open_nonce(count),
+            behind_gap: state.has_nonce_gap(count),
             sent_at: newest.and_then(|attempt| job.sent_at.get(&(attempt.request.nonce, attempt.number))).copied(),
             outpriced: newest.is_some_and(|attempt| {
                 let Fees { max_fee_per_gas, max_fee_per_blob_gas, .. } = attempt.request.fees;
@@ -375,55 +377,55 @@ impl Publisher {
             max_attempts: self.config.max_attempts,
         };
         match (decide(&facts), newest) {
-            (Action::Wait, _) | (Action::Send, None) => Ok(Look::Rest),
-            (Action::SlotOver, _) => Err(StepError::SlotOver),
-            (Action::Resolve, _) => {
+            (PublishAction::Wait, _) | (PublishAction::Send, None) => Ok(PublishPollOutcome::WaitForL1),
+            (PublishAction::SlotOver, _) => Err(PublishStepError::SlotOver),
+            (PublishAction::Resolve, _) => {
                 let mined = self.resolve(publisher, &state).await?;
-                Ok(self.judge(job, mined))
+                Ok(self.handle_mined(job, mined))
             }
-            (Action::CloseGap, _) => {
+            (PublishAction::CloseGap, _) => {
                 if self.close_gap(publisher, count, &state).await? {
-                    return Ok(Look::Again);
+                    return Ok(PublishPollOutcome::PollAgain);
                 }
-                Err(StepError::Gap { publisher, nonce: count })
+                Err(PublishStepError::Gap { publisher, nonce: count })
             }
-            (Action::Record, _) => {
+            (PublishAction::Record, _) => {
                 let nonce = match state.next_nonce {
                     Some(nonce) => nonce,
-                    None => first_nonce::of(&self.l1, publisher).await?,
+                    None => first_nonce::fetch(&self.l1, publisher).await?,
                 };
                 match (self.record(job, head, nonce, open).await, newest) {
                     // // Only the fee bump is too expensive. Resend the newest recorded attempt, because L1's mempools may have
                     // dropped it.
-                    (Err(error), Some(newest)) if error.is_too_dear() && newest.request.slot == job.slot => {
+                    (Err(error), Some(newest)) if error.is_too_expensive() && newest.request.slot == job.slot => {
                         self.resume(job, head, newest).await?;
-                        job.not_raised(&error.to_string());
+                        job.note_not_replaced(&error.to_string());
                     }
                     (recorded, _) => recorded?,
                 }
-                Ok(Look::Rest)
+                Ok(PublishPollOutcome::WaitForL1)
             }
-            (Action::Send, Some(newest)) => {
+            (PublishAction::Send, Some(newest)) => {
                 self.resume(job, head, newest).await?;
-                Ok(Look::Rest)
+                Ok(PublishPollOutcome::WaitForL1)
             }
         }
     }
 
     /// Updates the job after a nonce was spent, and returns whether the slot is done. `mined` is `None` if none of the recorded
     /// attempts spent the nonce.
-    fn judge(&self, job: &mut Job, mined: Option<(RecordedAttempt, Receipt)>) -> Look {
-        let Some((attempt, receipt)) = mined else { return Look::Again };
+    fn handle_mined(&self, job: &mut PublishJob, mined: Option<(RecordedAttempt, L1Receipt)>) -> PublishPollOutcome {
+        let Some((attempt, receipt)) = mined else { return PublishPollOutcome::PollAgain };
         if matches!(attempt.request.content, AttemptContent::Cancellation) {
             tracing::info!(nonce = attempt.request.nonce, l1_block = %receipt.block, "a cancellation was mined: the next attempt pays market fees");
-            return Look::Again;
+            return PublishPollOutcome::PollAgain;
         }
         if attempt.request.slot != job.slot {
             tracing::warn!(slot = %attempt.request.slot, l1_block = %receipt.block, "an attempt of an earlier slot was mined");
-            return Look::Again;
+            return PublishPollOutcome::PollAgain;
         }
         if receipt.checkpoint_proposed {
-            return Look::Concluded;
+            return PublishPollOutcome::Concluded;
         }
         job.reverted = job.reverted.saturating_add(1);
         job.gas_limit = None;
@@ -431,8 +433,8 @@ impl Publisher {
             "attempt {} was mined in L1 block {}, but the rollup did not accept its checkpoint",
             attempt.number, receipt.block
         );
-        job.hindered(PublishHindrance::Failed, reason);
-        Look::Again
+        job.note_problem(PublishMissCause::Failed, reason);
+        PublishPollOutcome::PollAgain
     }
 
     fn deadline(&self) -> Instant {

@@ -8,14 +8,14 @@ pub struct PublishReport {
     /// The slot that the bundle belongs to.
     pub slot: Slot,
     /// The category of the problem.
-    pub hindrance: PublishHindrance,
+    pub cause: PublishMissCause,
     /// A description of the problem for the operator, with the values involved.
     pub detail: String,
 }
 
 /// The reason why a claimed bundle did not reach L1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishHindrance {
+pub enum PublishMissCause {
     /// The transaction was sent, but no L1 block in the slot included it.
     NotMined,
     /// L1 did not respond.
@@ -36,13 +36,13 @@ pub enum PublishHindrance {
 
 /// The latest known reason why a slot's bundle is not on L1 yet.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Obstacle(Option<(PublishHindrance, String)>);
+pub(crate) struct LatestMissCause(Option<(PublishMissCause, String)>);
 
-impl Obstacle {
+impl LatestMissCause {
     /// Records the current reason, and returns true if it has changed. A new reason replaces the previous reason, except that
     /// `Late` never does, because the earlier problem is what caused the delay.
-    pub(crate) fn note(&mut self, hindrance: PublishHindrance, detail: String) -> bool {
-        if hindrance == PublishHindrance::Late && self.0.is_some() {
+    pub(crate) fn note(&mut self, hindrance: PublishMissCause, detail: String) -> bool {
+        if hindrance == PublishMissCause::Late && self.0.is_some() {
             return false;
         }
         let noted = Some((hindrance, detail));
@@ -52,8 +52,8 @@ impl Obstacle {
     }
 
     /// Returns the reason for the final report of a missed slot. The default is that no attempt was mined.
-    pub(crate) fn told(self) -> (PublishHindrance, String) {
-        self.0.unwrap_or_else(|| (PublishHindrance::NotMined, "no attempt was mined in the slot".to_owned()))
+    pub(crate) fn into_cause(self) -> (PublishMissCause, String) {
+        self.0.unwrap_or_else(|| (PublishMissCause::NotMined, "no attempt was mined in the slot".to_owned()))
     }
 }
 
@@ -63,27 +63,27 @@ mod tests {
 
     #[test]
     fn that_the_slot_is_over_does_not_take_the_place_of_what_kept_it() {
-        let late = || (PublishHindrance::Late, "the slot is over".to_owned());
-        let sent = || (PublishHindrance::NotMined, "attempt 0 was sent".to_owned());
-        let told = |noted: &[(PublishHindrance, String)]| {
-            let mut obstacle = Obstacle::default();
+        let late = || (PublishMissCause::Late, "the slot is over".to_owned());
+        let sent = || (PublishMissCause::NotMined, "attempt 0 was sent".to_owned());
+        let told = |noted: &[(PublishMissCause, String)]| {
+            let mut obstacle = LatestMissCause::default();
             for (hindrance, detail) in noted {
                 obstacle.note(*hindrance, detail.clone());
             }
-            obstacle.told()
+            obstacle.into_cause()
         };
         assert_eq!(told(&[sent(), late()]), sent());
         assert_eq!(told(&[late()]), late(), "nothing else is known");
         assert_eq!(told(&[late(), sent()]), sent());
-        let fees = (PublishHindrance::FeesAboveCap, "dear".to_owned());
+        let fees = (PublishMissCause::FeesAboveCap, "dear".to_owned());
         assert_eq!(told(&[sent(), fees.clone(), late()]), fees, "its bump was too dear");
     }
 
     #[test]
     fn the_same_obstacle_is_news_once() {
-        let mut obstacle = Obstacle::default();
-        assert!(obstacle.note(PublishHindrance::L1Down, "timeout".to_owned()));
-        assert!(!obstacle.note(PublishHindrance::L1Down, "timeout".to_owned()));
-        assert!(obstacle.note(PublishHindrance::L1Down, "refused".to_owned()));
+        let mut obstacle = LatestMissCause::default();
+        assert!(obstacle.note(PublishMissCause::L1Down, "timeout".to_owned()));
+        assert!(!obstacle.note(PublishMissCause::L1Down, "timeout".to_owned()));
+        assert!(obstacle.note(PublishMissCause::L1Down, "refused".to_owned()));
     }
 }

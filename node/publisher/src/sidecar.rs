@@ -4,7 +4,7 @@
 use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::eip4844::{Blob as WireBlob, Bytes48};
 use alloy::eips::eip7594::{BlobTransactionSidecarEip7594, BlobTransactionSidecarVariant, CELLS_PER_EXT_BLOB};
-use ollin_protocol::blob::{self, BlobCommitment, BlobError, BlockEnd};
+use ollin_protocol::blob::{self, BlobCodecError, BlobCommitment, BlockEnd};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::CheckpointPayload;
 
@@ -23,7 +23,7 @@ pub(crate) enum SidecarError {
     NotClaimed { found: Fr, claimed: Fr },
     /// The checkpoint's data cannot be encoded as blobs.
     #[error(transparent)]
-    Blob(#[from] BlobError),
+    Blob(#[from] BlobCodecError),
     /// A KZG commitment or proof could not be computed.
     #[error("no commitment or proof for a blob: {0}")]
     Kzg(String),
@@ -31,14 +31,14 @@ pub(crate) enum SidecarError {
 
 /// The format of a blob's KZG proofs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proofs {
+pub(crate) enum ProofFormat {
     /// One proof covers the whole blob (EIP-4844).
     OfBlob,
     /// Each of the blob's 128 cells has its own proof (EIP-7594). Ethereum requires this since the Fusaka upgrade.
     OfCells,
 }
 
-impl Proofs {
+impl ProofFormat {
     /// Returns the proof format that a known chain requires, or `None` if the chain must be queried. The development chain
     /// accepts the shorter format.
     ///
@@ -62,13 +62,13 @@ impl Proofs {
 pub(crate) fn of_checkpoint(
     checkpoint: &CheckpointPayload,
     executed: Option<Vec<Fr>>,
-    proofs: Proofs,
+    proofs: ProofFormat,
 ) -> Result<BlobTransactionSidecarVariant, SidecarError> {
     let block = &checkpoint.last_block;
     let fields = match executed {
         Some(fields) => fields,
         None if block.tx_hashes.is_empty() && checkpoint.block_count == 1 => {
-            blob::checkpoint_fields(blob::block_end_fields(&BlockEnd::of(&block.header, block.index, 0)?)?)?
+            blob::checkpoint_fields(blob::block_end_fields(&BlockEnd::from_header(&block.header, block.index, 0)?)?)?
         }
         None => return Err(SidecarError::NotExecuted),
     };
@@ -78,22 +78,22 @@ pub(crate) fn of_checkpoint(
     if found == claimed { Ok(sidecar) } else { Err(SidecarError::NotClaimed { found, claimed }) }
 }
 
-fn of_blobs(blobs: Vec<WireBlob>, proofs: Proofs) -> Result<BlobTransactionSidecarVariant, SidecarError> {
+fn of_blobs(blobs: Vec<WireBlob>, proofs: ProofFormat) -> Result<BlobTransactionSidecarVariant, SidecarError> {
     let settings = blob::kzg_settings();
     let sidecar = match proofs {
-        Proofs::OfBlob => BlobTransactionSidecar::try_from_blobs_with_settings(blobs, settings).map(Into::into),
-        Proofs::OfCells => BlobTransactionSidecarEip7594::try_from_blobs_with_settings(blobs, settings).map(Into::into),
+        ProofFormat::OfBlob => BlobTransactionSidecar::try_from_blobs_with_settings(blobs, settings).map(Into::into),
+        ProofFormat::OfCells => BlobTransactionSidecarEip7594::try_from_blobs_with_settings(blobs, settings).map(Into::into),
     };
     sidecar.map_err(|error| SidecarError::Kzg(error.to_string()))
 }
 
 /// Returns a sidecar with one all-zero blob, for use in a cancellation.
-pub(crate) fn of_zeros(proofs: Proofs) -> BlobTransactionSidecarVariant {
-    let point = Bytes48::from(*BlobCommitment::OF_ZEROS.as_bytes());
+pub(crate) fn of_zeros(proofs: ProofFormat) -> BlobTransactionSidecarVariant {
+    let point = Bytes48::from(*BlobCommitment::ZERO_BLOB.as_bytes());
     let (blobs, commitments) = (vec![WireBlob::ZERO], vec![point]);
     match proofs {
-        Proofs::OfBlob => BlobTransactionSidecar { blobs, commitments, proofs: vec![point] }.into(),
-        Proofs::OfCells => BlobTransactionSidecarEip7594::new(blobs, commitments, vec![point; CELLS_PER_EXT_BLOB]).into(),
+        ProofFormat::OfBlob => BlobTransactionSidecar { blobs, commitments, proofs: vec![point] }.into(),
+        ProofFormat::OfCells => BlobTransactionSidecarEip7594::new(blobs, commitments, vec![point; CELLS_PER_EXT_BLOB]).into(),
     }
 }
 
@@ -139,27 +139,27 @@ mod tests {
         let header = built.header;
         let claimed = CheckpointPayload { header, archive, fee_asset_price_modifier: 0, block_count: 1, last_block, checkpoint };
         let hashes: Vec<B256> = built.commitments.iter().map(BlobCommitment::versioned_hash).collect();
-        let sidecar = of_checkpoint(&claimed, None, Proofs::OfBlob).unwrap();
+        let sidecar = of_checkpoint(&claimed, None, ProofFormat::OfBlob).unwrap();
         assert!(sidecar.versioned_hashes().eq(hashes));
         let two = CheckpointPayload { block_count: 2, ..claimed };
-        assert!(matches!(of_checkpoint(&two, None, Proofs::OfBlob), Err(SidecarError::NotExecuted)));
+        assert!(matches!(of_checkpoint(&two, None, ProofFormat::OfBlob), Err(SidecarError::NotExecuted)));
         let mut fields = built.blob_fields;
-        assert_eq!(of_checkpoint(&two, Some(fields.clone()), Proofs::OfBlob).unwrap(), sidecar);
+        assert_eq!(of_checkpoint(&two, Some(fields.clone()), ProofFormat::OfBlob).unwrap(), sidecar);
         fields[2] = Fr::from_u64(1);
-        assert!(matches!(of_checkpoint(&two, Some(fields), Proofs::OfBlob), Err(SidecarError::NotClaimed { .. })));
+        assert!(matches!(of_checkpoint(&two, Some(fields), ProofFormat::OfBlob), Err(SidecarError::NotClaimed { .. })));
     }
 
     #[test]
     fn a_pool_finds_the_proofs_right_in_both_forms() {
         assert_eq!(
-            [1, 11_155_111, 31_337, 7].map(Proofs::of_chain),
-            [Some(Proofs::OfCells), Some(Proofs::OfCells), Some(Proofs::OfBlob), None]
+            [1, 11_155_111, 31_337, 7].map(ProofFormat::of_chain),
+            [Some(ProofFormat::OfCells), Some(ProofFormat::OfCells), Some(ProofFormat::OfBlob), None]
         );
         let mut blob = WireBlob::ZERO;
         blob.0[31] = 7;
-        for proofs in [Proofs::OfBlob, Proofs::OfCells] {
+        for proofs in [ProofFormat::OfBlob, ProofFormat::OfCells] {
             for sidecar in [of_blobs(vec![blob], proofs).unwrap(), of_zeros(proofs)] {
-                assert_eq!(sidecar.is_eip7594(), proofs == Proofs::OfCells);
+                assert_eq!(sidecar.is_eip7594(), proofs == ProofFormat::OfCells);
                 let hashes: Vec<_> = sidecar.versioned_hashes().collect();
                 sidecar.validate(&hashes, blob::kzg_settings()).unwrap();
             }

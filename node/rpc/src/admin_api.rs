@@ -1,6 +1,6 @@
 //! The subset of the official `nodeAdmin_*` JSON-RPC methods that a replica supports.
 
-use crate::call::{Outcome, Params, result};
+use crate::call::{MethodResult, Params, result};
 use crate::envelope::Api;
 use crate::port::AdminViews;
 
@@ -26,7 +26,7 @@ impl Api for AdminApi<'_> {
         }
     }
 
-    async fn call(&self, method: AdminMethod, _: Params) -> Outcome {
+    async fn call(&self, method: AdminMethod, _: Params) -> MethodResult {
         match method {
             AdminMethod::Config => result(&self.0.config),
         }

@@ -24,7 +24,7 @@ const DIRECTORY: &str = "admin";
 /// The name of the file that holds the admin key's hash as 64 hex digits.
 const FILE: &str = "api_key_hash";
 /// The maximum number of bytes read from the hash file. A valid file is much shorter.
-const FILE_BYTES: u64 = 256;
+const MAX_FILE_BYTES: u64 = 256;
 
 /// The SHA-256 hash of the admin API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +158,7 @@ fn read(file: &Path) -> Result<Option<KeyHash>, AdminKeyError> {
     let failed = |source| AdminKeyError::Read { file: file.to_owned(), source };
     let mut text = String::new();
     match File::open(file) {
-        Ok(handle) => io::Read::read_to_string(&mut io::Read::take(handle, FILE_BYTES), &mut text).map_err(failed)?,
+        Ok(handle) => io::Read::read_to_string(&mut io::Read::take(handle, MAX_FILE_BYTES), &mut text).map_err(failed)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed(error)),
     };

@@ -13,37 +13,37 @@ const FREE_BYTES: usize = 64 << 10;
 
 /// The remaining memory budget of one port, with one semaphore permit per byte.
 #[derive(Clone, Debug)]
-pub(crate) struct Budget(Arc<Semaphore>);
+pub(crate) struct MemoryBudget(Arc<Semaphore>);
 
 /// The memory reserved by one request. Dropping it returns the memory to the budget.
 #[derive(Debug)]
-pub(crate) struct Share {
-    budget: Budget,
+pub(crate) struct MemoryReservation {
+    budget: MemoryBudget,
     free: usize,
     taken: Vec<OwnedSemaphorePermit>,
 }
 
 /// A response body that keeps its memory reserved until it has been sent.
-struct Held {
+struct ReservedBody {
     bytes: Vec<u8>,
-    _share: Share,
+    _share: MemoryReservation,
 }
 
-impl Default for Budget {
+impl Default for MemoryBudget {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(BUDGET_BYTES)))
     }
 }
 
-impl Budget {
-    pub(crate) fn share(&self) -> Share {
-        Share { budget: self.clone(), free: FREE_BYTES, taken: Vec::new() }
+impl MemoryBudget {
+    pub(crate) fn new_reservation(&self) -> MemoryReservation {
+        MemoryReservation { budget: self.clone(), free: FREE_BYTES, taken: Vec::new() }
     }
 }
 
-impl Share {
+impl MemoryReservation {
     /// Tries to reserve `bytes` more bytes. Returns false if the budget has too little left.
-    pub(crate) fn grow(&mut self, bytes: usize) -> bool {
+    pub(crate) fn try_reserve(&mut self, bytes: usize) -> bool {
         if let Some(free) = self.free.checked_sub(bytes) {
             self.free = free;
             return true;
@@ -54,17 +54,19 @@ impl Share {
 
     /// Tries to reserve the estimated memory for the parsed form of a JSON text. A text such as `{"":0}` takes a hundred times
     /// its length once parsed.
-    pub(crate) fn grow_for_tree(&mut self, text: &str) -> bool {
-        self.grow(text.len() + 64 * text.matches(',').count() + 128 * text.matches('[').count() + 640 * text.matches('{').count())
+    pub(crate) fn try_reserve_for_json(&mut self, text: &str) -> bool {
+        self.try_reserve(
+            text.len() + 64 * text.matches(',').count() + 128 * text.matches('[').count() + 640 * text.matches('{').count(),
+        )
     }
 
     /// Wraps a response body so that this reservation lasts until the body has been sent.
     pub(crate) fn hold(self, bytes: Vec<u8>) -> Bytes {
-        Bytes::from_owner(Held { bytes, _share: self })
+        Bytes::from_owner(ReservedBody { bytes, _share: self })
     }
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for ReservedBody {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -76,12 +78,15 @@ mod tests {
 
     #[test]
     fn an_unsent_answer_keeps_large_requests_out_and_no_small_one() {
-        let budget = Budget::default();
-        let mut large = budget.share();
-        assert!(large.grow(BUDGET_BYTES));
+        let budget = MemoryBudget::default();
+        let mut large = budget.new_reservation();
+        assert!(large.try_reserve(BUDGET_BYTES));
         let (unsent, wide) = (large.hold(vec![0]), "0,".repeat(5_000));
-        assert!(!budget.share().grow_for_tree(&wide) && budget.share().grow_for_tree(r#"{"method":"node_getL2Tips"}"#));
+        assert!(
+            !budget.new_reservation().try_reserve_for_json(&wide)
+                && budget.new_reservation().try_reserve_for_json(r#"{"method":"node_getL2Tips"}"#)
+        );
         drop(unsent);
-        assert!(budget.share().grow_for_tree(&wide));
+        assert!(budget.new_reservation().try_reserve_for_json(&wide));
     }
 }

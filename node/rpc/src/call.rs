@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ollin_archiver::ArchiverError;
 use ollin_mempool::PoolError;
-use ollin_world_state::ReadError;
+use ollin_world_state::StateReadError;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,11 +13,11 @@ use serde_json::value::{RawValue, to_raw_value};
 /// The maximum total size of the results of one request. Without it, a request of a few bytes could fetch gigabytes of blocks.
 pub(crate) const MAX_RESULT_BYTES: usize = 16 << 20;
 /// The maximum number of characters kept of a deserialisation error, which may quote its input.
-const MESSAGE_CHARS: usize = 200;
+const MAX_MESSAGE_CHARS: usize = 200;
 
 /// The result of a method call, as serialised JSON, which takes far less memory than a `Value`. `None` is a void result, for
 /// which the response has no `result` key.
-pub(crate) type Outcome = Result<Option<Box<RawValue>>, CallError>;
+pub(crate) type MethodResult = Result<Option<Box<RawValue>>, MethodError>;
 
 /// The positional parameters of a JSON-RPC call.
 #[derive(Debug, Default)]
@@ -26,11 +26,11 @@ pub(crate) struct Params(pub(crate) Vec<Value>);
 /// An unsigned integer parameter. As in the official schemas, it may also be given as a string of digits.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(try_from = "Value")]
-pub(crate) struct Whole(pub(crate) u64);
+pub(crate) struct IntegerParam(pub(crate) u64);
 
 /// An error from a JSON-RPC method. Its message is sent to clients of the public port.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CallError {
+pub(crate) enum MethodError {
     #[error("{message} ({position})")]
     Param { position: usize, message: String },
     #[error("{0}")]
@@ -47,44 +47,44 @@ pub(crate) enum CallError {
 
 impl Params {
     /// Deserialises the parameter at `position`. A missing parameter is treated as `null`.
-    pub(crate) fn get<T: DeserializeOwned>(&self, position: usize) -> Result<T, CallError> {
+    pub(crate) fn get<T: DeserializeOwned>(&self, position: usize) -> Result<T, MethodError> {
         let given = self.0.get(position);
         T::deserialize(given.unwrap_or(&Value::Null)).map_err(|error| {
             let message =
-                given.map_or_else(|| "Required".to_owned(), |_| error.to_string().chars().take(MESSAGE_CHARS).collect());
-            CallError::Param { position, message }
+                given.map_or_else(|| "Required".to_owned(), |_| error.to_string().chars().take(MAX_MESSAGE_CHARS).collect());
+            MethodError::Param { position, message }
         })
     }
 
     /// Deserialises the parameter at `position` as a list of at most `most` items.
-    pub(crate) fn items<T: DeserializeOwned>(&self, position: usize, most: usize) -> Result<Vec<T>, CallError> {
+    pub(crate) fn items<T: DeserializeOwned>(&self, position: usize, most: usize) -> Result<Vec<T>, MethodError> {
         if self.0.get(position).and_then(Value::as_array).is_some_and(|items| items.len() > most) {
-            return Err(CallError::Param { position, message: format!("Array must contain at most {most} element(s)") });
+            return Err(MethodError::Param { position, message: format!("Array must contain at most {most} element(s)") });
         }
         self.get(position)
     }
 
     /// Returns the range of block or checkpoint numbers given by the first two parameters: the first number, and a count of at
     /// most `most`.
-    pub(crate) fn numbers(&self, most: usize) -> Result<impl Iterator<Item = u64>, CallError> {
+    pub(crate) fn numbers(&self, most: usize) -> Result<impl Iterator<Item = u64>, MethodError> {
         match self.get(0)? {
-            Whole(0) => Err(CallError::Param { position: 0, message: "Number must be at least 1".to_owned() }),
-            Whole(first) => Ok((first..=u64::MAX).take(self.limit(1, most)?)),
+            IntegerParam(0) => Err(MethodError::Param { position: 0, message: "Number must be at least 1".to_owned() }),
+            IntegerParam(first) => Ok((first..=u64::MAX).take(self.limit(1, most)?)),
         }
     }
 
     /// Reads the optional count at `position`. It must be between 1 and `most`, and defaults to `most`.
-    pub(crate) fn limit(&self, position: usize, most: usize) -> Result<usize, CallError> {
+    pub(crate) fn limit(&self, position: usize, most: usize) -> Result<usize, MethodError> {
         let limit = self.get::<Option<usize>>(position)?.unwrap_or(most);
         if (1..=most).contains(&limit) {
             Ok(limit)
         } else {
-            Err(CallError::Param { position, message: format!("Number must be between 1 and {most}") })
+            Err(MethodError::Param { position, message: format!("Number must be between 1 and {most}") })
         }
     }
 }
 
-impl TryFrom<Value> for Whole {
+impl TryFrom<Value> for IntegerParam {
     type Error = serde_json::Error;
 
     fn try_from(value: Value) -> Result<Self, Self::Error> {
@@ -92,18 +92,18 @@ impl TryFrom<Value> for Whole {
     }
 }
 
-impl CallError {
+impl MethodError {
     /// Returns the official server's error code, which is -32701 for an invalid parameter and -32702 for any other error.
     pub(crate) const fn code(&self) -> i32 {
         if matches!(self, Self::Param { .. }) { -32701 } else { -32702 }
     }
 }
 
-impl From<PoolError> for CallError {
+impl From<PoolError> for MethodError {
     fn from(error: PoolError) -> Self {
         if let PoolError::NotSynced
         | PoolError::NotHandedOver
-        | PoolError::State(ReadError::Moved { .. } | ReadError::Outside { .. }) = error
+        | PoolError::State(StateReadError::BlockGone { .. } | StateReadError::NotKept { .. }) = error
         {
             return Self::Refused(error.to_string());
         }
@@ -112,32 +112,32 @@ impl From<PoolError> for CallError {
     }
 }
 
-impl From<ArchiverError> for CallError {
+impl From<ArchiverError> for MethodError {
     fn from(error: ArchiverError) -> Self {
         PoolError::from(error).into()
     }
 }
 
-impl From<ReadError> for CallError {
-    fn from(error: ReadError) -> Self {
+impl From<StateReadError> for MethodError {
+    fn from(error: StateReadError) -> Self {
         PoolError::from(error).into()
     }
 }
 
-pub(crate) fn result(value: impl Serialize) -> Outcome {
+pub(crate) fn result(value: impl Serialize) -> MethodResult {
     Ok(Some(to_raw_value(&value)?))
 }
 
-pub(crate) fn optional(value: Option<impl Serialize>) -> Outcome {
+pub(crate) fn optional(value: Option<impl Serialize>) -> MethodResult {
     value.map_or(Ok(None), result)
 }
 
 /// Collects results into a JSON array, stopping at the first void result. Fails if the array exceeds the size limit.
-pub(crate) fn list(items: impl Iterator<Item = Outcome>) -> Outcome {
+pub(crate) fn list(items: impl Iterator<Item = MethodResult>) -> MethodResult {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for item in items.map_while(Result::transpose) {
         if bytes > MAX_RESULT_BYTES {
-            return Err(CallError::TooLarge);
+            return Err(MethodError::TooLarge);
         }
         let item = item?;
         bytes += item.get().len();
@@ -150,7 +150,7 @@ pub(crate) fn list(items: impl Iterator<Item = Outcome>) -> Outcome {
 ///
 /// This is for paginated lists, where the client continues after the last item. A size error would block a wallet forever,
 /// because it always requests 50 checkpoints.
-pub(crate) fn page(mut items: impl Iterator<Item = Outcome>) -> Result<Vec<Box<RawValue>>, CallError> {
+pub(crate) fn page(mut items: impl Iterator<Item = MethodResult>) -> Result<Vec<Box<RawValue>>, MethodError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     while bytes < MAX_RESULT_BYTES / 2
         && let Some(item) = items.next().transpose()?.flatten()
@@ -162,8 +162,8 @@ pub(crate) fn page(mut items: impl Iterator<Item = Outcome>) -> Result<Vec<Box<R
 }
 
 /// Builds a JSON object from members that are already serialised.
-pub(crate) fn object<const N: usize>(members: [(&str, Outcome); N]) -> Outcome {
-    result(members.into_iter().map(|(name, member)| Ok((name, member?))).collect::<Result<BTreeMap<_, _>, CallError>>()?)
+pub(crate) fn object<const N: usize>(members: [(&str, MethodResult); N]) -> MethodResult {
+    result(members.into_iter().map(|(name, member)| Ok((name, member?))).collect::<Result<BTreeMap<_, _>, MethodError>>()?)
 }
 
 #[cfg(test)]
@@ -180,9 +180,9 @@ mod tests {
     #[test]
     fn an_endless_list_is_refused_and_a_long_parameter_is_not_quoted() {
         let long = "x".repeat(1 << 20);
-        assert!(matches!(list(std::iter::repeat_with(|| result(&long))), Err(CallError::TooLarge)));
+        assert!(matches!(list(std::iter::repeat_with(|| result(&long))), Err(MethodError::TooLarge)));
         let params = Params(vec![long.into(), 51.into()]);
-        assert!(params.get::<u64>(0).unwrap_err().to_string().len() < 2 * MESSAGE_CHARS);
+        assert!(params.get::<u64>(0).unwrap_err().to_string().len() < 2 * MAX_MESSAGE_CHARS);
         assert_eq!(params.limit(1, 50).unwrap_err().to_string(), "Number must be between 1 and 50 (1)");
         assert_eq!((params.get::<u64>(2).unwrap_err().to_string().as_str(), params.limit(2, 50).unwrap()), ("Required (2)", 50));
     }

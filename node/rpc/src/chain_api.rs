@@ -15,15 +15,15 @@ mod validator;
 use std::sync::Arc;
 
 use ollin_archiver::ArchiverHandle;
-use ollin_archiver::{Tip, Tips};
-use ollin_execution::{AllowList, Runtime};
+use ollin_archiver::{ArchiverTips, Tip};
+use ollin_execution::{AllowList, ExecutionRuntime};
 use ollin_l1::L1;
 use ollin_mempool::Mempool;
 use ollin_schema::view::{BlockRef, CheckpointRef, CheckpointTip};
 
 pub(crate) use self::checkpoint::header as checkpoint_header;
-use crate::call::{CallError, Outcome, Params, optional, result};
-use crate::committee::Committees;
+use crate::call::{MethodError, MethodResult, Params, optional, result};
+use crate::committee::PastCommitteeCache;
 use crate::worker::Workers;
 use ollin_schema::view::L2Tips;
 
@@ -32,7 +32,7 @@ use ollin_schema::view::L2Tips;
 /// Source: npm @aztec/stdlib 4.1.2, `src/interfaces/api_limit.ts`.
 const MAX_ITEMS: usize = 50;
 /// The maximum number of leaves, tags or function signatures in one request.
-const MAX_NAMES: usize = 100;
+const MAX_QUERY_ITEMS: usize = 100;
 
 /// The handler of the JSON-RPC methods that read from the archiver and the transaction pool.
 #[derive(Clone)]
@@ -42,8 +42,8 @@ pub struct ChainApi {
     l1: L1,
     /// The execution runtime for simulations. It is separate from the runtime that executes blocks, because simulations are free
     /// for the sender and must not evict a block's contract code from the cache.
-    runtime: Arc<Runtime>,
-    committees: Arc<Committees>,
+    runtime: Arc<ExecutionRuntime>,
+    committees: Arc<PastCommitteeCache>,
     workers: Workers,
 }
 
@@ -51,9 +51,9 @@ pub struct ChainApi {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ChainMethod {
     /// The method reads only this replica's local data.
-    Read(fn(&ChainApi, &Params) -> Outcome),
+    Read(fn(&ChainApi, &Params) -> MethodResult),
     /// The method reads only local data, but possibly megabytes of it, so it runs as long work.
-    Scan(fn(&ChainApi, &Params) -> Outcome),
+    Scan(fn(&ChainApi, &Params) -> MethodResult),
     SendTx,
     IsValidTx,
     CurrentMinFees,
@@ -118,7 +118,7 @@ impl ChainMethod {
 impl ChainApi {
     /// Creates the API over the given archiver, transaction pool and L1 client.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool, l1: L1) -> Self {
-        let runtime = Runtime::new(archiver.clone(), AllowList::default());
+        let runtime = ExecutionRuntime::new(archiver.clone(), AllowList::default());
         Self { archiver, mempool, l1, runtime, committees: Arc::default(), workers: Workers::default() }
     }
 
@@ -126,7 +126,7 @@ impl ChainApi {
         l2_tips(self.archiver.view().borrow().tips)
     }
 
-    pub(crate) async fn call(&self, method: ChainMethod, params: Params) -> Outcome {
+    pub(crate) async fn call(&self, method: ChainMethod, params: Params) -> MethodResult {
         match method {
             ChainMethod::Read(read) => self.blocking(params, read).await,
             ChainMethod::Scan(scan) => {
@@ -145,15 +145,15 @@ impl ChainApi {
     async fn blocking<T: Send + 'static>(
         &self,
         params: Params,
-        work: fn(&Self, &Params) -> Result<T, CallError>,
-    ) -> Result<T, CallError> {
+        work: fn(&Self, &Params) -> Result<T, MethodError>,
+    ) -> Result<T, MethodError> {
         let this = self.clone();
         self.workers.run(move || work(&this, &params)).await?
     }
 }
 
 /// Converts the archiver's tips to the form that the ports serve.
-pub fn l2_tips(tips: Tips) -> L2Tips {
+pub fn l2_tips(tips: ArchiverTips) -> L2Tips {
     let block = |tip: Tip| BlockRef { number: tip.block, hash: tip.block_hash.to_word() };
     let [proven, finalized, checkpointed] = [tips.proven, tips.finalized, tips.checkpointed].map(|tip| CheckpointTip {
         block: block(tip),

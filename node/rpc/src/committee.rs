@@ -12,48 +12,48 @@ use ollin_protocol::units::Epoch;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::call::CallError;
+use crate::call::MethodError;
 
 /// The maximum time that a client's request waits for L1. Committees fetched before the timeout stay cached for the client's
 /// retry.
-const PATIENCE: Duration = Duration::from_secs(20);
+const L1_FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The committee data of each epoch. The value is `None` for an epoch in which the rollup's escape hatch was open, so that the
 /// committee had no duties.
-pub(crate) type ByEpoch = BTreeMap<Epoch, Option<PastEpoch>>;
+pub(crate) type CommitteesByEpoch = BTreeMap<Epoch, Option<PastEpoch>>;
 
 /// A cache of recent committees. It stays locked during a fetch from L1, so that concurrent clients cause only one fetch.
 #[derive(Debug, Default)]
-pub(crate) struct Committees(Mutex<Known>);
+pub(crate) struct PastCommitteeCache(Mutex<CachedCommittees>);
 
 #[derive(Debug, Default)]
-struct Known {
-    by_epoch: ByEpoch,
+struct CachedCommittees {
+    by_epoch: CommitteesByEpoch,
     /// The L1 head at which the last fetch failed. No retry is made until the next L1 block, because the replica's duties depend
     /// on the same endpoints.
-    refused_at: Option<B256>,
+    failed_at: Option<B256>,
 }
 
-impl Committees {
+impl PastCommitteeCache {
     /// Returns the committees of `epochs`, which must have started by the L1 block `head`. Earlier epochs are evicted from the
     /// cache.
-    pub(crate) async fn of(&self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<ByEpoch, CallError> {
+    pub(crate) async fn of(&self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<CommitteesByEpoch, MethodError> {
         let read = async {
             let mut known = self.0.lock().await;
-            if known.refused_at == Some(head) {
-                return Err(CallError::Unavailable);
+            if known.failed_at == Some(head) {
+                return Err(MethodError::Unavailable);
             }
-            let completed = known.complete(l1, head, epochs).await;
-            known.refused_at = completed.is_err().then_some(head);
+            let completed = known.fetch_missing(l1, head, epochs).await;
+            known.failed_at = completed.is_err().then_some(head);
             completed.map_err(PoolError::from)?;
             Ok(known.by_epoch.clone())
         };
-        timeout(PATIENCE, read).await.map_err(|_| CallError::Unavailable)?
+        timeout(L1_FETCH_TIMEOUT, read).await.map_err(|_| MethodError::Unavailable)?
     }
 }
 
-impl Known {
-    async fn complete(&mut self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<(), L1Error> {
+impl CachedCommittees {
+    async fn fetch_missing(&mut self, l1: &L1, head: B256, epochs: RangeInclusive<Epoch>) -> Result<(), L1Error> {
         self.by_epoch.retain(|epoch, _| epoch >= epochs.start());
         let all = (epochs.start().get()..=epochs.end().get()).map(Epoch::new);
         for epoch in all.filter(|epoch| !self.by_epoch.contains_key(epoch)).collect::<Vec<_>>() {

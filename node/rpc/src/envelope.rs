@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
-use crate::budget::Share;
-use crate::call::{CallError, MAX_RESULT_BYTES, Outcome, Params};
+use crate::budget::MemoryReservation;
+use crate::call::{MAX_RESULT_BYTES, MethodError, MethodResult, Params};
 
 /// A set of JSON-RPC methods that can be looked up by name and called.
 pub(crate) trait Api {
@@ -19,38 +19,38 @@ pub(crate) trait Api {
     fn find(&self, namespace: &str, name: &str) -> Option<Self::Method>;
 
     /// Executes the method with the given parameters.
-    async fn call(&self, method: Self::Method, params: Params) -> Outcome;
+    async fn call(&self, method: Self::Method, params: Params) -> MethodResult;
 }
 
 /// A JSON-RPC response object.
 #[derive(Debug, Serialize)]
-pub(crate) struct Answer {
+pub(crate) struct JsonRpcResponse {
     jsonrpc: Value,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     result: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<Fault>,
+    error: Option<JsonRpcErrorObject>,
 }
 
 /// The `error` member of a JSON-RPC response.
 #[derive(Debug, Serialize)]
-struct Fault {
+struct JsonRpcErrorObject {
     code: i32,
     message: String,
 }
 
 /// The response to one HTTP request body. The variant determines the HTTP status code.
 #[derive(Debug)]
-pub(crate) enum Reply {
+pub(crate) enum JsonRpcReply {
     /// The reply is a single response object. The HTTP status is 200, or 400 if the response is an error.
-    Single(Answer),
+    Single(JsonRpcResponse),
     /// The reply holds the responses to a batch. The HTTP status is always 200.
-    Batch(Vec<Answer>),
+    Batch(Vec<JsonRpcResponse>),
 }
 
-impl Reply {
+impl JsonRpcReply {
     pub(crate) fn is_error(&self) -> bool {
         match self {
             Self::Single(answer) => answer.error.is_some(),
@@ -67,7 +67,7 @@ impl Reply {
     }
 }
 
-impl Answer {
+impl JsonRpcResponse {
     fn version() -> Value {
         Value::from("2.0")
     }
@@ -78,33 +78,41 @@ impl Answer {
     }
 
     fn failed(jsonrpc: Value, id: Option<Value>, code: i32, message: impl Into<String>) -> Self {
-        Self { jsonrpc, id, result: None, error: Some(Fault { code, message: message.into() }) }
+        Self { jsonrpc, id, result: None, error: Some(JsonRpcErrorObject { code, message: message.into() }) }
     }
 }
 
 /// Executes the call or the batch in a decoded request body. `body` is `None` if the content type was not JSON, which the
 /// official server treats as `{}`.
-pub(crate) async fn answer<A: Api>(api: &A, body: Option<Value>, batch_size: usize, share: &mut Share) -> Reply {
+pub(crate) async fn answer<A: Api>(
+    api: &A,
+    body: Option<Value>,
+    batch_size: usize,
+    share: &mut MemoryReservation,
+) -> JsonRpcReply {
     match body {
-        None => Reply::Single(answer_one(api, Value::Object(Map::new()), share).await),
-        Some(Value::Array(requests)) if requests.len() > batch_size => {
-            Reply::Single(Answer::unattributed(-32600, format!("Batch request exceeds maximum allowed size of {batch_size}")))
+        None => JsonRpcReply::Single(answer_one(api, Value::Object(Map::new()), share).await),
+        Some(Value::Array(requests)) if requests.len() > batch_size => JsonRpcReply::Single(JsonRpcResponse::unattributed(
+            -32600,
+            format!("Batch request exceeds maximum allowed size of {batch_size}"),
+        )),
+        Some(Value::Array(requests)) if requests.is_empty() => {
+            JsonRpcReply::Single(JsonRpcResponse::unattributed(-32600, "Invalid Request"))
         }
-        Some(Value::Array(requests)) if requests.is_empty() => Reply::Single(Answer::unattributed(-32600, "Invalid Request")),
-        Some(Value::Array(requests)) => Reply::Batch(answer_all(api, requests, share).await),
-        Some(request) => Reply::Single(answer_one(api, request, share).await),
+        Some(Value::Array(requests)) => JsonRpcReply::Batch(answer_all(api, requests, share).await),
+        Some(request) => JsonRpcReply::Single(answer_one(api, request, share).await),
     }
 }
 
-async fn answer_all<A: Api>(api: &A, requests: Vec<Value>, share: &mut Share) -> Vec<Answer> {
+async fn answer_all<A: Api>(api: &A, requests: Vec<Value>, share: &mut MemoryReservation) -> Vec<JsonRpcResponse> {
     let (mut answers, mut bytes) = (Vec::new(), 0);
     for request in requests {
         let answer = if bytes > MAX_RESULT_BYTES {
-            Answer::failed(
-                Answer::version(),
+            JsonRpcResponse::failed(
+                JsonRpcResponse::version(),
                 request.get("id").cloned(),
-                CallError::TooLarge.code(),
-                CallError::TooLarge.to_string(),
+                MethodError::TooLarge.code(),
+                MethodError::TooLarge.to_string(),
             )
         } else {
             answer_one(api, request, share).await
@@ -115,40 +123,45 @@ async fn answer_all<A: Api>(api: &A, requests: Vec<Value>, share: &mut Share) ->
     answers
 }
 
-async fn answer_one<A: Api>(api: &A, request: Value, share: &mut Share) -> Answer {
+async fn answer_one<A: Api>(api: &A, request: Value, share: &mut MemoryReservation) -> JsonRpcResponse {
     let mut members = match request {
         Value::Object(members) => members,
         // The official server treats a nested array as an object without a method.
         Value::Array(_) => Map::new(),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            return Answer::unattributed(-32600, "Invalid Request");
+            return JsonRpcResponse::unattributed(-32600, "Invalid Request");
         }
     };
     let (id, params) = (members.remove("id"), members.remove("params"));
     let Some(method) = members.get("method").and_then(Value::as_str).filter(|name| !name.is_empty()) else {
-        return Answer::failed(Answer::version(), id, -32600, "Invalid request");
+        return JsonRpcResponse::failed(JsonRpcResponse::version(), id, -32600, "Invalid request");
     };
-    let jsonrpc = members.get("jsonrpc").cloned().unwrap_or_else(Answer::version);
+    let jsonrpc = members.get("jsonrpc").cloned().unwrap_or_else(JsonRpcResponse::version);
     // The official server uses only the first two parts of the name, so `node_getVersion_x` calls `node_getVersion`.
     let mut parts = method.split('_');
     let (namespace, name) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let Some(found) = api.find(namespace, name) else {
-        return Answer::failed(jsonrpc, id, -32601, format!("Method not found: {method}"));
+        return JsonRpcResponse::failed(jsonrpc, id, -32601, format!("Method not found: {method}"));
     };
     let params = match params {
         None => Params::default(),
         Some(Value::Array(params)) => Params(params),
         Some(other) => {
-            return Answer::failed(jsonrpc, id, -32702, format!("Params to {name} is not an array: {}", in_javascript(&other)));
+            return JsonRpcResponse::failed(
+                jsonrpc,
+                id,
+                -32702,
+                format!("Params to {name} is not an array: {}", in_javascript(&other)),
+            );
         }
     };
     let outcome = match api.call(found, params).await {
-        Ok(Some(result)) if !share.grow(result.get().len()) => Err(CallError::Unavailable),
+        Ok(Some(result)) if !share.try_reserve(result.get().len()) => Err(MethodError::Unavailable),
         outcome => outcome,
     };
     match outcome {
-        Ok(result) => Answer { jsonrpc, id, result, error: None },
-        Err(error) => Answer::failed(jsonrpc, id, error.code(), error.to_string()),
+        Ok(result) => JsonRpcResponse { jsonrpc, id, result, error: None },
+        Err(error) => JsonRpcResponse::failed(jsonrpc, id, error.code(), error.to_string()),
     }
 }
 

@@ -7,29 +7,29 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::admin_key::KeyHash;
-use crate::budget::Budget;
-use crate::call::{Outcome, Params, optional};
-use crate::envelope::{Api, Reply, answer};
-use crate::log_filter::LogFilter;
+use crate::budget::MemoryBudget;
+use crate::call::{MethodResult, Params, optional};
+use crate::envelope::{Api, JsonRpcReply, answer};
+use crate::log_filter::ContractLogFilter;
 use crate::server::request;
-use ollin_schema::LeadershipOrder;
+use ollin_schema::LeadershipRequest;
 use ollin_schema::MemberChange;
 use ollin_schema::view::{ClusterStatus, L2Tips};
-use ollin_schema::{DutiesAnswer, DutiesRequest};
+use ollin_schema::{DutiesRequest, DutiesResponse};
 
 const BATCH: usize = 8;
 
 /// A test API with two methods: `answers` returns a value, and `void` returns nothing.
-struct Two;
+struct TwoMethodApi;
 
-impl Api for Two {
+impl Api for TwoMethodApi {
     type Method = bool;
 
     fn find(&self, namespace: &str, name: &str) -> Option<bool> {
         (namespace == "node" && matches!(name, "answers" | "void")).then_some(name == "answers")
     }
 
-    async fn call(&self, answers: bool, _: Params) -> Outcome {
+    async fn call(&self, answers: bool, _: Params) -> MethodResult {
         optional(answers.then(|| json!({"number": 1})))
     }
 }
@@ -40,13 +40,13 @@ fn every_body_has_an_answer_of_its_size() {
     let seeds = [request("node_answers"), json!([request("node_void"), request("node_none")]), json!({}), json!([])];
     let words = ["\"method\":\"node_answers\"", "\"id\":null", "[[[[[[", "\"params\":{}", "1e999", "\\ud800"];
     let seeds = seeds.map(|body| body.to_string().into_bytes());
-    Fuzz::new("json-rpc").seeds(seeds).words(&words).run(|bytes| {
+    Fuzz::new("json-rpc").seeds(seeds).dictionary(&words).run(|bytes| {
         let Ok(body) = request::decode(&String::from_utf8_lossy(bytes)) else { return };
         let requests = body.as_ref().and_then(Value::as_array).map_or(1, Vec::len);
-        let reply = answer(&Two, body, BATCH, &mut Budget::default().share()).now_or_never().unwrap();
+        let reply = answer(&TwoMethodApi, body, BATCH, &mut MemoryBudget::default().new_reservation()).now_or_never().unwrap();
         match &reply {
-            Reply::Single(_) => {}
-            Reply::Batch(answers) => assert!(answers.len() == requests && requests <= BATCH),
+            JsonRpcReply::Single(_) => {}
+            JsonRpcReply::Batch(answers) => assert!(answers.len() == requests && requests <= BATCH),
         }
         let encoded = reply.encode().unwrap();
         serde_json::from_slice::<Value>(&encoded).unwrap();
@@ -64,11 +64,11 @@ fn every_body_has_an_answer_of_its_size() {
 fn no_parameters_ask_for_more_than_their_limit() {
     let filter = json!({"fromBlock": "2", "toBlock": 9, "afterLog": {"blockNumber": 3, "txIndex": 1, "logIndex": 0}});
     let seeds = [json!([1, 5]), json!([[1, 2, 3]]), json!([filter])].map(|params| params.to_string().into_bytes());
-    Fuzz::new("parameters").seeds(seeds).words(&["18446744073709551615", "null", "-1", "1,1,1,"]).run(|bytes| {
+    Fuzz::new("parameters").seeds(seeds).dictionary(&["18446744073709551615", "null", "-1", "1,1,1,"]).run(|bytes| {
         let Ok(params) = serde_json::from_slice(bytes).map(Params) else { return };
         assert!(params.numbers(BATCH).map_or(0, Iterator::count) <= BATCH);
         assert!(params.items::<u64>(0, BATCH).unwrap_or_default().len() <= BATCH);
-        if let Ok(filter) = params.get::<LogFilter>(0) {
+        if let Ok(filter) = params.get::<ContractLogFilter>(0) {
             assert!(!filter.covers(Default::default()) || filter.start() == Default::default());
         }
     });
@@ -78,7 +78,7 @@ fn no_parameters_ask_for_more_than_their_limit() {
 fn a_hash_of_a_key_is_read_from_one_text_only() {
     let hash = "0a".repeat(32);
     let seeds = [hash.clone(), hash.to_uppercase(), format!("0x{hash}")].map(String::into_bytes);
-    Fuzz::new("admin-key").seeds(seeds).longest(128).run(|bytes| {
+    Fuzz::new("admin-key").seeds(seeds).max_input_bytes(128).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let is_lower_hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         assert_eq!(KeyHash::from_hex(&text).is_some(), text.len() == 64 && text.bytes().all(is_lower_hex));
@@ -103,12 +103,14 @@ fn orders_and_answers_are_read_as_they_are_written() {
         serde_json::to_value(L2Tips::default()).unwrap(),
     ];
     let seeds = seeds.map(|order| order.to_string().into_bytes());
-    Fuzz::new("order").seeds(seeds).words(&["\"order\":", "\"do\":", "\"slot\":", "null", "18446744073709551615"]).run(|bytes| {
-        check::<LeadershipOrder>(bytes);
-        check::<DutiesRequest>(bytes);
-        check::<DutiesAnswer>(bytes);
-        check::<MemberChange>(bytes);
-        check::<ClusterStatus>(bytes);
-        check::<L2Tips>(bytes);
-    });
+    Fuzz::new("order").seeds(seeds).dictionary(&["\"order\":", "\"do\":", "\"slot\":", "null", "18446744073709551615"]).run(
+        |bytes| {
+            check::<LeadershipRequest>(bytes);
+            check::<DutiesRequest>(bytes);
+            check::<DutiesResponse>(bytes);
+            check::<MemberChange>(bytes);
+            check::<ClusterStatus>(bytes);
+            check::<L2Tips>(bytes);
+        },
+    );
 }

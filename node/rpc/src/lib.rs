@@ -29,7 +29,6 @@
 //! Sources: npm @aztec/foundation 4.1.2, `src/json-rpc/server/safe_json_rpc_server.ts`, `src/json-rpc/server/api_key_auth.ts`;
 //! npm @aztec/aztec 4.1.2, `src/cli/admin_api_key_store.ts`; npm @aztec/stdlib 4.1.2, `src/versioning/versioning.ts`.
 
-mod activity;
 mod admin_api;
 mod admin_key;
 mod budget;
@@ -46,6 +45,7 @@ mod node_api;
 mod p2p_api;
 mod port;
 mod server;
+mod validator_stats;
 mod worker;
 
 pub use admin_key::{AdminKey, AdminKeyError, AdminKeySource, KeyHash};

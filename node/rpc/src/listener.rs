@@ -16,18 +16,18 @@ use tokio::time::{Instant, Sleep, sleep, sleep_until};
 use crate::limit::Limits;
 
 /// The delay after a failed `accept`. The usual cause is a lack of file descriptors, and one may be free at the next attempt.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A TCP listener that accepts a connection only while the number of open connections is below the limit.
 pub(crate) struct BoundedListener {
     inner: TcpListener,
-    places: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
     idle_timeout: Duration,
 }
 
 impl BoundedListener {
     pub(crate) fn new(inner: TcpListener, limits: &Limits) -> Self {
-        Self { inner, places: Arc::new(Semaphore::new(limits.connections)), idle_timeout: limits.idle_timeout }
+        Self { inner, connection_permits: Arc::new(Semaphore::new(limits.connections)), idle_timeout: limits.idle_timeout }
     }
 }
 
@@ -37,7 +37,7 @@ impl axum::serve::Listener for BoundedListener {
 
     async fn accept(&mut self) -> (BoundedStream, SocketAddr) {
         loop {
-            let Ok(place) = Arc::clone(&self.places).acquire_owned().await else {
+            let Ok(place) = Arc::clone(&self.connection_permits).acquire_owned().await else {
                 // This branch is unreachable, because the semaphore is never closed. If it were, the listener would stop
                 // accepting connections.
                 std::future::pending::<()>().await;
@@ -47,7 +47,7 @@ impl axum::serve::Listener for BoundedListener {
                 Ok((inner, address)) => return (BoundedStream::new(inner, place, self.idle_timeout), address),
                 Err(error) => {
                     tracing::debug!(%error, "accept failed");
-                    sleep(ACCEPT_PAUSE).await;
+                    sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
@@ -99,7 +99,7 @@ impl BoundedStream {
 
     /// Applies the idle timeout to the result of a poll. A ready result restarts the timer, and a pending result becomes
     /// `TimedOut` once the timer expires.
-    fn watched<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn apply_idle_timeout<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         match polled {
             Poll::Ready(outcome) => {
                 self.idle.as_mut().reset(Instant::now() + self.idle_timeout);
@@ -115,14 +115,14 @@ impl AsyncRead for BoundedStream {
         let before = buffer.filled().len();
         let polled = Pin::new(&mut self.inner).poll_read(cx, buffer);
         let polled = polled.map(|read| read.and_then(|()| self.require_http_1(&buffer.filled()[before..])));
-        self.watched(cx, polled)
+        self.apply_idle_timeout(cx, polled)
     }
 }
 
 impl AsyncWrite for BoundedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.inner).poll_write(cx, bytes);
-        self.watched(cx, polled)
+        self.apply_idle_timeout(cx, polled)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

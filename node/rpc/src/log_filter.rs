@@ -2,43 +2,43 @@
 //!
 //! Source: npm @aztec/stdlib 4.1.2, `src/logs/log_filter.ts`.
 
-use ollin_archiver::Place;
+use ollin_archiver::TxPosition;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::BlockNumber;
 use serde::Deserialize;
 
-use crate::call::Whole;
+use crate::call::IntegerParam;
 
 /// A client's filter for contract logs. A log matches if it meets every condition that is set.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct LogFilter {
+pub(crate) struct ContractLogFilter {
     pub(crate) tx_hash: Option<TxHash>,
     pub(crate) contract_address: Option<Fr>,
     pub(crate) tag: Option<Fr>,
-    from_block: Option<Whole>,
+    from_block: Option<IntegerParam>,
     /// The exclusive end of the block range.
-    to_block: Option<Whole>,
-    after_log: Option<LogId>,
+    to_block: Option<IntegerParam>,
+    after_log: Option<ContractLogId>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct LogId {
+struct ContractLogId {
     block_number: BlockNumber,
     tx_index: u16,
     log_index: usize,
 }
 
-impl LogFilter {
+impl ContractLogFilter {
     /// Returns the position of the first transaction that can contain a matching log.
-    pub(crate) fn start(&self) -> Place {
-        let from = Place { block: BlockNumber::new(self.from_block.map_or(0, |from| from.0)), index: 0 };
+    pub(crate) fn start(&self) -> TxPosition {
+        let from = TxPosition { block: BlockNumber::new(self.from_block.map_or(0, |from| from.0)), index: 0 };
         self.after_log.map_or(from, |after| after.place().max(from))
     }
 
-    pub(crate) fn covers(&self, place: Place) -> bool {
+    pub(crate) fn covers(&self, place: TxPosition) -> bool {
         place >= self.start() && self.to_block.is_none_or(|end| place.block.get() < end.0)
     }
 
@@ -46,14 +46,14 @@ impl LogFilter {
     ///
     /// This deliberately differs from official nodes. They also skip the first transactions and logs of every later block, so
     /// their clients lose logs between pages.
-    pub(crate) fn is_new(&self, place: Place, log_index: usize) -> bool {
+    pub(crate) fn is_after_cursor(&self, place: TxPosition, log_index: usize) -> bool {
         self.after_log.is_none_or(|after| (place, log_index) > (after.place(), after.log_index))
     }
 }
 
-impl LogId {
-    const fn place(self) -> Place {
-        Place { block: self.block_number, index: self.tx_index }
+impl ContractLogId {
+    const fn place(self) -> TxPosition {
+        TxPosition { block: self.block_number, index: self.tx_index }
     }
 }
 
@@ -66,10 +66,10 @@ mod tests {
     #[test]
     fn the_next_page_has_every_log_behind_the_last_one_and_before_the_end() {
         let filter = json!({ "fromBlock": 2, "toBlock": "7", "afterLog": { "blockNumber": 5, "txIndex": 1, "logIndex": 3 } });
-        let filter = LogFilter::deserialize(filter).unwrap();
+        let filter = ContractLogFilter::deserialize(filter).unwrap();
         let is_wanted = |(block, index, log)| {
-            let place = Place { block: BlockNumber::new(block), index };
-            filter.covers(place) && filter.is_new(place, log)
+            let place = TxPosition { block: BlockNumber::new(block), index };
+            filter.covers(place) && filter.is_after_cursor(place, log)
         };
         assert_eq!([(5, 1, 4), (5, 2, 0), (6, 0, 0)].map(is_wanted), [true; 3]);
         assert_eq!([(4, 9, 9), (5, 0, 9), (5, 1, 3), (7, 0, 0)].map(is_wanted), [false; 4]);

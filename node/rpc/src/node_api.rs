@@ -1,7 +1,7 @@
 //! Dispatches the `node_*` and `p2p_*` JSON-RPC methods. Methods about the node itself are handled here, and methods about the
 //! chain are passed to `ChainApi`.
 
-use crate::call::{CallError, Outcome, Params, optional, result};
+use crate::call::{MethodError, MethodResult, Params, optional, result};
 use crate::chain_api::{ChainApi, ChainMethod};
 use crate::envelope::Api;
 use crate::p2p_api::{self, P2pView};
@@ -63,7 +63,7 @@ impl Api for NodeApi<'_> {
         })
     }
 
-    async fn call(&self, method: NodeMethod, params: Params) -> Outcome {
+    async fn call(&self, method: NodeMethod, params: Params) -> MethodResult {
         // The `else` branch is unreachable, because `find` resolves no method without a node description.
         let Some(NodeDescription { info: description, .. }) = &self.0.node else { return Ok(None) };
         // Prefer the archiver's live tips to the periodically updated copy. A wallet that has a receipt must find its block in
@@ -87,7 +87,7 @@ impl Api for NodeApi<'_> {
             NodeMethod::EncodedEnr => optional(network.map(P2pView::enr)),
             NodeMethod::Peers => p2p_api::get_peers(network),
             NodeMethod::Attestations => p2p_api::get_attestations(network, &params),
-            NodeMethod::Chain(method) => self.0.chain.as_ref().ok_or(CallError::Unavailable)?.call(method, params).await,
+            NodeMethod::Chain(method) => self.0.chain.as_ref().ok_or(MethodError::Unavailable)?.call(method, params).await,
         }
     }
 }

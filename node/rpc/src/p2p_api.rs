@@ -8,7 +8,7 @@ use ollin_protocol::gossip::Attestation;
 use ollin_protocol::units::Slot;
 use serde_json::{Value, json};
 
-use crate::call::{Outcome, Params, Whole, result};
+use crate::call::{IntegerParam, MethodResult, Params, result};
 use crate::chain_api::checkpoint_header;
 
 /// A read-only view of the p2p network for the public port. The `ollin` binary implements it, so that this crate does not depend
@@ -22,15 +22,15 @@ pub trait P2pView: Send + Sync {
     fn attestations(&self, slot: Slot) -> Vec<Attestation>;
 }
 
-pub(crate) fn get_peers(network: Option<&dyn P2pView>) -> Outcome {
+pub(crate) fn get_peers(network: Option<&dyn P2pView>) -> MethodResult {
     let peers = network.into_iter().flat_map(P2pView::peers);
     result(peers.map(|(id, score)| json!({ "id": id, "score": score, "status": "connected" })).collect::<Value>())
 }
 
 /// Returns the attestations for a slot. If the second parameter gives an archive root, only the attestations for that root are
 /// returned.
-pub(crate) fn get_attestations(network: Option<&dyn P2pView>, params: &Params) -> Outcome {
-    let (Whole(slot), archive): (_, Option<Fr>) = (params.get(0)?, params.get(1)?);
+pub(crate) fn get_attestations(network: Option<&dyn P2pView>, params: &Params) -> MethodResult {
+    let (IntegerParam(slot), archive): (_, Option<Fr>) = (params.get(0)?, params.get(1)?);
     let all = network.into_iter().flat_map(|network| network.attestations(Slot::new(slot)));
     let wanted = all.filter(|attestation| archive.is_none_or(|archive| archive == attestation.terms.archive));
     let as_json = |Attestation { terms, signature, proposer_signature }| {

@@ -6,35 +6,35 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::call::CallError;
+use crate::call::MethodError;
 
 /// The number of workers. After each job a worker sleeps for as long as the job took, so it uses at most half a core.
 const WORKERS: usize = 2;
 /// The maximum sleep after a job. A job that took longer was waiting for the disk or was suspended, rather than using the CPU.
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const MAX_COOLDOWN_DELAY: Duration = Duration::from_secs(2);
 
 /// A limiter that runs jobs on blocking threads, a few at a time and in order of arrival.
 #[derive(Clone, Debug)]
 pub(crate) struct Workers {
-    turns: Arc<Semaphore>,
-    long_turn: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
+    long_job_permit: Arc<Semaphore>,
 }
 
 impl Default for Workers {
     fn default() -> Self {
-        Self { turns: Arc::new(Semaphore::new(WORKERS)), long_turn: Arc::new(Semaphore::new(1)) }
+        Self { permits: Arc::new(Semaphore::new(WORKERS)), long_job_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
 impl Workers {
-    pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, CallError> {
+    pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, MethodError> {
         self.run_holding(None, work).await
     }
 
     /// Runs a job that may take a second and use much memory. Such jobs share a single worker, so that transactions and receipts
     /// are still served meanwhile.
-    pub(crate) async fn run_long<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, CallError> {
-        self.run_holding(Arc::clone(&self.long_turn).acquire_owned().await.ok(), work).await
+    pub(crate) async fn run_long<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, MethodError> {
+        self.run_holding(Arc::clone(&self.long_job_permit).acquire_owned().await.ok(), work).await
     }
 
     /// Runs a job on a blocking thread, and then sleeps for as long as the job took.
@@ -44,15 +44,15 @@ impl Workers {
         &self,
         long_turn: Option<OwnedSemaphorePermit>,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, CallError> {
-        let (turn, (done, worked)) = (Arc::clone(&self.turns).acquire_owned().await, oneshot::channel());
+    ) -> Result<T, MethodError> {
+        let (turn, (done, worked)) = (Arc::clone(&self.permits).acquire_owned().await, oneshot::channel());
         tokio::task::spawn_blocking(move || {
             let start = Instant::now();
             drop(done.send(work()));
-            std::thread::sleep(start.elapsed().min(LONGEST_REST));
+            std::thread::sleep(start.elapsed().min(MAX_COOLDOWN_DELAY));
             drop((turn, long_turn));
         });
-        worked.await.map_err(|_| CallError::Unavailable)
+        worked.await.map_err(|_| MethodError::Unavailable)
     }
 }
 
@@ -76,6 +76,6 @@ mod tests {
         }
         let end = Instant::now();
         release.send(()).unwrap();
-        assert!(second.await.unwrap() >= end + (end - start).min(LONGEST_REST));
+        assert!(second.await.unwrap() >= end + (end - start).min(MAX_COOLDOWN_DELAY));
     }
 }

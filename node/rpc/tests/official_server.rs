@@ -10,10 +10,10 @@ use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
 use ollin_rpc::{AdminKey, AdminKeySource, AdminViews, KeyHash, Limits, NodeDescription, Views, serve_admin, serve_public};
 use ollin_schema::view::{
-    AdminConfig, AttesterMoved, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
-    Member, NodeInfo, VersionHeaders,
+    AdminConfig, AttesterChanged, BlockRef, CheckpointRef, CheckpointTip, ClusterStatus, L1ContractAddresses, L1Endpoint, L2Tips,
+    MemberStatus, NodeInfo, VersionHeaders,
 };
-use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateOrder, DutiesAnswer, DutiesRequest};
+use ollin_schema::{AdminCommand, ClusterCreated, CommandRefused, CreateRequest, DutiesRequest, DutiesResponse};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -23,13 +23,13 @@ use tokio_util::sync::CancellationToken;
 
 const JSON: &str = "content-type: application/json\r\n";
 
-struct Answer {
+struct RawHttpResponse {
     status: u16,
     headers: Vec<(String, String)>,
     body: String,
 }
 
-impl Answer {
+impl RawHttpResponse {
     fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
@@ -39,14 +39,14 @@ impl Answer {
     }
 }
 
-struct Server {
+struct RpcTestServer {
     address: SocketAddr,
     shutdown: CancellationToken,
     task: JoinHandle<std::io::Result<()>>,
     _senders: (watch::Sender<L2Tips>, watch::Sender<ClusterStatus>, watch::Sender<bool>),
 }
 
-impl Server {
+impl RpcTestServer {
     async fn public() -> Self {
         Self::public_with(Limits::default()).await
     }
@@ -73,7 +73,7 @@ impl Server {
         (Self { address, shutdown, task, _senders: senders }, received)
     }
 
-    async fn send(&self, head: &str, headers: &str, body: &[u8]) -> Answer {
+    async fn send(&self, head: &str, headers: &str, body: &[u8]) -> RawHttpResponse {
         let mut stream = TcpStream::connect(self.address).await.unwrap();
         let length = if body.is_empty() { String::new() } else { format!("content-length: {}\r\n", body.len()) };
         let request = format!("{head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n{headers}{length}\r\n");
@@ -86,10 +86,10 @@ impl Server {
         let mut lines = head.lines();
         let status = lines.next().unwrap().split(' ').nth(1).unwrap().parse().unwrap();
         let headers = lines.filter_map(|line| line.split_once(": ")).map(|(key, value)| (key.to_lowercase(), value.to_owned()));
-        Answer { status, headers: headers.collect(), body: body.to_owned() }
+        RawHttpResponse { status, headers: headers.collect(), body: body.to_owned() }
     }
 
-    async fn post(&self, body: &str) -> Answer {
+    async fn post(&self, body: &str) -> RawHttpResponse {
         self.send("POST /", JSON, body.as_bytes()).await
     }
 
@@ -114,7 +114,7 @@ fn views(limits: Limits) -> (Views, Senders) {
     };
     let tips = L2Tips { proposed: tip(9).block, checkpointed: tip(8), proven: tip(4), finalized: tip(3) };
     let mut cluster = ClusterStatus { cluster_id: Some("ab".repeat(16)), l2_tips: tips, ..ClusterStatus::default() };
-    cluster.members.push(Member {
+    cluster.members.push(MemberStatus {
         id: ReplicaId::new(1),
         raft_id: 1,
         address: Some("replica-one:7000".into()),
@@ -163,7 +163,7 @@ fn error(id: Value, code: i32, message: &str) -> Value {
 
 #[tokio::test]
 async fn every_body_of_the_error_table_is_answered_as_the_official_server_does() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let invalid = json!({"jsonrpc": "2.0", "error": {"code": -32600, "message": "Invalid request"}});
     let scalar = error(Value::Null, -32700, "Parse error: invalid JSON, only supports object and array");
     let one = |method: &str| json!({"jsonrpc": "2.0", "id": 1, "method": method}).to_string();
@@ -239,7 +239,7 @@ async fn every_body_of_the_error_table_is_answered_as_the_official_server_does()
 
 #[tokio::test]
 async fn malformed_json_is_a_parse_error_and_carries_no_cors_header() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     for body in [&b"{\"a\":"[..], b"{a}", b"{\xff}", "[".repeat(3000).as_bytes()] {
         let answer = server.send("POST /", JSON, body).await;
         assert_eq!(answer.status, 400);
@@ -254,7 +254,7 @@ async fn malformed_json_is_a_parse_error_and_carries_no_cors_header() {
 
 #[tokio::test]
 async fn a_body_is_read_by_its_content_type_and_up_to_the_limit() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let body = br#"{"id":1,"method":"node_getVersion"}"#;
     for content_type in ["", "content-type: text/plain\r\n", "content-type: application/x-www-form-urlencoded\r\n"] {
         let answer = server.send("POST /", content_type, body).await;
@@ -281,7 +281,7 @@ async fn a_body_is_read_by_its_content_type_and_up_to_the_limit() {
 
 #[tokio::test]
 async fn paths_and_methods_are_answered_as_the_official_router_does() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let cases = [
         ("GET /", 405, "Method Not Allowed", Some("POST")),
         ("PUT /", 405, "Method Not Allowed", Some("POST")),
@@ -316,7 +316,7 @@ async fn paths_and_methods_are_answered_as_the_official_router_does() {
 
 #[tokio::test]
 async fn version_headers_are_written_as_official_clients_compare_them() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let answer = server.post(r#"{"id":1,"method":"node_getChainId"}"#).await;
     let expected = [
         ("x-aztec-packageversion", "4.1.2"),
@@ -335,7 +335,7 @@ async fn version_headers_are_written_as_official_clients_compare_them() {
 
 #[tokio::test]
 async fn tips_answer_the_guide_and_the_4_1_2_client() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let tips = server.post(r#"{"jsonrpc":"2.0","method":"node_getL2Tips","params":[],"id":67}"#).await.json()["result"].clone();
     assert_eq!(tips["proven"]["number"], json!(4), "the guide's jq path");
     assert_eq!(tips["proven"]["block"]["number"], json!(4));
@@ -360,7 +360,7 @@ async fn tips_answer_the_guide_and_the_4_1_2_client() {
 
 #[tokio::test]
 async fn the_public_status_is_a_summary_and_the_admin_status_is_whole() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let page = server.send("GET /cluster", "", b"").await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     assert!(page.body.contains("cluster/status") && !page.body.contains("http://"), "the page reads its own port only");
@@ -372,7 +372,7 @@ async fn the_public_status_is_a_summary_and_the_admin_status_is_whole() {
     assert_eq!((read.members.len(), read.l2_tips.proven.block.number), (1, BlockNumber::new(4)));
     server.stop().await;
 
-    let (admin, _commands) = Server::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
+    let (admin, _commands) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
     assert_eq!(admin.send("GET /cluster/status", "", b"").await.status, 401);
     let whole = admin.send("GET /cluster/status", "x-api-key: k\r\n", b"").await;
     assert!(whole.body.contains("replica-one:7000") && whole.body.contains("endpoint.example"));
@@ -381,7 +381,7 @@ async fn the_public_status_is_a_summary_and_the_admin_status_is_whole() {
 
 #[tokio::test]
 async fn the_admin_port_asks_for_its_key_everywhere_but_at_status() {
-    let (server, _commands) = Server::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
+    let (server, _commands) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
     let body = br#"{"id":1,"method":"nodeAdmin_getConfig"}"#;
     let refused = error(Value::Null, -32000, "Unauthorized: invalid or missing API key");
     for (head, key) in [
@@ -412,7 +412,7 @@ async fn the_admin_port_asks_for_its_key_everywhere_but_at_status() {
 #[tokio::test]
 async fn a_witness_without_l1_answers_about_the_cluster_and_has_no_node_methods() {
     let (views, senders) = views(Limits::default());
-    let server = Server::showing((Views { node: None, ..views }, senders)).await;
+    let server = RpcTestServer::showing((Views { node: None, ..views }, senders)).await;
     let answer = server.post(r#"{"jsonrpc":"2.0","id":1,"method":"node_getL2Tips"}"#).await;
     assert_eq!(answer.json(), error(json!(1), -32601, "Method not found: node_getL2Tips"));
     assert_eq!(answer.header("x-aztec-packageversion"), None, "it is no node");
@@ -423,7 +423,7 @@ async fn a_witness_without_l1_answers_about_the_cluster_and_has_no_node_methods(
 
 #[tokio::test]
 async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
-    let (server, mut commands) = Server::admin(AdminKeySource::Disabled).await;
+    let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Disabled).await;
     let created = ClusterCreated {
         cluster_id: "ab".into(),
         floor: Slot::new(12),
@@ -456,8 +456,8 @@ async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
     assert_eq!((second.status, serde_json::from_str(&second.body).unwrap()), (409, refused));
     let third = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((third.status, &third.json()["code"]), (504, &json!("unknown")));
-    let listens = CreateOrder { listen_slots: Some(9), accept: vec!["at_work".into()], ..CreateOrder::default() };
-    assert_eq!(node.await.unwrap(), [CreateOrder::default(), listens, CreateOrder::default()]);
+    let listens = CreateRequest { listen_slots: Some(9), accept: vec!["at_work".into()], ..CreateRequest::default() };
+    assert_eq!(node.await.unwrap(), [CreateRequest::default(), listens, CreateRequest::default()]);
     let fourth = server.send("POST /cluster/create", "", b"").await;
     assert_eq!((fourth.status, &fourth.json()["code"]), (503, &json!("stopping")));
     server.stop().await;
@@ -465,10 +465,10 @@ async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
 
 #[tokio::test]
 async fn a_question_about_duties_is_answered_refused_or_not_understood() {
-    let (server, mut commands) = Server::admin(AdminKeySource::Disabled).await;
-    let moved = AttesterMoved { attester: Address::ZERO, slot: Slot::new(12), over_at: None };
+    let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Disabled).await;
+    let moved = AttesterChanged { attester: Address::ZERO, slot: Slot::new(12), over_at: None };
     let refused = CommandRefused { code: "not_leader".into(), message: "replica 2 leads".into() };
-    let answers = [Some(Ok(DutiesAnswer::Released(moved))), Some(Err(refused.clone())), None];
+    let answers = [Some(Ok(DutiesResponse::Released(moved))), Some(Err(refused.clone())), None];
     let node = tokio::spawn(async move {
         for answer in answers {
             let Some(AdminCommand::Duties { request, reply }) = commands.recv().await else { panic!("no question") };
@@ -488,7 +488,7 @@ async fn a_question_about_duties_is_answered_refused_or_not_understood() {
     assert_eq!(server.send("GET /duties", "", b"").await.status, 405);
     let body = format!(r#"{{"do":"release_attester","attester":"{}","last_slot":12}}"#, Address::ZERO);
     let first = server.send("POST /duties", JSON, body.as_bytes()).await;
-    assert_eq!((first.status, serde_json::from_str(&first.body).unwrap()), (200, DutiesAnswer::Released(moved)));
+    assert_eq!((first.status, serde_json::from_str(&first.body).unwrap()), (200, DutiesResponse::Released(moved)));
     let second = server.send("POST /duties", JSON, body.as_bytes()).await;
     assert_eq!((second.status, serde_json::from_str(&second.body).unwrap()), (409, refused));
     let third = server.send("POST /duties", JSON, body.as_bytes()).await;
@@ -501,7 +501,7 @@ async fn a_question_about_duties_is_answered_refused_or_not_understood() {
 
 #[tokio::test]
 async fn metrics_are_prometheus_text() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let answer = server.send("GET /metrics", "", b"").await;
     assert_eq!(answer.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
     assert!(answer.body.contains("ollin_test 1"));
@@ -515,7 +515,7 @@ async fn a_silent_connection_and_a_slow_body_are_ended() {
         body_timeout: std::time::Duration::from_millis(100),
         ..Limits::default()
     };
-    let server = Server::public_with(limits).await;
+    let server = RpcTestServer::public_with(limits).await;
     let mut silent = TcpStream::connect(server.address).await.unwrap();
     let mut rest = Vec::new();
     let ended = tokio::time::timeout(std::time::Duration::from_secs(10), silent.read_to_end(&mut rest)).await;
@@ -533,7 +533,7 @@ async fn a_silent_connection_and_a_slow_body_are_ended() {
 /// Checks that HTTP/2 is rejected. Each of an HTTP/2 connection's many streams could keep a response in the server's memory.
 #[tokio::test]
 async fn http_2_is_not_served() {
-    let server = Server::public().await;
+    let server = RpcTestServer::public().await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     let mut answer = Vec::new();

@@ -6,8 +6,8 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::duties::{DutiesAnswer, DutiesRequest};
-use crate::order::{LeadershipOrder, OrderDone};
+use crate::duties::{DutiesRequest, DutiesResponse};
+use crate::order::{LeadershipRequest, LeadershipRequestOutcome};
 
 /// The channel on which the outcome of an admin command is sent back.
 pub type CommandReply<T> = oneshot::Sender<Result<T, CommandRefused>>;
@@ -38,7 +38,7 @@ pub enum AdminCommand {
     /// attesters, and sets the first floor (safety rule R9).
     CreateCluster {
         /// The options for creating the cluster.
-        order: CreateOrder,
+        order: CreateRequest,
         /// The channel for a description of the new cluster, or the reason why it was not created.
         reply: CommandReply<ClusterCreated>,
     },
@@ -47,14 +47,14 @@ pub enum AdminCommand {
         /// The operation to perform.
         request: DutiesRequest,
         /// The channel for the operation's result.
-        reply: CommandReply<DutiesAnswer>,
+        reply: CommandReply<DutiesResponse>,
     },
     /// The operator transfers leadership, or keeps a replica from leading.
     Leadership {
         /// The leadership operation to perform.
-        order: LeadershipOrder,
+        order: LeadershipRequest,
         /// The channel for the operation's result.
-        reply: CommandReply<OrderDone>,
+        reply: CommandReply<LeadershipRequestOutcome>,
     },
     /// The operator raises the rules version, which determines how the signing log decides claims.
     Upgrade {
@@ -145,7 +145,7 @@ pub struct MembersChanged {
 /// The options for creating a cluster, sent as the optional body of `POST /cluster/create`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct CreateOrder {
+pub struct CreateRequest {
     /// The number of past slots in which L1 is searched for signatures of the cluster's keys, to detect their use elsewhere. The
     /// built-in minimum applies if it is greater.
     pub listen_slots: Option<u64>,

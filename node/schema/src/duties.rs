@@ -5,7 +5,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::view::{AttesterMoved, DutiesImported, DutyList, MissedDuties};
+use crate::view::{AttesterChanged, DutiesImported, DutyList, MissedDuties};
 
 /// A request to query or transfer duties, or to change the attesters that the cluster signs for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub enum DutiesRequest {
         accept: Vec<String>,
         /// The details of the official nodes, if the cluster is to bind exactly the file's attesters, as drop-in attesters.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        drop_in: Option<DropInOrder>,
+        drop_in: Option<DropInRequest>,
         /// True to return the response that the import would give, without changing anything.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         dry_run: bool,
@@ -48,7 +48,7 @@ pub enum DutiesRequest {
         after: Option<Slot>,
         /// The details of the official nodes, if the attester is to be bound as drop-in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        drop_in: Option<DropInOrder>,
+        drop_in: Option<DropInRequest>,
         /// The codes of the refusals of a drop-in attester that the operator overrides: `unheard` (the key's signing history is
         /// unknown) and `at_work` (the key is in use elsewhere).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -75,7 +75,7 @@ pub enum DutiesRequest {
 /// The details of the official nodes for which attesters are to be bound as drop-in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct DropInOrder {
+pub struct DropInRequest {
     /// The family of the nodes, if the operator specified it.
     pub family: Option<Family>,
     /// The schema version of the PostgreSQL database that the nodes have used so far.
@@ -88,7 +88,7 @@ pub struct DropInOrder {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(clippy::large_enum_variant, reason = "one at a time")]
-pub enum DutiesAnswer {
+pub enum DutiesResponse {
     /// The response lists the duties that are bound in the signing log.
     List(DutyList),
     /// The response holds the contents of the exported interchange file.
@@ -98,9 +98,9 @@ pub enum DutiesAnswer {
     /// The response lists the missed duties.
     Missed(MissedDuties),
     /// The attester was added.
-    Added(AttesterMoved),
+    Added(AttesterChanged),
     /// The attester was released.
-    Released(AttesterMoved),
+    Released(AttesterChanged),
     /// The attester was unfrozen, and may sign again after the given slot.
-    Unfrozen(AttesterMoved),
+    Unfrozen(AttesterChanged),
 }

@@ -5,7 +5,7 @@
 //!
 //! An operator's `ollin cluster create` uses the types like this:
 //!
-//! 1. The command line sends a [`CreateOrder`] to the admin port.
+//! 1. The command line sends a [`CreateRequest`] to the admin port.
 //! 2. The server wraps it in an [`AdminCommand`], and passes it to the replica over a channel.
 //! 3. The replica answers with [`ClusterCreated`], or with [`CommandRefused`] and a stable code.
 //! 4. From then on, `ollin status` reads the result in a [`view::ClusterStatus`].
@@ -16,8 +16,8 @@ mod order;
 pub mod view;
 
 pub use admin::{
-    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateOrder, MemberChange, MembersChanged,
+    AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateRequest, MemberChange, MembersChanged,
     RulesUpgraded,
 };
-pub use duties::{DropInOrder, DutiesAnswer, DutiesRequest};
-pub use order::{LeadershipOrder, OrderDone};
+pub use duties::{DropInRequest, DutiesRequest, DutiesResponse};
+pub use order::{LeadershipRequest, LeadershipRequestOutcome};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// An operator's request to transfer leadership, drain a replica, or let a recovery proceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "order", rename_all = "snake_case", deny_unknown_fields)]
-pub enum LeadershipOrder {
+pub enum LeadershipRequest {
     /// The leader hands leadership over to another voter.
     Transfer {
         /// The replica that should become leader. If `None`, the fittest voter is chosen.
@@ -28,7 +28,7 @@ pub enum LeadershipOrder {
     },
 }
 
-impl fmt::Display for LeadershipOrder {
+impl fmt::Display for LeadershipRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = |replica: Option<ReplicaId>, otherwise: &str| {
             replica.map_or_else(|| otherwise.to_owned(), |replica| format!("replica {replica}"))
@@ -44,7 +44,7 @@ impl fmt::Display for LeadershipOrder {
 
 /// The response to a leadership request that was executed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OrderDone {
+pub struct LeadershipRequestOutcome {
     /// The current leader, if one is known.
     pub leader: Option<ReplicaId>,
     /// True if the drained replica is still the leader, because no other replica could take over.
@@ -61,11 +61,11 @@ mod tests {
     fn an_order_is_logged_in_words() {
         let two = ReplicaId::new(2);
         let orders = [
-            (LeadershipOrder::Transfer { to: Some(two) }, "transfer to replica 2"),
-            (LeadershipOrder::Transfer { to: None }, "transfer to the fittest replica"),
-            (LeadershipOrder::Drain { replica: None, undo: false }, "drain this replica"),
-            (LeadershipOrder::Drain { replica: Some(two), undo: true }, "undo the drain of replica 2"),
-            (LeadershipOrder::ProceedWithout { replica: two }, "proceed without replica 2"),
+            (LeadershipRequest::Transfer { to: Some(two) }, "transfer to replica 2"),
+            (LeadershipRequest::Transfer { to: None }, "transfer to the fittest replica"),
+            (LeadershipRequest::Drain { replica: None, undo: false }, "drain this replica"),
+            (LeadershipRequest::Drain { replica: Some(two), undo: true }, "undo the drain of replica 2"),
+            (LeadershipRequest::ProceedWithout { replica: two }, "proceed without replica 2"),
         ];
         for (order, words) in orders {
             assert_eq!(order.to_string(), words);

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
-use ollin_builder::proposal::Proposal;
-use ollin_keystore::{SignError, Signed};
+use ollin_builder::proposal::ClosedCheckpoint;
+use ollin_keystore::{SignError, SignedDuty};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, required_signatures};
 use ollin_protocol::payload::BundlePayload;
@@ -13,7 +13,7 @@ use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 
 /// The maximum number of missing attesters that an error message lists.
-const NAMED_ABSENTEES: usize = 8;
+const MAX_LISTED_ATTESTERS: usize = 8;
 
 /// An error from assembling a bundle. A claimed bundle cannot be replaced, so everything is checked before the claim (rule R16).
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
@@ -52,12 +52,16 @@ impl OwnAttestations {
     ///
     /// # Errors
     /// The signing error, if the proposer's own signature is missing.
-    pub(crate) fn gather(batch: Vec<Result<Signed, SignError>>, root: SigningRoot, proposer: Address) -> Result<Self, SignError> {
+    pub(crate) fn gather(
+        batch: Vec<Result<SignedDuty, SignError>>,
+        root: SigningRoot,
+        proposer: Address,
+    ) -> Result<Self, SignError> {
         let (mut signatures, mut failure) = (BTreeMap::new(), None);
         for one in batch {
             match one {
                 Ok(signed) => drop(signatures.insert(signed.duty.attester, signed.signature)),
-                Err(error) => failure = failure.filter(SignError::may_pass).or(Some(error)),
+                Err(error) => failure = failure.filter(SignError::is_transient).or(Some(error)),
             }
         }
         match failure {
@@ -77,7 +81,7 @@ impl OwnAttestations {
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/checkpoint_proposal_job.ts`.
 pub(crate) fn assemble(
-    proposal: &Proposal,
+    proposal: &ClosedCheckpoint,
     committee: &[Address],
     own: &OwnAttestations,
     heard: &BTreeMap<Address, Signature>,
@@ -114,8 +118,8 @@ pub(crate) fn assemble(
 }
 
 fn name_some(attesters: &[Address]) -> String {
-    let named = attesters.iter().take(NAMED_ABSENTEES).map(Address::to_string).collect::<Vec<_>>().join(", ");
-    match attesters.len().saturating_sub(NAMED_ABSENTEES) {
+    let named = attesters.iter().take(MAX_LISTED_ATTESTERS).map(Address::to_string).collect::<Vec<_>>().join(", ");
+    match attesters.len().saturating_sub(MAX_LISTED_ATTESTERS) {
         0 => named,
         more => format!("{named} and {more} more"),
     }
@@ -156,7 +160,8 @@ mod tests {
 
     fn with_heard(own: &[(Address, Signature)], heard: &[(Address, Signature)]) -> Result<BundlePayload, BundleError> {
         let own = OwnAttestations { proposer: address(3), root: ROOT, signatures: own.iter().copied().collect(), failure: None };
-        let proposal = Proposal { checkpoint: claimed(), blob_input: Vec::new(), blob_fields: Vec::new(), invalidation: None };
+        let proposal =
+            ClosedCheckpoint { checkpoint: claimed(), blob_input: Vec::new(), blob_fields: Vec::new(), invalidation: None };
         assemble(&proposal, &committee(), &own, &heard.iter().copied().collect())
     }
 
@@ -183,10 +188,10 @@ mod tests {
         );
     }
 
-    fn signed(number: u8) -> Result<Signed, SignError> {
+    fn signed(number: u8) -> Result<SignedDuty, SignError> {
         let payload = Arc::new(DutyPayload::Checkpoint(claimed()));
         let duty = Duty { attester: address(number), slot: payload.slot(), kind: DutyKind::Attestation };
-        Ok(Signed { duty, root: ROOT, signature: sign(number), payload })
+        Ok(SignedDuty { duty, root: ROOT, signature: sign(number), payload })
     }
 
     #[test]
@@ -199,7 +204,7 @@ mod tests {
             assert_eq!(left, BTreeMap::from([2, 3, 4].map(|number| (address(number), sign(number)))), "three of four are enough");
         }
         let too_few = of(vec![broken(1), silent(2), signed(3), signed(4)]).unwrap();
-        assert!(too_few.failure.is_some_and(|error| error.may_pass()), "the one that may still answer is asked again");
+        assert!(too_few.failure.is_some_and(|error| error.is_transient()), "the one that may still answer is asked again");
         let without_proposer = of(vec![signed(1), signed(2), broken(3), signed(4)]);
         assert!(matches!(without_proposer, Err(SignError::Signer { .. })), "L1 refuses a bundle without the proposer's");
         assert_eq!(of(vec![signed(3)]).unwrap().signatures.len(), 1, "nothing failed: others may be the committee's");

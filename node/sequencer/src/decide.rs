@@ -31,7 +31,7 @@ pub struct SlotFacts {
 
 /// The sequencer's next step for a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum SlotDecision {
     /// The sequencer starts building, because nothing is claimed yet and there is still time.
     Start,
     /// The sequencer continues from the claims in the log, whichever leader made them.
@@ -72,29 +72,29 @@ pub enum LeaveReason {
 /// be finished until the slot ends.
 ///
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/{sequencer,timetable}.ts`.
-pub fn decide(facts: &SlotFacts) -> Decision {
+pub fn decide(facts: &SlotFacts) -> SlotDecision {
     if !facts.ours {
-        return Decision::Leave(LeaveReason::NotOurs);
+        return SlotDecision::Leave(LeaveReason::NotOurs);
     }
     if facts.tip_slot.is_some_and(|tip| tip >= facts.slot) {
-        return Decision::Leave(LeaveReason::Landed);
+        return SlotDecision::Leave(LeaveReason::Landed);
     }
     if facts.elapsed >= facts.slot_end {
-        return Decision::Leave(LeaveReason::SlotOver);
+        return SlotDecision::Leave(LeaveReason::SlotOver);
     }
     if facts.bundle_claimed {
-        return Decision::Leave(LeaveReason::BundleClaimed);
+        return SlotDecision::Leave(LeaveReason::BundleClaimed);
     }
     if !facts.claimed && facts.elapsed >= facts.initialize_deadline {
-        return Decision::Leave(if facts.has_enough { LeaveReason::TooLateToStart } else { LeaveReason::NothingToBuild });
+        return SlotDecision::Leave(if facts.has_enough { LeaveReason::TooLateToStart } else { LeaveReason::NothingToBuild });
     }
     if !facts.claimed && !facts.has_enough {
-        return Decision::Wait(WaitReason::Transactions);
+        return SlotDecision::Wait(WaitReason::Transactions);
     }
     if !facts.synced {
-        return Decision::Wait(WaitReason::NotSynced);
+        return SlotDecision::Wait(WaitReason::NotSynced);
     }
-    if facts.claimed { Decision::Finish } else { Decision::Start }
+    if facts.claimed { SlotDecision::Finish } else { SlotDecision::Start }
 }
 
 #[cfg(test)]
@@ -118,38 +118,41 @@ mod tests {
 
     #[test]
     fn a_slot_of_ours_starts_once_l1_is_read_up_to_it() {
-        assert_eq!(decide(&facts()), Decision::Start);
-        assert_eq!(decide(&SlotFacts { synced: false, ..facts() }), Decision::Wait(WaitReason::NotSynced));
+        assert_eq!(decide(&facts()), SlotDecision::Start);
+        assert_eq!(decide(&SlotFacts { synced: false, ..facts() }), SlotDecision::Wait(WaitReason::NotSynced));
     }
 
     #[test]
     fn after_the_initialise_deadline_only_a_claimed_slot_goes_on() {
         let late = SlotFacts { elapsed: Duration::from_secs(8), ..facts() };
-        assert_eq!(decide(&late), Decision::Leave(LeaveReason::TooLateToStart));
-        assert_eq!(decide(&SlotFacts { claimed: true, ..late }), Decision::Finish);
+        assert_eq!(decide(&late), SlotDecision::Leave(LeaveReason::TooLateToStart));
+        assert_eq!(decide(&SlotFacts { claimed: true, ..late }), SlotDecision::Finish);
     }
 
     #[test]
     fn without_transactions_a_slot_needs_leave_to_be_empty() {
         let switched_off = SlotFacts { has_enough: false, ..facts() };
-        assert_eq!(decide(&switched_off), Decision::Wait(WaitReason::Transactions));
+        assert_eq!(decide(&switched_off), SlotDecision::Wait(WaitReason::Transactions));
         assert_eq!(
             decide(&SlotFacts { elapsed: Duration::from_secs(8), ..switched_off }),
-            Decision::Leave(LeaveReason::NothingToBuild)
+            SlotDecision::Leave(LeaveReason::NothingToBuild)
         );
-        assert_eq!(decide(&SlotFacts { claimed: true, ..switched_off }), Decision::Finish);
+        assert_eq!(decide(&SlotFacts { claimed: true, ..switched_off }), SlotDecision::Finish);
     }
 
     #[test]
     fn nothing_is_finished_after_the_slot_or_over_a_landed_checkpoint() {
         let claimed = SlotFacts { claimed: true, ..facts() };
-        assert_eq!(decide(&SlotFacts { elapsed: Duration::from_secs(13), ..claimed }), Decision::Leave(LeaveReason::SlotOver));
-        assert_eq!(decide(&SlotFacts { tip_slot: Some(Slot::new(9)), ..claimed }), Decision::Leave(LeaveReason::Landed));
+        assert_eq!(
+            decide(&SlotFacts { elapsed: Duration::from_secs(13), ..claimed }),
+            SlotDecision::Leave(LeaveReason::SlotOver)
+        );
+        assert_eq!(decide(&SlotFacts { tip_slot: Some(Slot::new(9)), ..claimed }), SlotDecision::Leave(LeaveReason::Landed));
     }
 
     #[test]
     fn a_claimed_bundle_and_a_foreign_slot_are_left_alone() {
-        assert_eq!(decide(&SlotFacts { bundle_claimed: true, ..facts() }), Decision::Leave(LeaveReason::BundleClaimed));
-        assert_eq!(decide(&SlotFacts { ours: false, ..facts() }), Decision::Leave(LeaveReason::NotOurs));
+        assert_eq!(decide(&SlotFacts { bundle_claimed: true, ..facts() }), SlotDecision::Leave(LeaveReason::BundleClaimed));
+        assert_eq!(decide(&SlotFacts { ours: false, ..facts() }), SlotDecision::Leave(LeaveReason::NotOurs));
     }
 }

@@ -8,28 +8,28 @@
 //!
 //! 1. [`decide`] determines whether to start, finish or leave the slot. It is pure.
 //! 2. The sequencer reads L1's inputs and builds the next block.
-//! 3. [`Readiness`] sends the block as a draft to the other full replicas. There, [`Rehearsal`] re-executes it, so that another
+//! 3. [`DraftSender`] sends the block as a draft to the other full replicas. There, [`DraftExecutor`] re-executes it, so that another
 //!    replica could finish the slot.
 //! 4. The sequencer claims the block, signs it, and gossips it immediately. Steps 2 to 4 repeat for each block, and end with the
 //!    checkpoint.
 //! 5. `collect` waits for the committee's attestations. [`bundle`], which is pure, validates them and packs them for L1.
 //! 6. The sequencer claims the bundle. The publisher then picks it up from the log.
 //!
-//! On every full replica, [`Rehearsal`] also makes the claimed blocks visible to wallets.
+//! On every full replica, [`DraftExecutor`] also makes the claimed blocks visible to wallets.
 
 pub mod bundle;
 mod collect;
+mod compat;
 pub mod decide;
+mod draft_executor;
+mod draft_sender;
 mod outcome;
-mod readiness;
-mod rehearsal;
-mod release;
 mod report;
 mod sequencer;
 mod signing;
 
+pub use draft_executor::DraftExecutor;
+pub use draft_sender::{DraftSender, Protection};
 pub use outcome::SlotOutcome;
-pub use readiness::{Protection, Readiness};
-pub use rehearsal::Rehearsal;
-pub use report::{Hindrance, SlotReport};
-pub use sequencer::{Sequencer, SequencerConfig};
+pub use report::{MissCause, SlotReport};
+pub use sequencer::{ProposerConfig, Sequencer};

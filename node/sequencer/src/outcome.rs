@@ -1,7 +1,7 @@
 //! Defines the ways in which a sequencer step can end: with a final outcome for the slot, or with a reason to retry.
 
 use ollin_builder::proposal::{AbandonReason, BuildError};
-use ollin_builder::{ExecutionError, Unavailable};
+use ollin_builder::{ExecutionError, TransientError};
 use ollin_consensus::ClaimError;
 use ollin_guard::Refusal;
 use ollin_keystore::SignError;
@@ -40,7 +40,7 @@ pub enum SlotOutcome {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Retry {
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    Unavailable(#[from] TransientError),
     #[error(transparent)]
     Claim(#[from] ClaimError),
     #[error("the checkpoint is open for the next block")]
@@ -60,9 +60,9 @@ pub(crate) enum Retry {
 impl Retry {
     /// Checks whether the retry needs a backoff, because an immediate retry would only repeat the same failed request to L1, a
     /// signer, the pool or the disk.
-    pub(crate) const fn is_refusal(&self) -> bool {
+    pub(crate) const fn needs_backoff(&self) -> bool {
         let Self::Unavailable(missing) = self else { return matches!(self, Self::Signer(_)) };
-        !matches!(missing, Unavailable::NotSynced | Unavailable::Interrupted(_))
+        !matches!(missing, TransientError::NotSynced | TransientError::Interrupted(_))
     }
 }
 
@@ -73,24 +73,24 @@ impl From<L1Error> for Retry {
 }
 
 /// The reason why a sequencer step stopped early. Either the step should be retried, or the slot has reached its final outcome.
-pub(crate) enum Pass {
+pub(crate) enum Interrupt {
     Again(Retry),
     Concluded(Box<SlotOutcome>),
 }
 
-impl Pass {
+impl Interrupt {
     pub(crate) fn concluded(outcome: impl Into<SlotOutcome>) -> Self {
         Self::Concluded(Box::new(outcome.into()))
     }
 }
 
-impl<E: Into<Retry>> From<E> for Pass {
+impl<E: Into<Retry>> From<E> for Interrupt {
     fn from(error: E) -> Self {
         Self::Again(error.into())
     }
 }
 
-impl From<ExecutionError> for Pass {
+impl From<ExecutionError> for Interrupt {
     fn from(error: ExecutionError) -> Self {
         match error {
             ExecutionError::Unavailable(missing) => missing.into(),

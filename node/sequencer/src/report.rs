@@ -1,6 +1,6 @@
 //! Reports the problems that keep the sequencer from finishing a slot, for the recorder of missed duties.
 
-use ollin_builder::Unavailable;
+use ollin_builder::TransientError;
 use ollin_consensus::ClaimError;
 use ollin_guard::Refusal;
 use ollin_protocol::units::Slot;
@@ -14,14 +14,14 @@ pub struct SlotReport {
     /// The slot in which the problem occurred.
     pub slot: Slot,
     /// The category of the problem.
-    pub hindrance: Hindrance,
+    pub cause: MissCause,
     /// A description of the problem for the operator, with the values involved.
     pub detail: String,
 }
 
 /// The reason why the sequencer could not finish a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hindrance {
+pub enum MissCause {
     /// The archiver had not synced L1 up to the slot.
     L1Behind,
     /// L1 did not respond.
@@ -54,25 +54,26 @@ impl SlotReport {
     /// Creates a report for a temporary problem. Returns `None` if the retry is routine and indicates no problem.
     pub(crate) fn waiting(slot: Slot, retry: &Retry) -> Option<Self> {
         let hindrance = match retry {
-            Retry::Unavailable(Unavailable::NotSynced | Unavailable::Archiver(_)) => Hindrance::L1Behind,
-            Retry::Unavailable(Unavailable::OutOfTime) => Hindrance::Late,
-            Retry::Collecting(_) => Hindrance::TooFewAttestations,
-            Retry::HandingOver => Hindrance::HandingOver,
-            Retry::Unavailable(Unavailable::NotProposable(_)) => Hindrance::NotProposable,
-            Retry::Unavailable(Unavailable::L1(_)) => Hindrance::L1Down,
-            Retry::Claim(ClaimError::NotLeader { .. } | ClaimError::Unknown { .. }) => Hindrance::NoQuorum,
-            Retry::Claim(ClaimError::Halted { .. }) => Hindrance::Halted,
-            Retry::Claim(_) | Retry::Unavailable(Unavailable::Interrupted(_) | Unavailable::State(_) | Unavailable::Pool(_)) => {
-                Hindrance::NotBuilt
+            Retry::Unavailable(TransientError::NotSynced | TransientError::Archiver(_)) => MissCause::L1Behind,
+            Retry::Unavailable(TransientError::OutOfTime) => MissCause::Late,
+            Retry::Collecting(_) => MissCause::TooFewAttestations,
+            Retry::HandingOver => MissCause::HandingOver,
+            Retry::Unavailable(TransientError::NotProposable(_)) => MissCause::NotProposable,
+            Retry::Unavailable(TransientError::L1(_)) => MissCause::L1Down,
+            Retry::Claim(ClaimError::NotLeader { .. } | ClaimError::Unknown { .. }) => MissCause::NoQuorum,
+            Retry::Claim(ClaimError::Halted { .. }) => MissCause::Halted,
+            Retry::Claim(_)
+            | Retry::Unavailable(TransientError::Interrupted(_) | TransientError::State(_) | TransientError::Pool(_)) => {
+                MissCause::NotBuilt
             }
-            Retry::Unavailable(Unavailable::TooFewTransactions) => Hindrance::NothingToBuild,
+            Retry::Unavailable(TransientError::TooFewTransactions) => MissCause::NothingToBuild,
             // If the bound payload can be adopted, the retry is routine. If not, this conflict is the reason why the slot is
             // missed.
-            Retry::Adopt(conflict) => Hindrance::Refused(Refusal::clone(conflict)),
-            Retry::Signer(_) => Hindrance::SignerFailed,
+            Retry::Adopt(conflict) => MissCause::Refused(Refusal::clone(conflict)),
+            Retry::Signer(_) => MissCause::SignerFailed,
             Retry::Unanswered | Retry::NextBlock => return None,
         };
-        Some(Self { slot, hindrance, detail: retry.to_string() })
+        Some(Self { slot, cause: hindrance, detail: retry.to_string() })
     }
 
     /// Creates a report for a slot that was given up. Returns `None` if the slot was not ours, or if its checkpoint is with the
@@ -81,15 +82,15 @@ impl SlotReport {
         let hindrance = match outcome {
             SlotOutcome::BundleClaimed
             | SlotOutcome::Left(LeaveReason::NotOurs | LeaveReason::BundleClaimed | LeaveReason::Landed) => return None,
-            SlotOutcome::Left(LeaveReason::TooLateToStart | LeaveReason::SlotOver) => Hindrance::Late,
-            SlotOutcome::Left(LeaveReason::NothingToBuild) => Hindrance::NothingToBuild,
-            SlotOutcome::Abandoned(_) => Hindrance::InputChanged,
-            SlotOutcome::Refused(refusal) => Hindrance::Refused(refusal.clone()),
-            SlotOutcome::NoBundle(_) => Hindrance::TooFewAttestations,
-            SlotOutcome::NotBuilt(_) => Hindrance::NotBuilt,
-            SlotOutcome::NotSigned(_) => Hindrance::SignerFailed,
+            SlotOutcome::Left(LeaveReason::TooLateToStart | LeaveReason::SlotOver) => MissCause::Late,
+            SlotOutcome::Left(LeaveReason::NothingToBuild) => MissCause::NothingToBuild,
+            SlotOutcome::Abandoned(_) => MissCause::InputChanged,
+            SlotOutcome::Refused(refusal) => MissCause::Refused(refusal.clone()),
+            SlotOutcome::NoBundle(_) => MissCause::TooFewAttestations,
+            SlotOutcome::NotBuilt(_) => MissCause::NotBuilt,
+            SlotOutcome::NotSigned(_) => MissCause::SignerFailed,
         };
-        Some(Self { slot, hindrance, detail: outcome.to_string() })
+        Some(Self { slot, cause: hindrance, detail: outcome.to_string() })
     }
 }
 
@@ -107,11 +108,11 @@ mod tests {
         assert_eq!(SlotReport::concluded(SLOT, &SlotOutcome::BundleClaimed), None);
         assert_eq!(SlotReport::waiting(SLOT, &Retry::Unanswered), None);
         let late = SlotReport::concluded(SLOT, &SlotOutcome::Left(LeaveReason::TooLateToStart));
-        assert_eq!(late.map(|report| report.hindrance), Some(Hindrance::Late));
+        assert_eq!(late.map(|report| report.cause), Some(MissCause::Late));
         let refused = SlotReport::concluded(SLOT, &SlotOutcome::Refused(Refusal::Sealed));
-        assert_eq!(refused.map(|report| report.hindrance), Some(Hindrance::Refused(Refusal::Sealed)));
+        assert_eq!(refused.map(|report| report.cause), Some(MissCause::Refused(Refusal::Sealed)));
         let lost = Retry::Claim(ClaimError::Unknown { waited_ms: 2_000 });
-        let lost = SlotReport::waiting(SLOT, &lost).map(|report| (report.hindrance, report.detail));
-        assert_eq!(lost, Some((Hindrance::NoQuorum, "no quorum answered within 2000 ms".to_owned())));
+        let lost = SlotReport::waiting(SLOT, &lost).map(|report| (report.cause, report.detail));
+        assert_eq!(lost, Some((MissCause::NoQuorum, "no quorum answered within 2000 ms".to_owned())));
     }
 }

@@ -2,30 +2,30 @@
 //! gossip.
 
 use alloy_primitives::Address;
-use ollin_builder::proposal::Proposal;
+use ollin_builder::proposal::ClosedCheckpoint;
 use ollin_consensus::{ClaimRequest, Grant, failpoint};
 use ollin_gossip::{Gossip, Release};
 use ollin_guard::{Duty, DutyKind, Refusal};
-use ollin_keystore::{SignError, Signed};
+use ollin_keystore::{SignError, SignedDuty};
 use ollin_protocol::payload::{AttestationPayload, BlockPayload, BundlePayload, DutyPayload};
 use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{BlockIndex, Slot};
-use ollin_validator::{AttestError, Attester};
+use ollin_validator::{AttestError, AttestationSigner};
 
 use crate::bundle::OwnAttestations;
-use crate::outcome::{Pass, Retry, SlotOutcome};
+use crate::outcome::{Interrupt, Retry, SlotOutcome};
 
 /// The handles that the sequencer needs to claim, sign and gossip a payload.
-pub(crate) struct Signing {
-    pub(crate) attester: Attester,
+pub(crate) struct ProposalSigner {
+    pub(crate) attester: AttestationSigner,
     /// The gossip handle, or `None` if p2p is off.
     pub(crate) gossip: Option<Gossip>,
 }
 
-impl Signing {
+impl ProposalSigner {
     /// Claims, signs and gossips a block that is sent separately from its checkpoint.
-    pub(crate) async fn propose_block(&self, proposer: Address, block: &BlockPayload) -> Result<(), Pass> {
+    pub(crate) async fn propose_block(&self, proposer: Address, block: &BlockPayload) -> Result<(), Interrupt> {
         let slot = block.header.global_variables.slot;
         let grant = self.claim(slot, vec![request(proposer, DutyPayload::Block(block.clone()))]).await?.pop();
         failpoint::reach_in("claim-committed", slot, block.index).await;
@@ -37,7 +37,11 @@ impl Signing {
 
     /// Claims, signs and gossips the checkpoint, and returns its signature. If the last block is sent together with the
     /// checkpoint, both are claimed in one log entry.
-    pub(crate) async fn propose_checkpoint(&self, proposer: Address, proposal: &Proposal) -> Result<Signature, Pass> {
+    pub(crate) async fn propose_checkpoint(
+        &self,
+        proposer: Address,
+        proposal: &ClosedCheckpoint,
+    ) -> Result<Signature, Interrupt> {
         let (checkpoint, slot) = (&proposal.checkpoint, proposal.checkpoint.header.slot);
         let block = Some(&checkpoint.last_block).filter(|block| block.is_last);
         let payloads = block.cloned().map(DutyPayload::Block).into_iter().chain([DutyPayload::Checkpoint(checkpoint.clone())]);
@@ -59,21 +63,21 @@ impl Signing {
     pub(crate) async fn attest(
         &self,
         committee: &[Address],
-        proposal: &Proposal,
+        proposal: &ClosedCheckpoint,
         (proposer, proposer_signature): (Address, Signature),
-    ) -> Result<OwnAttestations, Pass> {
+    ) -> Result<OwnAttestations, Interrupt> {
         let ProposeArgs { archive, fee_asset_price_modifier, header } = proposal.checkpoint.propose_args();
         let payload = AttestationPayload { header, archive, fee_asset_price_modifier, proposer_signature };
         let root = DutyPayload::Attestation(payload.clone()).signing_root();
         match self.attester.attest(&self.attester.members_of(committee), payload, self.gossip.as_ref()).await {
-            Ok(batch) => OwnAttestations::gather(batch, root, proposer).map_err(unsigned),
+            Ok(batch) => OwnAttestations::gather(batch, root, proposer).map_err(on_sign_error),
             Err(AttestError::Claim(error)) => Err(error.into()),
             Err(AttestError::Conflict(conflict)) => Err(Retry::Adopt(conflict).into()),
-            Err(AttestError::Refused(refusal)) => Err(Pass::concluded(SlotOutcome::Refused(*refusal))),
+            Err(AttestError::Refused(refusal)) => Err(Interrupt::concluded(SlotOutcome::Refused(*refusal))),
         }
     }
 
-    pub(crate) async fn claim_bundle(&self, proposer: Address, bundle: BundlePayload) -> Result<(), Pass> {
+    pub(crate) async fn claim_bundle(&self, proposer: Address, bundle: BundlePayload) -> Result<(), Interrupt> {
         // Drop the grant. The publisher claims the bundle again when it needs to sign it.
         self.claim(bundle.propose.header.slot, vec![request(proposer, DutyPayload::Bundle(bundle))]).await.map(drop)
     }
@@ -85,7 +89,7 @@ impl Signing {
 
     /// Submits claims and returns their grants. A conflict becomes a retry that adopts the bound payload, and any other refusal
     /// ends the slot.
-    async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Pass> {
+    async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Interrupt> {
         let verdicts = self.attester.log.claim(requests, self.attester.deadline()).await?;
         verdicts
             .into_iter()
@@ -95,16 +99,16 @@ impl Signing {
                     tracing::warn!(%slot, "another payload is bound for the duty: adopting it");
                     Err(Retry::Adopt(Box::new(conflict)).into())
                 }
-                Err(refusal) => Err(Pass::concluded(SlotOutcome::Refused(refusal))),
+                Err(refusal) => Err(Interrupt::concluded(SlotOutcome::Refused(refusal))),
             })
             .collect()
     }
 
-    async fn sign(&self, grant: Option<Grant>) -> Result<Signed, Pass> {
-        self.attester.keystore.sign(grant.ok_or(Retry::Unanswered)?, self.attester.deadline()).await.map_err(unsigned)
+    async fn sign(&self, grant: Option<Grant>) -> Result<SignedDuty, Interrupt> {
+        self.attester.keystore.sign(grant.ok_or(Retry::Unanswered)?, self.attester.deadline()).await.map_err(on_sign_error)
     }
 
-    fn release(&self, signed: &Signed, block_signature: Option<Signature>) {
+    fn release(&self, signed: &SignedDuty, block_signature: Option<Signature>) {
         if let Some(gossip) = &self.gossip {
             gossip.release(Release { duty: signed.duty, signature: signed.signature, block_signature });
         }
@@ -113,8 +117,8 @@ impl Signing {
 
 /// Converts a signing error into a retry or a final outcome. A remote signer that did not respond is retried while the slot
 /// lasts, and any other error ends the slot.
-pub(crate) fn unsigned(error: SignError) -> Pass {
-    if error.may_pass() { Retry::Signer(error).into() } else { Pass::concluded(error) }
+pub(crate) fn on_sign_error(error: SignError) -> Interrupt {
+    if error.is_transient() { Retry::Signer(error).into() } else { Interrupt::concluded(error) }
 }
 
 fn request(proposer: Address, payload: DutyPayload) -> ClaimRequest {

@@ -5,44 +5,44 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Binding, ClusterView, CreateError, Phase, RulesVersion, Usage, in_full};
+use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
 use ollin_drop_in::database_name;
-use ollin_evidence::listen::{Before, Hearing, UNHEARD};
-use ollin_guard::interchange::{Doubt, Interchange};
+use ollin_evidence::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
+use ollin_guard::interchange::{ImportRisk, Interchange};
 use ollin_protocol::official::Family;
 use ollin_schema::view::DutiesImported;
-use ollin_schema::{ClusterCreated, CommandRefused, CreateOrder, DropInOrder};
+use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest};
 
+use super::context::AdminContext;
 use super::node_settings;
-use super::refusal::{UNREACHABLE, of_creation, refused};
-use super::sources::Sources;
+use super::refusal::{UNREACHABLE, from_create_error, refused};
 
 /// The time that cluster creation waits for replicas that are not reachable yet.
-const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
+const REACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between attempts to reach the other replicas during cluster creation.
-const ANSWER_EVERY: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The values of an import's `--accept` option that apply to the checks of cluster creation, not to the imported file.
-const OF_CREATION: [&str; 2] = [UNHEARD, "at_work"];
+const CREATION_ACCEPT_VALUES: [&str; 2] = [UNHEARD, "at_work"];
 
 /// An import of duties that has passed validation but has not been written to the log yet.
-pub(super) struct Import {
+pub(super) struct ValidatedImport {
     file: Interchange,
-    accepted: BTreeSet<Doubt>,
-    accepted_of_creation: Vec<String>,
+    accepted: BTreeSet<ImportRisk>,
+    accepted_for_creation: Vec<String>,
     binding: Binding,
     family: Option<Family>,
 }
 
-impl Sources {
+impl AdminContext {
     /// Creates the cluster, and retries for a limited time while a replica is unreachable. Replicas that are started together do
     /// not all become ready at the same moment.
-    pub(super) async fn create_when_all_answer(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
-        let deadline = Instant::now() + ANSWER_DEADLINE;
+    pub(super) async fn create_when_all_reachable(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
+        let deadline = Instant::now() + REACHABLE_TIMEOUT;
         loop {
             match self.create(order).await {
                 Err(refused) if refused.code == UNREACHABLE && Instant::now() < deadline => {
                     tracing::info!(reason = refused.message, "cluster creation is waiting for all replicas to be reachable");
-                    tokio::time::sleep(ANSWER_EVERY).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 outcome => return outcome,
             }
@@ -50,11 +50,11 @@ impl Sources {
     }
 
     /// Creates the cluster: binds it to the chain, the rollup and the attesters, and writes its first floor.
-    async fn create(&self, order: &CreateOrder) -> Result<ClusterCreated, CommandRefused> {
-        let (chain, view) = (self.chain()?, self.sealed()?);
-        let binding = self.to_open(view.binding, order)?;
+    async fn create(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
+        let (chain, view) = (self.chain()?, self.require_sealed()?);
+        let binding = self.binding_to_create(view.binding, order)?;
         let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
-            (true, family) => Some(self.family(&DropInOrder { family, ..DropInOrder::default() })?),
+            (true, family) => Some(self.family(&DropInRequest { family, ..DropInRequest::default() })?),
             (false, Some(_)) => {
                 return Err(refused("family", "--family is given, and no attester is drop-in: add --drop-in".to_owned()));
             }
@@ -64,18 +64,24 @@ impl Sources {
         if let Some(stop_line) = family.and(view.floor) {
             self.require_recent(stop_line, floor, &order.accept)?;
         }
-        let before = if view.phase == Phase::Imported {
-            Before::Imported(self.log.duties().into_iter().collect())
+        let before = if view.phase == SetupPhase::Imported {
+            SigningHistory::Imported(self.log.duties().into_iter().collect())
         } else {
-            Before::Unknown
+            SigningHistory::Unknown
         };
-        Hearing { binding: &binding, before, accept: &order.accept, slots: order.listen_slots, gossiped: self.gossiped() }
-            .hold(chain.l1.as_ref(), floor)
-            .await?;
+        DoppelgangerCheck {
+            binding: &binding,
+            history: before,
+            accept: &order.accept,
+            slots: order.listen_slots,
+            gossiped: self.gossiped_attestations(),
+        }
+        .run(chain.l1.as_ref(), floor)
+        .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
         self.raise_rules_for_gossip().await;
         self.declare(family).await?;
-        self.log.create_cluster(binding, floor).await.map_err(|error| of_creation(&error))?;
+        self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
         let view = self.log.view();
         // // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
         let floor = view.floor.unwrap_or(floor);
@@ -104,7 +110,7 @@ impl Sources {
 
     /// Returns the binding to create the cluster with. If an import or an interrupted creation has already bound attesters, it
     /// uses those. Otherwise it uses the attesters of the request and of the keystore.
-    fn to_open(&self, bound: Option<Binding>, order: &CreateOrder) -> Result<Binding, CommandRefused> {
+    fn binding_to_create(&self, bound: Option<Binding>, order: &CreateRequest) -> Result<Binding, CommandRefused> {
         match bound {
             Some(bound) => match order.drop_in.iter().find(|attester| bound.attesters.get(*attester) != Some(&Usage::DropIn)) {
                 // // Name the rollup that this replica reads. If the log is bound to another rollup, it then refuses, and no
@@ -115,9 +121,9 @@ impl Sources {
                     Err(refused("rejected", format!("the attesters are bound already, and {attester} not as drop-in: {remedy}")))
                 }
             },
-            None if order.drop_in.is_empty() => self.native(),
+            None if order.drop_in.is_empty() => self.native_binding(),
             None => {
-                let native = self.native().into_iter().flat_map(|native| native.attesters);
+                let native = self.native_binding().into_iter().flat_map(|native| native.attesters);
                 self.binding(native.chain(order.drop_in.iter().map(|attester| (*attester, Usage::DropIn))))
             }
         }
@@ -125,24 +131,24 @@ impl Sources {
 
     /// Validates an import without writing anything. It must find every reason for a refusal, because an import from PostgreSQL
     /// revokes the old signers' write access.
-    pub(super) async fn judge_import(
+    pub(super) async fn validate_import(
         &self,
         file: &str,
         accept: &[String],
-        drop_in: Option<DropInOrder>,
-    ) -> Result<Import, CommandRefused> {
-        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", in_full(&error)))?;
+        drop_in: Option<DropInRequest>,
+    ) -> Result<ValidatedImport, CommandRefused> {
+        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", format_error_chain(&error)))?;
         let (accepted_of_creation, doubts): (Vec<_>, _) =
-            accept.iter().cloned().partition(|word| OF_CREATION.contains(&word.as_str()));
-        let accepted = doubts.iter().map(|word| Doubt::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
+            accept.iter().cloned().partition(|word| CREATION_ACCEPT_VALUES.contains(&word.as_str()));
+        let accepted = doubts.iter().map(|word| ImportRisk::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
         let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
         let binding = match drop_in {
             Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
-            None => self.native()?,
+            None => self.native_binding()?,
         };
-        file.command(&binding, &accepted).map_err(|error| of_creation(&error.into()))?;
-        let view = self.sealed()?;
-        if view.phase == Phase::Imported || view.binding.is_some_and(|bound| bound != binding) {
+        file.command(&binding, &accepted).map_err(|error| from_create_error(&error.into()))?;
+        let view = self.require_sealed()?;
+        if view.phase == SetupPhase::Imported || view.binding.is_some_and(|bound| bound != binding) {
             let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
             return Err(refused(
                 "rejected",
@@ -153,19 +159,21 @@ impl Sources {
         if family.is_some() {
             self.require_creatable().await?;
         }
-        Ok(Import { file, accepted, accepted_of_creation, binding, family })
+        Ok(ValidatedImport { file, accepted, accepted_for_creation: accepted_of_creation, binding, family })
     }
 
     /// Runs the checks that cluster creation would make after this import. Only a dry run does so, because once the old database
     /// is locked, refusing the import would leave no signer running.
-    pub(super) async fn judge_creation(&self, import: &Import) -> Result<(), CommandRefused> {
-        let Import { file, accepted_of_creation: accept, binding, family, .. } = import;
+    pub(super) async fn validate_creation(&self, import: &ValidatedImport) -> Result<(), CommandRefused> {
+        let ValidatedImport { file, accepted_for_creation: accept, binding, family, .. } = import;
         let begun = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
         if family.is_some() {
             self.require_recent(file.stop_line(), begun, accept)?;
         }
-        let before = Before::Imported(file.duties().clone());
-        Hearing { binding, before, accept, slots: None, gossiped: self.gossiped() }.hold(self.chain()?.l1.as_ref(), begun).await
+        let before = SigningHistory::Imported(file.duties().clone());
+        DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
+            .run(self.chain()?.l1.as_ref(), begun)
+            .await
     }
 
     /// Checks that the cluster can be created right after an import, because official nodes cannot sign in between. Creation
@@ -178,36 +186,43 @@ impl Sources {
             ));
         }
         self.begun_slot(Usage::DropIn).await?;
-        let deadline = Instant::now() + ANSWER_DEADLINE;
-        while self.log.drop_in().led().is_none() {
+        let deadline = Instant::now() + REACHABLE_TIMEOUT;
+        while self.log.drop_in().time_since_leader_contact().is_none() {
             if Instant::now() >= deadline {
                 return Err(refused(
                     UNREACHABLE,
                     "no quorum of the replicas answers: start them, and look at `ollin status`".to_owned(),
                 ));
             }
-            tokio::time::sleep(ANSWER_EVERY).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
         Ok(())
     }
 
-    pub(super) async fn import(&self, import: &Import) -> Result<(), CommandRefused> {
+    pub(super) async fn import(&self, import: &ValidatedImport) -> Result<(), CommandRefused> {
         self.declare(import.family).await?;
-        self.log.import_duties(import.binding.clone(), &import.file, &import.accepted).await.map_err(|error| of_creation(&error))
+        self.log
+            .import_duties(import.binding.clone(), &import.file, &import.accepted)
+            .await
+            .map_err(|error| from_create_error(&error))
     }
 
     async fn declare(&self, family: Option<Family>) -> Result<(), CommandRefused> {
         let Some(family) = family else { return Ok(()) };
-        self.log.drop_in().declare(family).await.map_err(|error| of_creation(&error))
+        self.log.drop_in().declare_family(family).await.map_err(|error| from_create_error(&error))
     }
 
-    fn sealed(&self) -> Result<ClusterView, CommandRefused> {
+    fn require_sealed(&self) -> Result<ClusterView, CommandRefused> {
         let view = self.log.view();
-        if view.phase == Phase::Open { Err(of_creation(&CreateError::Exists { replica: view.replica })) } else { Ok(view) }
+        if view.phase == SetupPhase::Open {
+            Err(from_create_error(&CreateError::Exists { replica: view.replica }))
+        } else {
+            Ok(view)
+        }
     }
 }
 
-impl Import {
+impl ValidatedImport {
     pub(super) fn summary(&self, cluster_id: String) -> DutiesImported {
         let listed = self.file.attesters();
         DutiesImported {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_journal::list::Held;
+use ollin_journal::list::SigningStateView;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::DutyList;
-use ollin_schema::{CommandRefused, DutiesAnswer, DutiesRequest};
+use ollin_schema::{CommandRefused, DutiesRequest, DutiesResponse};
 
+use super::context::AdminContext;
 use super::refusal::refused;
-use super::sources::Sources;
 
 /// Maximum number of duties in one list response.
 const MAX_LISTED: usize = 100_000;
@@ -19,41 +19,41 @@ const MAX_LISTED: usize = 100_000;
 ///
 /// # Errors
 /// [`CommandRefused`]. Nothing was changed, unless its code is `unknown`.
-pub(crate) async fn answer(sources: &Sources, request: DutiesRequest) -> Result<DutiesAnswer, CommandRefused> {
+pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Result<DutiesResponse, CommandRefused> {
     match request {
-        DutiesRequest::List { attester, slot, limit } => Ok(DutiesAnswer::List(sources.list(attester, slot, limit))),
-        DutiesRequest::Export { attesters } => sources.export(&attesters).map(DutiesAnswer::Exported),
+        DutiesRequest::List { attester, slot, limit } => Ok(DutiesResponse::List(sources.list(attester, slot, limit))),
+        DutiesRequest::Export { attesters } => sources.export(&attesters).map(DutiesResponse::Exported),
         DutiesRequest::Import { file, accept, drop_in, dry_run } => {
-            let import = sources.judge_import(&file, &accept, drop_in).await?;
+            let import = sources.validate_import(&file, &accept, drop_in).await?;
             if dry_run {
-                sources.judge_creation(&import).await?;
+                sources.validate_creation(&import).await?;
             } else {
                 sources.import(&import).await?;
             }
-            Ok(DutiesAnswer::Imported(import.summary(sources.log.view().cluster_id)))
+            Ok(DutiesResponse::Imported(import.summary(sources.log.view().cluster_id)))
         }
-        DutiesRequest::Missed {} => Ok(DutiesAnswer::Missed(sources.missed.borrow().as_ref().clone())),
+        DutiesRequest::Missed {} => Ok(DutiesResponse::Missed(sources.missed.borrow().as_ref().clone())),
         DutiesRequest::AddAttester { attester, after, drop_in: Some(order), accept } => {
-            sources.add_drop_in(attester, after, &order, &accept).await.map(DutiesAnswer::Added)
+            sources.add_drop_in(attester, after, &order, &accept).await.map(DutiesResponse::Added)
         }
         DutiesRequest::AddAttester { attester, after, drop_in: None, .. } => {
-            sources.add(attester, after).await.map(DutiesAnswer::Added)
+            sources.add(attester, after).await.map(DutiesResponse::Added)
         }
         DutiesRequest::ReleaseAttester { attester, last_slot } => {
-            sources.release(attester, last_slot).await.map(DutiesAnswer::Released)
+            sources.release(attester, last_slot).await.map(DutiesResponse::Released)
         }
         DutiesRequest::Unfreeze { attester, last_seen, reason } => {
-            sources.unfreeze(attester, last_seen, reason).await.map(DutiesAnswer::Unfrozen)
+            sources.unfreeze(attester, last_seen, reason).await.map(DutiesResponse::Unfrozen)
         }
     }
 }
 
-impl Sources {
+impl AdminContext {
     fn list(&self, attester: Option<Address>, slot: Option<Slot>, limit: usize) -> DutyList {
         let Self { log, chain, .. } = self;
         let view = log.view();
         let current = self.current_slot();
-        let held = Held {
+        let held = SigningStateView {
             cluster_id: view.cluster_id,
             replica: view.replica,
             phase: view.phase.to_string(),
@@ -75,7 +75,7 @@ impl Sources {
 
     /// Returns the current slot by the local clock, or `None` before genesis or without L1.
     fn current_slot(&self) -> Option<Slot> {
-        ollin_clock::current_slot(&self.chain.as_ref()?.outline.schedule())
+        ollin_clock::current_slot(&self.chain.as_ref()?.rollup.schedule())
     }
 
     fn export(&self, attesters: &[Address]) -> Result<String, CommandRefused> {

@@ -2,17 +2,17 @@
 //! signs a plain `eth_sign` request, which in 4.x would be a block signature.
 
 use ollin_consensus::DropInRefusal;
-use ollin_evidence::listen::DEVELOPMENT_CHAIN;
+use ollin_evidence::check::DEVELOPMENT_CHAIN;
 use ollin_protocol::official::Family;
-use ollin_schema::{CommandRefused, DropInOrder};
+use ollin_schema::{CommandRefused, DropInRequest};
 
+use super::context::AdminContext;
 use super::refusal::refused;
-use super::sources::Sources;
 
-impl Sources {
+impl AdminContext {
     /// Returns the family that the log holds or, if it holds none yet, the family to declare. Writes nothing.
-    pub(super) fn family(&self, order: &DropInOrder) -> Result<Family, CommandRefused> {
-        let l1 = &self.chain()?.outline;
+    pub(super) fn family(&self, order: &DropInRequest) -> Result<Family, CommandRefused> {
+        let l1 = &self.chain()?.rollup;
         let of_log = |refusal: DropInRefusal| Err(refused(refusal.code(), refusal.to_string()));
         let family = match (self.log.drop_in().require_family(), order.family) {
             (Ok(bound), Some(requested)) if bound != requested => of_log(DropInRefusal::OtherFamily { bound, requested }),

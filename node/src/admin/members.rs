@@ -3,40 +3,40 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberOrder, MemberRefusal, SigningLog};
-use ollin_lead::{Answer, Ask, LeadHandle};
+use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberRefusal, MemberRequest, SigningLog};
+use ollin_lead::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
 
-use super::refusal::{not_done, refused};
+use super::refusal::{from_log_error, refused};
 
 /// Maximum number of hand-overs for one membership change. More than one is needed only if the successor fails at once and
 /// leadership returns.
-const HAND_OVERS: u32 = 3;
+const MAX_HAND_OVERS: u32 = 3;
 /// The time after a hand-over during which the membership change is retried at the new leader.
-const SUCCESSION: Duration = Duration::from_secs(30);
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between two attempts at the new leader.
-const EVERY: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The next step after the signing log has returned an error for a membership change.
 #[derive(Debug, PartialEq, Eq)]
-enum Next {
+enum MemberChangeStep {
     /// The change removes the leader's vote, so the leader hands over and the request goes to its successor.
     HandOver,
     /// The request is retried. That is safe whatever the outcome of the earlier attempt was.
-    Again,
+    Retry,
     /// The error is final and is returned to the client.
-    Answer,
+    Fail,
 }
 
 /// Makes a membership change through the signing log, which forwards it to the leader. If the change removes the leader's own
 /// vote, the leader first hands over at a safe moment in the slot, and its successor makes the change.
 pub(super) async fn change(
     log: &SigningLog,
-    leadership: &LeadHandle,
+    leadership: &LeaderPolicyHandle,
     change: MemberChange,
 ) -> Result<MembersChanged, CommandRefused> {
-    let order = order(change)?;
+    let order = to_request(change)?;
     let mut deadline = Instant::now();
     let mut hand_overs = 0;
     let mut handed_over_to = None;
@@ -51,23 +51,23 @@ pub(super) async fn change(
             Err(error) => error,
         };
         match next(&order, &error, hand_overs, Instant::now() < deadline) {
-            Next::HandOver => {
+            MemberChangeStep::HandOver => {
                 handed_over_to = hand_over(leadership, &error).await?.or(handed_over_to);
                 hand_overs += 1;
-                deadline = Instant::now() + SUCCESSION;
+                deadline = Instant::now() + SUCCESSOR_TIMEOUT;
             }
-            Next::Again => tokio::time::sleep(EVERY).await,
-            Next::Answer => return Err(answer(log, &error, handed_over_to)),
+            MemberChangeStep::Retry => tokio::time::sleep(RETRY_INTERVAL).await,
+            MemberChangeStep::Fail => return Err(to_refusal(log, &error, handed_over_to)),
         }
     }
 }
 
-fn next(order: &MemberOrder, error: &MemberError, hand_overs: u32, in_time: bool) -> Next {
+fn next(order: &MemberRequest, error: &MemberError, hand_overs: u32, in_time: bool) -> MemberChangeStep {
     match error {
         MemberError::Refused(MemberRefusal::Leads { replica })
-            if order.leaving() == Some(*replica) && hand_overs < HAND_OVERS =>
+            if order.leaving() == Some(*replica) && hand_overs < MAX_HAND_OVERS =>
         {
-            Next::HandOver
+            MemberChangeStep::HandOver
         }
         // // These errors are temporary after a hand-over, because a new leader has not yet had contact with every member.
         MemberError::NotLeader { .. }
@@ -75,21 +75,23 @@ fn next(order: &MemberOrder, error: &MemberError, hand_overs: u32, in_time: bool
         | MemberError::Refused(MemberRefusal::UnderWay | MemberRefusal::Lags { .. } | MemberRefusal::QuorumLost { .. })
             if hand_overs > 0 && in_time =>
         {
-            Next::Again
+            MemberChangeStep::Retry
         }
         MemberError::NotLeader { .. } | MemberError::Unknown { .. } | MemberError::Refused(_) | MemberError::Halted { .. } => {
-            Next::Answer
+            MemberChangeStep::Fail
         }
     }
 }
 
 /// Hands leadership over, and returns the new leader if it is known. An election that interrupts the hand-over is not an error:
 /// either another replica now leads, or the same leader hands over on the next attempt.
-async fn hand_over(leadership: &LeadHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
-    match leadership.order(None, Ask::Transfer { to: None }).await {
-        Answer::Done { leader, .. } => Ok(leader),
-        Answer::Refused { code, .. } if ["not_taken", "not_leader", "no_leader"].contains(&code.as_str()) => Ok(None),
-        Answer::Refused { code, message } => {
+async fn hand_over(leadership: &LeaderPolicyHandle, error: &MemberError) -> Result<Option<ReplicaId>, CommandRefused> {
+    match leadership.request(None, LeaderChangeRequest::Transfer { to: None }).await {
+        LeaderChangeResponse::Done { leader, .. } => Ok(leader),
+        LeaderChangeResponse::Refused { code, .. } if ["not_taken", "not_leader", "no_leader"].contains(&code.as_str()) => {
+            Ok(None)
+        }
+        LeaderChangeResponse::Refused { code, message } => {
             let message = format!("nothing was changed. {error}; handing over was refused ({code}): {message}");
             Err(refused("leads", message))
         }
@@ -97,30 +99,30 @@ async fn hand_over(leadership: &LeadHandle, error: &MemberError) -> Result<Optio
 }
 
 /// Converts the error into a refusal for the client. The message also mentions a hand-over that took place before the error.
-fn answer(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
+fn to_refusal(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
     // // A replica that is being removed may halt before the response reaches it. In that case, report the reason for the halt.
     let halted = log.view().halted.filter(|_| matches!(error, MemberError::NotLeader { .. } | MemberError::Unknown { .. }));
-    let of_log = || not_done(error, MemberRefusal::code, "the change may have been made, look at the members");
+    let of_log = || from_log_error(error, MemberRefusal::code, "the change may have been made, look at the members");
     let CommandRefused { code, message } = halted.map_or_else(of_log, |halted| refused("halted", halted));
     let done = handed_over_to.map_or_else(String::new, |to| format!("leadership was handed over to replica {to}, and then: "));
     refused(&code, format!("{done}{message}"))
 }
 
-fn order(change: MemberChange) -> Result<MemberOrder, CommandRefused> {
+fn to_request(change: MemberChange) -> Result<MemberRequest, CommandRefused> {
     Ok(match change {
         MemberChange::Add { replica, address, fingerprint: text, witness } => {
             let mut fingerprint = [0; 32];
             hex::decode_to_slice(&text, &mut fingerprint)
                 .map_err(|_| refused("order", format!("the fingerprint is {text:?}, expected 64 hexadecimal digits")))?;
             let kind = if witness { MemberKind::Witness } else { MemberKind::Full };
-            MemberOrder::Add { replica, address, fingerprint, kind }
+            MemberRequest::Add { replica, address, fingerprint, kind }
         }
-        MemberChange::Renew { replica } => MemberOrder::Renew { replica },
-        MemberChange::Promote { replica } => MemberOrder::Promote { replica },
-        MemberChange::Demote { replica } => MemberOrder::Demote { replica },
-        MemberChange::Move { replica, address } => MemberOrder::Move { replica, address },
-        MemberChange::Remove { replica } => MemberOrder::Remove { replica },
-        MemberChange::Replace { old, new } => MemberOrder::Replace { old, new },
+        MemberChange::Renew { replica } => MemberRequest::Renew { replica },
+        MemberChange::Promote { replica } => MemberRequest::Promote { replica },
+        MemberChange::Demote { replica } => MemberRequest::Demote { replica },
+        MemberChange::Move { replica, address } => MemberRequest::Move { replica, address },
+        MemberChange::Remove { replica } => MemberRequest::Remove { replica },
+        MemberChange::Replace { old, new } => MemberRequest::Replace { old, new },
     })
 }
 
@@ -138,23 +140,23 @@ mod tests {
     #[test]
     fn only_a_leader_that_is_to_leave_hands_over_and_not_for_ever() {
         let leaving = [
-            MemberOrder::Demote { replica: ONE },
-            MemberOrder::Remove { replica: ONE },
-            MemberOrder::Replace { old: ONE, new: FOUR },
+            MemberRequest::Demote { replica: ONE },
+            MemberRequest::Remove { replica: ONE },
+            MemberRequest::Replace { old: ONE, new: FOUR },
         ];
         for order in &leaving {
-            for done in 0..HAND_OVERS {
-                assert_eq!(next(order, &leads(ONE), done, false), Next::HandOver, "{order:?}");
+            for done in 0..MAX_HAND_OVERS {
+                assert_eq!(next(order, &leads(ONE), done, false), MemberChangeStep::HandOver, "{order:?}");
             }
-            assert_eq!(next(order, &leads(ONE), HAND_OVERS, true), Next::Answer, "{order:?}");
+            assert_eq!(next(order, &leads(ONE), MAX_HAND_OVERS, true), MemberChangeStep::Fail, "{order:?}");
         }
         // // A request to heal the leader causes no hand-over, because a leader's store needs no healing.
-        assert_eq!(next(&MemberOrder::Renew { replica: ONE }, &leads(ONE), 0, true), Next::Answer);
+        assert_eq!(next(&MemberRequest::Renew { replica: ONE }, &leads(ONE), 0, true), MemberChangeStep::Fail);
     }
 
     #[test]
     fn what_passes_by_itself_is_waited_for_after_a_hand_over_only_and_in_bounded_time() {
-        let order = MemberOrder::Remove { replica: ONE };
+        let order = MemberRequest::Remove { replica: ONE };
         let passing = [
             MemberError::NotLeader { leader: None },
             MemberError::Unknown { waited_ms: 1 },
@@ -163,9 +165,9 @@ mod tests {
             MemberError::Refused(MemberRefusal::QuorumLost { voters: vec![], present: vec![], needed: 2 }),
         ];
         for error in &passing {
-            assert_eq!(next(&order, error, 1, true), Next::Again, "{error}");
-            assert_eq!(next(&order, error, 1, false), Next::Answer, "{error}");
-            assert_eq!(next(&order, error, 0, true), Next::Answer, "{error}");
+            assert_eq!(next(&order, error, 1, true), MemberChangeStep::Retry, "{error}");
+            assert_eq!(next(&order, error, 1, false), MemberChangeStep::Fail, "{error}");
+            assert_eq!(next(&order, error, 0, true), MemberChangeStep::Fail, "{error}");
         }
         let lasting = [
             MemberError::Refused(MemberRefusal::LastVoter { replica: ONE }),
@@ -173,7 +175,7 @@ mod tests {
             MemberError::Halted { reason: "disk".to_owned() },
         ];
         for error in &lasting {
-            assert_eq!(next(&order, error, 1, true), Next::Answer, "{error}");
+            assert_eq!(next(&order, error, 1, true), MemberChangeStep::Fail, "{error}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Converts the signing log's errors into the admin port's refusals, each with a code and a message.
 
-use ollin_consensus::{CommandError, CreateError, LogError, in_full};
+use ollin_consensus::{CommandError, CreateError, LogError, format_error_chain};
 use ollin_schema::CommandRefused;
 
 /// The refusal code for a cluster creation that could not reach every replica.
@@ -12,7 +12,7 @@ pub(super) fn refused(code: &str, message: String) -> CommandRefused {
 
 /// Converts the error of a request that any replica accepts into a refusal. `if_unknown` is the advice to show if the request may
 /// have been carried out after all.
-pub(super) fn not_done<R: std::fmt::Display>(
+pub(super) fn from_log_error<R: std::fmt::Display>(
     error: &LogError<R>,
     code: fn(&R) -> &'static str,
     if_unknown: &str,
@@ -30,7 +30,7 @@ pub(super) fn not_done<R: std::fmt::Display>(
 }
 
 /// Converts the error of a command that only the leader accepts into a refusal.
-pub(super) fn of_command(error: &CommandError) -> CommandRefused {
+pub(super) fn from_command_error(error: &CommandError) -> CommandRefused {
     match error {
         CommandError::NotLeader { leader: Some(leader) } => {
             refused("not_leader", format!("replica {leader} leads: ask it, at its admin port"))
@@ -49,7 +49,7 @@ pub(super) fn of_command(error: &CommandError) -> CommandRefused {
 }
 
 /// Converts the error of a step of cluster creation into a refusal.
-pub(super) fn of_creation(error: &CreateError) -> CommandRefused {
+pub(super) fn from_create_error(error: &CreateError) -> CommandRefused {
     let code = match error {
         CreateError::Exists { .. } => "exists",
         CreateError::Unreachable { .. } => UNREACHABLE,
@@ -61,5 +61,5 @@ pub(super) fn of_creation(error: &CreateError) -> CommandRefused {
         CreateError::Command(_) => "unknown",
         CreateError::Raft { .. } => "raft",
     };
-    refused(code, in_full(error))
+    refused(code, format_error_chain(error))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use ollin_archiver::{Archiver, ArchiverHandle};
 use ollin_builder::BlockPolicy;
-use ollin_clock::{HeadFeed, HeadPoll, Horizon, Retention};
+use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_evidence::EvidenceScan;
@@ -15,14 +15,14 @@ use ollin_gossip::Gossip;
 use ollin_journal::missed::{self, MissedFeed};
 use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
-use ollin_lead::{Chain, LeadHandle, signers};
+use ollin_lead::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
-use ollin_sequencer::{Readiness, Rehearsal, Sequencer, SequencerConfig};
-use ollin_validator::{Attester, Validator};
+use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
+use ollin_validator::{AttestationSigner, Validator};
 use tokio_util::sync::CancellationToken;
 
-use super::p2p::P2p;
-use super::rollup::Reached;
+use super::p2p::P2pResources;
+use super::rollup::ConnectedRollup;
 use super::task::{Tasks, ok, spawn};
 use crate::transactions::Transactions;
 
@@ -38,9 +38,9 @@ pub(super) struct Engines<'a> {
 }
 
 /// The handles that exist only on a replica that builds blocks. The status is read from them.
-pub(super) struct Building {
+pub(super) struct BlockBuildingHandles {
     pub(super) transactions: Transactions,
-    pub(super) readiness: Readiness,
+    pub(super) readiness: DraftSender,
     /// The gossip handle, or `None` if p2p is off.
     pub(super) gossip: Option<Gossip>,
 }
@@ -48,13 +48,13 @@ pub(super) struct Building {
 impl Engines<'_> {
     /// Starts following L1, and returns the handles to L1 and the keystore. A replica that builds blocks runs the archiver, while
     /// a replica that only signs just polls L1's head.
-    pub(super) fn follow(
+    pub(super) fn follow_l1(
         &mut self,
-        reached: &Reached,
+        reached: &ConnectedRollup,
         keystore: UnboundKeystore,
         outlets: Option<OutletRecord>,
-        p2p: Option<&P2p>,
-    ) -> anyhow::Result<Chain> {
+        p2p: Option<&P2pResources>,
+    ) -> anyhow::Result<ChainHandles> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let (outline, l1) = (reached.outline.clone(), reached.l1.clone());
         let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
@@ -65,39 +65,39 @@ impl Engines<'_> {
             spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
             (HeadFeed::from(handle.clone()), Some(handle))
         } else {
-            let (poll, head) = HeadPoll::new(outline.clone());
+            let (poll, head) = HeadPoller::new(outline.clone());
             spawn(tasks, "watch of L1's head", ok(poll.run(shutdown.clone())));
             (head, None)
         };
-        let horizon = Horizon::new(log.clone(), head.clone(), outline.schedule());
+        let horizon = HorizonUpdater::new(log.clone(), head.clone(), outline.schedule());
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, outline.rollup().chain_id, outline.rollup().address, outlets));
-        Ok(Chain {
-            outline,
+        Ok(ChainHandles {
+            rollup: outline,
             head,
             horizon,
             l1,
             archiver,
             keystore,
             is_witness: config.cluster.witness,
-            peers: p2p.map(P2p::peers),
+            peers: p2p.map(P2pResources::peers),
         })
     }
 
     /// Starts the tasks that record missed duties, drop old records, watch remote signers and scan L1 for foreign signatures. On
     /// a replica that builds blocks, it also starts the sequencer, the publisher and the tasks that they need.
-    pub(super) fn work(
+    pub(super) fn spawn_duty_tasks(
         &mut self,
-        chain: &Chain,
-        leading: &LeadHandle,
-        p2p: Option<&P2p>,
-    ) -> anyhow::Result<(MissedFeed, Option<Building>)> {
+        chain: &ChainHandles,
+        leading: &LeaderPolicyHandle,
+        p2p: Option<&P2pResources>,
+    ) -> anyhow::Result<(MissedFeed, Option<BlockBuildingHandles>)> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
-        let sources = missed::Sources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
-        let (recorder, reports, missed) = missed::Recorder::open(sources, &config.data_directory)?;
+        let sources = missed::RecorderSources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
+        let (recorder, reports, missed) = missed::MissedDutyRecorder::open(sources, &config.data_directory)?;
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
-        spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.outline.clone()).run(shutdown.clone())));
+        spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.rollup.clone()).run(shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
         let Some(l1) = &chain.l1 else {
             tracing::warn!(
@@ -107,16 +107,19 @@ impl Engines<'_> {
         };
         let scan = EvidenceScan::new(log.clone(), l1.clone(), chain.head.clone());
         spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
-        Ok((missed, chain.archiver.as_ref().map(|archiver| self.build(chain, (l1, archiver), reports, p2p)).transpose()?))
+        Ok((
+            missed,
+            chain.archiver.as_ref().map(|archiver| self.spawn_building_tasks(chain, (l1, archiver), reports, p2p)).transpose()?,
+        ))
     }
 
-    fn build(
+    fn spawn_building_tasks(
         &mut self,
-        chain: &Chain,
+        chain: &ChainHandles,
         (l1, archiver): (&L1, &ArchiverHandle),
-        reports: missed::Reports,
-        p2p: Option<&P2p>,
-    ) -> anyhow::Result<Building> {
+        reports: missed::MissReporters,
+        p2p: Option<&P2pResources>,
+    ) -> anyhow::Result<BlockBuildingHandles> {
         let (transactions, exchange) = Transactions::open(l1, archiver, self.log, self.config)?;
         let (executor, keystore) = (transactions.executor.clone(), || Arc::clone(&chain.keystore));
         let gossip =
@@ -124,7 +127,7 @@ impl Engines<'_> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         spawn(tasks, "exchange of transactions", ok(exchange.run(shutdown.clone())));
         if let Some(gossip) = gossip.clone() {
-            let attester = Attester { log: log.clone(), keystore: keystore(), timeout: CLAIM_TIMEOUT };
+            let attester = AttestationSigner { log: log.clone(), keystore: keystore(), timeout: CLAIM_TIMEOUT };
             let validator =
                 Validator::new(attester, gossip, executor.clone(), l1.clone(), chain.horizon.clone(), reports.validator);
             spawn(tasks, "validator", ok(validator.run(shutdown.clone())));
@@ -137,24 +140,24 @@ impl Engines<'_> {
             max_attested_per_block: None,
             allocation_percent: config.sequencer.block_allocation_percent,
         };
-        let policy = if gossip.is_some() { policy.among_peers() } else { policy }.within(config.pool.limits);
+        let policy = if gossip.is_some() { policy.with_official_default() } else { policy }.capped_by(config.pool.limits);
         let engine =
-            SequencerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
-        let (readiness, drafts) = Readiness::open(log.clone());
+            ProposerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
+        let (readiness, drafts) = DraftSender::open(log.clone());
         let sequencer =
             Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer)
                 .with_gossip(gossip.clone());
         spawn(tasks, "sequencer", ok(sequencer.run(chain.horizon.clone(), shutdown.clone())));
-        spawn(tasks, "rehearsal", ok(Rehearsal::new(drafts, log.clone(), l1.clone(), executor).run(shutdown.clone())));
+        spawn(tasks, "rehearsal", ok(DraftExecutor::new(drafts, log.clone(), l1.clone(), executor).run(shutdown.clone())));
         let engine = PublisherConfig {
             caps: config.publishing.caps,
-            stall: config.publishing.stall.as_secs(),
+            stall: config.publishing.stall_timeout.as_secs(),
             max_attempts: config.publishing.max_raises.saturating_add(1),
             claim_timeout: CLAIM_TIMEOUT,
         };
         let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
-        Ok(Building { transactions, readiness, gossip })
+        Ok(BlockBuildingHandles { transactions, readiness, gossip })
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_config::NodeConfig;
-use ollin_l1::{L1, Surroundings};
+use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
@@ -17,18 +17,18 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::task::{Tasks, ok, spawn};
-use crate::p2p::Peering;
+use crate::p2p::P2pStatusView;
 use crate::status::Feeds;
 use crate::transactions::{PROOFS_CHECKED, Transactions};
 
 /// The version of the official node that this node reports to clients.
 const AZTEC_VERSION: &str = "4.1.2";
 /// The interval at which the metrics recorder drains the samples that no scrape has collected.
-const UPKEEP_EVERY: Duration = Duration::from_secs(5);
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The listeners of the public port and the admin port. They are bound before any slow startup step, so that a port in use is
 /// reported at once.
-pub(super) struct Http {
+pub(super) struct HttpPorts {
     public: TcpListener,
     admin: TcpListener,
     key: AdminKey,
@@ -37,14 +37,14 @@ pub(super) struct Http {
     runtime: Handle,
 }
 
-impl Http {
+impl HttpPorts {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
         // // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
         // fails.
         if let Some(fresh) = key.fresh() {
-            announce(fresh);
+            print_admin_key(fresh);
         }
         let bind = async |address: SocketAddr, setting: &str| {
             let bound = TcpListener::bind(address).await;
@@ -58,7 +58,7 @@ impl Http {
     pub(super) fn views(
         &self,
         node: Option<(NodeDescription, Transactions)>,
-        peering: Option<Peering>,
+        peering: Option<P2pStatusView>,
         config: &NodeConfig,
         feeds: Feeds,
     ) -> Views {
@@ -100,7 +100,7 @@ impl Http {
     }
 }
 
-pub(super) fn describe(l1: &L1, around: &Surroundings) -> NodeDescription {
+pub(super) fn describe(l1: &L1, around: &RelatedContracts) -> NodeDescription {
     let (constants, contracts) = (l1.constants(), l1.contracts());
     let version = VersionHeaders {
         package_version: AZTEC_VERSION.to_owned(),
@@ -146,7 +146,7 @@ fn admin_config(config: &NodeConfig) -> AdminConfig {
 }
 
 /// Prints a newly generated admin key on standard output. The key is shown only this once, and is never logged.
-fn announce(key: &secrecy::SecretString) {
+fn print_admin_key(key: &secrecy::SecretString) {
     use secrecy::ExposeSecret;
     println!("admin API key (shown this once): {}", key.expose_secret());
 }
@@ -154,7 +154,7 @@ fn announce(key: &secrecy::SecretString) {
 /// Drains the metrics recorder's samples periodically until `shutdown`. Without this they would pile up if the metrics were never
 /// scraped.
 async fn upkeep(metrics: PrometheusHandle, shutdown: CancellationToken) {
-    while tokio::time::timeout(UPKEEP_EVERY, shutdown.cancelled()).await.is_err() {
+    while tokio::time::timeout(UPKEEP_INTERVAL, shutdown.cancelled()).await.is_err() {
         metrics.run_upkeep();
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusC
 }
 
 /// Waits until `shutdown`, or until the role channel closes, which means that Raft has panicked.
-pub(super) async fn until_it_ends(mut role: watch::Receiver<Role>, shutdown: CancellationToken) {
+pub(super) async fn wait_until_raft_stops(mut role: watch::Receiver<Role>, shutdown: CancellationToken) {
     let ended = async { while role.changed().await.is_ok() {} };
     tokio::select! {
         () = shutdown.cancelled() => {}

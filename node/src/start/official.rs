@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use ollin_drop_in::{Parts, Ports};
+use ollin_drop_in::{Ports, PortsContext};
 use ollin_l1::VoteContracts;
-use ollin_lead::{Chain, LeadHandle};
+use ollin_lead::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -13,12 +13,12 @@ use super::engines::Engines;
 use super::task::spawn;
 
 /// A handle for stopping the running database port and signer port.
-pub(super) struct Serving {
+pub(super) struct OfficialPortsHandle {
     stop: CancellationToken,
     drained: oneshot::Receiver<()>,
 }
 
-impl Serving {
+impl OfficialPortsHandle {
     /// Stops accepting connections, and waits a bounded time for the official nodes to close their open ones. A 4.x node exits if
     /// the server closes one of its idle connections.
     pub(super) async fn drain(self) {
@@ -29,20 +29,26 @@ impl Serving {
 }
 
 impl Engines<'_> {
-    pub(super) fn serve(&mut self, ports: Ports, chain: &Chain, votes: VoteContracts, leading: &LeadHandle) -> Serving {
+    pub(super) fn serve(
+        &mut self,
+        ports: Ports,
+        chain: &ChainHandles,
+        votes: VoteContracts,
+        leading: &LeaderPolicyHandle,
+    ) -> OfficialPortsHandle {
         let (horizon, leadership) = (chain.horizon.clone(), leading.view());
-        let parts = Parts {
+        let parts = PortsContext {
             log: self.log.clone(),
             timers: self.config.cluster.timers,
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
-            schedule: chain.outline.schedule(),
+            schedule: chain.rollup.schedule(),
             slashing_proposer: votes.slashing,
             governance_proposer: votes.governance,
-            present: Box::new(move || horizon.advance()),
+            current_time: Box::new(move || horizon.advance()),
             draining: Box::new(move || leadership.borrow().draining),
         };
         let (shutdown, stop, (done, drained)) = (self.shutdown.clone(), self.shutdown.child_token(), oneshot::channel());
-        let serving = Serving { stop: stop.clone(), drained };
+        let serving = OfficialPortsHandle { stop: stop.clone(), drained };
         spawn(self.tasks, "ports for official nodes", async move {
             shutdown.run_until_cancelled(ports.run(parts, stop.clone())).await;
             // // After a requested drain, stay alive until shutdown. Otherwise the ports ended unexpectedly, and returning lets

@@ -10,15 +10,15 @@ use ollin_gossip::{Gossip, GossipParts};
 use ollin_keystore::Keystore;
 use ollin_l1::L1;
 use ollin_mempool::Mempool;
-use ollin_p2p::{Network, NetworkConfig, PeerKey};
-use ollin_protocol::gossip::{ProtocolVersion, Topic};
+use ollin_p2p::{NetworkConfig, P2pNetwork, PeerKey};
+use ollin_protocol::gossip::{GossipTopic, ProtocolVersion};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::engines::Engines;
 
 /// The settings, key and runtime that a replica needs to join the p2p network. They are prepared before L1 is reached.
-pub(super) struct P2p {
+pub(super) struct P2pResources {
     config: NetworkConfig,
     key: PeerKey,
     /// The separate runtime on which the network runs and gossip messages are validated.
@@ -27,7 +27,7 @@ pub(super) struct P2p {
     peers: watch::Sender<usize>,
 }
 
-impl P2p {
+impl P2pResources {
     /// Takes the peer key from the settings or from its file, and creates the file if there is none.
     pub(super) fn prepare(config: &P2pConfig, runtime: Handle) -> anyhow::Result<Self> {
         let key = config.key.clone().map_or_else(|| PeerKey::load_or_create(&config.key_path), Ok)?;
@@ -43,17 +43,18 @@ impl Engines<'_> {
     /// Binds the p2p ports, and starts the network and the gossip on their own runtime.
     pub(super) fn join_network(
         &mut self,
-        p2p: &P2p,
+        p2p: &P2pResources,
         (l1, archiver): (&L1, &ArchiverHandle),
         keystore: Arc<Keystore>,
         mempool: Mempool,
     ) -> anyhow::Result<Gossip> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let version = ProtocolVersion::new(l1.constants().chain_id, l1.contracts().rollup, l1.constants().rollup_version);
-        let topics: Vec<Topic> = Topic::ALL.into_iter().filter(|topic| *topic != Topic::Tx || config.pool.is_open).collect();
+        let topics: Vec<GossipTopic> =
+            GossipTopic::ALL.into_iter().filter(|topic| *topic != GossipTopic::Tx || config.pool.is_open).collect();
         let (network, handle, inbound) = {
             let _inside = p2p.runtime.enter();
-            Network::open(&p2p.config, &p2p.key, (version, Duration::from_secs(l1.schedule().slot_duration)), &topics)
+            P2pNetwork::open(&p2p.config, &p2p.key, (version, Duration::from_secs(l1.schedule().slot_duration)), &topics)
                 .context("the p2p network")?
         };
         tracing::info!(peer_id = %p2p.key.peer_id(), enr = %handle.view().borrow().record, "joining the p2p network");

@@ -6,40 +6,40 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use ollin_config::{L1Config, NodeConfig, is_public_chain};
 use ollin_consensus::{SigningLog, Usage};
-use ollin_l1::{L1, L1Error, Outline, RollupId, Surroundings, VoteContracts};
+use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContracts};
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 
 /// The time allowed for one attempt to connect to L1. It is limited because another replica may need this replica's vote.
-const L1_WITHIN: Duration = Duration::from_secs(15);
+const L1_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The delay between attempts to connect to an L1 that was unreachable at startup.
-const L1_AGAIN: Duration = Duration::from_secs(5);
+const L1_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of consecutive successful connections to L1 after which a replica that started without L1 restarts itself.
-const L1_ANSWERS: u32 = 2;
+const L1_SUCCESSES_BEFORE_RESTART: u32 = 2;
 /// The interval between log messages that explain why L1 is still unusable.
-const L1_SAID_EVERY: Duration = Duration::from_secs(60);
+const L1_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The chain id of Ethereum mainnet and its block time in seconds. If the development block time were configured there, the first
 /// claims of every slot would be refused as too early.
 const MAINNET: (u64, u64) = (1, 12);
 
 /// The settings needed to connect to L1 and to decide how much of the rollup to read.
-pub(super) struct Search {
+pub(super) struct RollupConnector {
     config: L1Config,
     signs_only: bool,
     has_signer_port: bool,
 }
 
 /// A connection to L1, with the constants of the rollup that was found there.
-pub(super) struct Reached {
-    pub(super) outline: Outline,
+pub(super) struct ConnectedRollup {
+    pub(super) outline: RollupBasics,
     /// The client that reads the rollup's checkpoints. `None` if the rollup's release is not 4.1.2.
     pub(super) l1: Option<L1>,
     /// The genesis state and the addresses of the rollup's related contracts. `None` on a replica that only signs.
-    pub(super) to_build: Option<(Genesis, Surroundings)>,
+    pub(super) to_build: Option<(Genesis, RelatedContracts)>,
     /// The addresses of the governance and slashing vote contracts. They are read only if the signer port is enabled.
     pub(super) votes: VoteContracts,
 }
 
-impl Search {
+impl RollupConnector {
     /// Takes the L1 settings from `config`. Returns `None` on a witness that has none.
     pub(super) fn of(config: &NodeConfig) -> Option<Self> {
         let has_signer_port = config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some());
@@ -51,7 +51,7 @@ impl Search {
     ///
     /// # Errors
     /// Returns the errors that waiting cannot fix, such as a wrong setting.
-    pub(super) async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<Reached>> {
+    pub(super) async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<ConnectedRollup>> {
         let Some(search) = Self::of(config) else { return Ok(None) };
         let warn = |reason: &String| tracing::warn!(reason, "L1 is not usable yet: until it is, this replica only votes");
         Ok(search.try_to_reach(log).await?.inspect_err(warn).ok())
@@ -59,9 +59,9 @@ impl Search {
 
     /// Tries once to connect to L1. The inner error is a reason that may be temporary, such as an L1 node that has just started
     /// and is still syncing. The outer error is permanent.
-    async fn try_to_reach(&self, log: Option<&SigningLog>) -> anyhow::Result<Result<Reached, String>> {
-        let Ok(connected) = tokio::time::timeout(L1_WITHIN, self.connect(log)).await else {
-            return Ok(Err(format!("no answer within {} s", L1_WITHIN.as_secs())));
+    async fn try_to_reach(&self, log: Option<&SigningLog>) -> anyhow::Result<Result<ConnectedRollup, String>> {
+        let Ok(connected) = tokio::time::timeout(L1_CONNECT_TIMEOUT, self.connect(log)).await else {
+            return Ok(Err(format!("no answer within {} s", L1_CONNECT_TIMEOUT.as_secs())));
         };
         connected.map(Ok).or_else(|error| match error.downcast_ref::<L1Error>() {
             Some(
@@ -76,7 +76,7 @@ impl Search {
 
     /// Waits until the process must restart to read the right rollup. If `read` is `None`, that is when L1 becomes usable.
     /// Otherwise it is when the log is bound to a rollup other than `read`.
-    pub(super) async fn until_outdated(&self, log: &SigningLog, read: Option<RollupId>) {
+    pub(super) async fn wait_until_restart_needed(&self, log: &SigningLog, read: Option<RollupId>) {
         let Some(read) = read else { return self.until_l1_answers(log).await };
         // // Wait for the binding, because a replica that joins a cluster receives it only through replication.
         let mut applied = log.applied();
@@ -89,14 +89,14 @@ impl Search {
 
     async fn until_l1_answers(&self, log: &SigningLog) {
         let (mut answers, mut said_at) = (0, Instant::now());
-        while answers < L1_ANSWERS {
-            tokio::time::sleep(L1_AGAIN).await;
+        while answers < L1_SUCCESSES_BEFORE_RESTART {
+            tokio::time::sleep(L1_RETRY_INTERVAL).await;
             let Err(reason) = self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format!("{error:#}"))) else {
                 answers += 1;
                 continue;
             };
             answers = 0;
-            if said_at.elapsed() >= L1_SAID_EVERY {
+            if said_at.elapsed() >= L1_WARNING_INTERVAL {
                 tracing::warn!(reason, "L1 is still not usable");
                 said_at = Instant::now();
             }
@@ -104,7 +104,7 @@ impl Search {
         tracing::info!("L1 is usable now: restarting to use it");
     }
 
-    async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<Reached> {
+    async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<ConnectedRollup> {
         let chain_id = self.config.chain_id;
         let native = log
             .into_iter()
@@ -116,8 +116,9 @@ impl Search {
                  or make a new cluster in another DATA_DIRECTORY"
             );
         }
-        let outline =
-            Outline::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address).await.context("L1")?;
+        let outline = RollupBasics::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address)
+            .await
+            .context("L1")?;
         let (slot_s, l1_slot_s) = (outline.schedule().slot_duration, self.config.slot_duration_s);
         if !slot_s.is_multiple_of(l1_slot_s) {
             bail!(
@@ -143,17 +144,17 @@ impl Search {
             );
         }
         if self.signs_only && !outline.is_readable() {
-            return Ok(Reached { outline, l1: None, to_build: None, votes });
+            return Ok(ConnectedRollup { outline, l1: None, to_build: None, votes });
         }
-        let l1 = L1::of(outline.clone()).await.context("L1")?;
+        let l1 = L1::from_basics(outline.clone()).await.context("L1")?;
         let to_build = if self.signs_only { None } else { Some(self.to_build(&l1).await?) };
-        Ok(Reached { outline, l1: Some(l1), to_build, votes })
+        Ok(ConnectedRollup { outline, l1: Some(l1), to_build, votes })
     }
 
-    async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, Surroundings)> {
+    async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, RelatedContracts)> {
         let genesis = genesis(l1, &self.config.genesis)?;
         l1.check_compatibility(&genesis).context("the rollup on L1 is not one of version 4.1.2 as this replica knows it")?;
-        Ok((genesis, l1.surroundings().await.context("the contracts around the rollup")?))
+        Ok((genesis, l1.related_contracts().await.context("the contracts around the rollup")?))
     }
 }
 
@@ -164,7 +165,7 @@ fn bound(log: &SigningLog) -> Option<RollupId> {
 /// Returns the genesis state that matches the rollup's genesis archive root on L1. If none matches, returns the configured
 /// genesis, which the compatibility check then rejects with a message that shows both roots.
 fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
-    let Some((genesis, deployed)) = Genesis::with_root(l1.constants().genesis_archive_root, configured) else {
+    let Some((genesis, deployed)) = Genesis::find_by_root(l1.constants().genesis_archive_root, configured) else {
         return Genesis::new(configured).context("PREFUND_ADDRESSES");
     };
     if deployed != *configured {

@@ -15,12 +15,12 @@ pub(super) type Tasks = JoinSet<(&'static str, anyhow::Result<()>)>;
 
 /// The reason why a replica shut down without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum ShutdownReason {
     /// The replica received a stop signal.
     Stopped,
     /// The process must restart itself. Either the replica was added to the cluster and must take its Raft id, or L1 has become
     /// usable, or the cluster was bound to a rollup other than the one that this process reads.
-    StartAnew,
+    Restart,
 }
 
 pub(super) fn spawn(tasks: &mut Tasks, name: &'static str, part: impl Future<Output = anyhow::Result<()>> + Send + 'static) {
@@ -49,7 +49,7 @@ impl Signals {
     }
 
     /// Waits for a stop signal. Returns at once if a signal has arrived since the last call.
-    pub(crate) async fn stop(&mut self) {
+    pub(crate) async fn wait(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => tracing::info!("SIGINT: stopping"),
             _ = self.terminate.recv() => tracing::info!("SIGTERM: stopping"),
@@ -64,12 +64,12 @@ pub(super) async fn supervise(
     tasks: &mut Tasks,
     signals: &mut Signals,
     mut anew: watch::Receiver<bool>,
-) -> anyhow::Result<Ended> {
+) -> anyhow::Result<ShutdownReason> {
     tokio::select! {
         // // A stop signal takes priority over a restart and over a failed task.
         biased;
-        () = signals.stop() => {}
-        Ok(_) = anew.wait_for(|anew| *anew) => return Ok(Ended::StartAnew),
+        () = signals.wait() => {}
+        Ok(_) = anew.wait_for(|anew| *anew) => return Ok(ShutdownReason::Restart),
         ended = tasks.join_next() => match ended {
             Some(Ok((name, Ok(())))) => bail!("the {name} ended by itself"),
             Some(Ok((name, Err(error)))) => return Err(error.context(format!("the {name} failed"))),
@@ -77,12 +77,12 @@ pub(super) async fn supervise(
             None => bail!("no part is running"),
         },
     }
-    Ok(Ended::Stopped)
+    Ok(ShutdownReason::Stopped)
 }
 
 /// Waits for `left`, which hands leadership over and drains the ports for official nodes. The other tasks keep running, so that
 /// work in progress finishes. Returns true if a signal cut the wait short.
-pub(super) async fn leave(left: impl Future, tasks: &mut Tasks, signals: &mut Signals) -> bool {
+pub(super) async fn wait_for_drain(left: impl Future, tasks: &mut Tasks, signals: &mut Signals) -> bool {
     let (_ends_anyway, anew) = watch::channel(false);
     tokio::select! {
         _ = left => false,

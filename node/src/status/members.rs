@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{ClusterFile, ClusterView, MemberView};
-use ollin_lead::{Shortfall, Stragglers};
-use ollin_schema::view::Warning;
+use ollin_lead::{StragglerProblem, Stragglers};
+use ollin_schema::view::StatusWarning;
 use tokio::sync::watch;
 
 /// The interval at which `cluster.json` is reread, so that correcting the file clears its warning without a restart.
-const READ_EVERY: Duration = Duration::from_secs(2);
+const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Rereads `cluster.json` periodically and publishes it on `listed`. If a read fails, for example while the file is being
 /// written, the previous contents are kept.
@@ -19,11 +19,11 @@ pub(super) async fn read_cluster_file(path: PathBuf, listed: watch::Sender<Optio
         if let Ok(Ok(file)) = tokio::task::spawn_blocking(move || ClusterFile::load(&path)).await {
             listed.send_replace(Some(file));
         }
-        tokio::time::sleep(READ_EVERY).await;
+        tokio::time::sleep(READ_INTERVAL).await;
     }
 }
 
-pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: Option<&ClusterFile>) -> Vec<Warning> {
+pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: Option<&ClusterFile>) -> Vec<StatusWarning> {
     let differs =
         |member: &&MemberView| listed.and_then(|file| file.replica(member.id)).is_some_and(|one| one.address != member.address);
     let moved = view.members.iter().filter(differs).map(|MemberView { id, .. }| {
@@ -35,12 +35,12 @@ pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
         )
     });
     let short =
-        stragglers.look(&view.members, view.committed, Instant::now()).into_iter().map(|(id, shortfall)| match shortfall {
-            Shortfall::Unreachable => {
+        stragglers.poll(&view.members, view.committed, Instant::now()).into_iter().map(|(id, shortfall)| match shortfall {
+            StragglerProblem::Unreachable => {
                 let remedy = format!("open its port, or, if its address has changed, `ollin cluster move {id} HOST:PORT`");
                 ("unreachable", format!("replica {id} runs, and cannot be reached from here: {remedy}"))
             }
-            Shortfall::Lacks(index) => (
+            StragglerProblem::Lacks(index) => (
                 "behind",
                 format!("replica {id} runs, and has not stored entry {index}: see `ollin status` there and at the leader"),
             ),
@@ -50,6 +50,6 @@ pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
     moved
         .chain(short)
         .filter(|_| view.halted.is_none())
-        .map(|(code, message)| Warning { code: code.to_owned(), message })
+        .map(|(code, message)| StatusWarning { code: code.to_owned(), message })
         .collect()
 }

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use ollin_consensus::{SigningLog, Usage};
-use ollin_drop_in::{Activity, ActivitySnapshot, NodeHeard, Refusals, database_name};
-use ollin_lead::Chain;
+use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, database_name};
+use ollin_lead::ChainHandles;
 use ollin_protocol::official::Family;
-use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, Warning};
+use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
 
 /// The codes of the refusals that persist until an operator acts, and therefore cause a warning. Other refusals are temporary,
 /// have their own warning, or can be triggered by anyone who connects.
-const LASTING: [&str; 10] = [
+const PERSISTENT_REFUSALS: [&str; 10] = [
     "unbound",
     "native",
     "released",
@@ -24,22 +24,30 @@ const LASTING: [&str; 10] = [
     "secret_file",
 ];
 /// The time for which a warning is shown after the last persistent refusal, in milliseconds.
-const WARNED_MS: u64 = 600_000;
+const WARNING_DURATION_MS: u64 = 600_000;
 
 /// Returns the status section about official nodes. Returns `None` if no port for them is configured and the cluster does not
 /// sign for any.
-pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<&Activity>) -> Option<OfficialNodesSection> {
+pub(super) fn section(
+    log: &SigningLog,
+    chain: Option<&ChainHandles>,
+    activity: Option<&PortActivity>,
+) -> Option<OfficialNodesSection> {
     let family = log.drop_in().family();
     let off = |_| {
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
-        ActivitySnapshot { closed_because, nodes: Vec::new(), refusals: Vec::new(), asked_early: None }
+        PortActivitySnapshot { closed_because, nodes: Vec::new(), refusals: Vec::new(), asked_early: None }
     };
-    let ActivitySnapshot { closed_because, mut nodes, refusals, asked_early } =
-        activity.map(Activity::snapshot).or_else(|| family.map(off))?;
+    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early } =
+        activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
-    let refusal =
-        |Refusals { reason, count, last, ago }| OfficialRefusal { reason: reason.to_owned(), count, last, last_ms: at_ms(ago) };
+    let refusal = |RefusalSummary { reason, count, last, ago }| OfficialRefusal {
+        reason: reason.to_owned(),
+        count,
+        last,
+        last_ms: at_ms(ago),
+    };
     let attesters = log.attesters().into_iter().filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none());
     Some(OfficialNodesSection {
         family,
@@ -48,7 +56,7 @@ pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<
         attesters: attesters.map(|(attester, _)| attester).collect(),
         ports_open: closed_because.is_none(),
         closed_because,
-        nodes: nodes.into_iter().map(|NodeHeard { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
         refusals: refusals.into_iter().map(refusal).collect(),
         asked_early_ms: asked_early.map(millis),
         looks_for_foreign: chain.is_some_and(|chain| chain.l1.is_some()),
@@ -56,11 +64,11 @@ pub(super) fn section(log: &SigningLog, chain: Option<&Chain>, activity: Option<
 }
 
 /// Returns the warnings about official nodes. Call it only if this replica has a port for them and the cluster is created.
-pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Warning> {
+pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<StatusWarning> {
     let closed =
         section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));
     let is_warned = |refusal: &&OfficialRefusal| {
-        LASTING.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNED_MS
+        PERSISTENT_REFUSALS.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNING_DURATION_MS
     };
     let refused = section.refusals.iter().filter(is_warned).map(|refusal| ("official_refused", refusal.last.clone()));
     let early = section.asked_early_ms.map(|early_ms| {
@@ -70,7 +78,7 @@ pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Warni
             format!("official nodes ask {seconds} s too early for this replica's clock: set the clocks of both by NTP"),
         )
     });
-    closed.chain(refused).chain(early).map(|(code, message)| Warning { code: code.to_owned(), message }).collect()
+    closed.chain(refused).chain(early).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.
@@ -103,9 +111,9 @@ mod tests {
             refusals: ["login", "floor", "unbound"].map(refusal).into(),
             ..OfficialNodesSection::default()
         };
-        assert_eq!(warnings(&section, 5 + WARNED_MS), []);
+        assert_eq!(warnings(&section, 5 + WARNING_DURATION_MS), []);
         let warnings = warnings(&section, 6);
-        assert_eq!(warnings, [Warning { code: "official_refused".to_owned(), message: "unbound at 192.0.2.1".to_owned() }]);
+        assert_eq!(warnings, [StatusWarning { code: "official_refused".to_owned(), message: "unbound at 192.0.2.1".to_owned() }]);
         let public = ClusterStatus { official_nodes: Some(section), warnings, ..ClusterStatus::default() }.summary();
         assert!(!format!("{public:?}").contains("192.0.2.1"));
     }

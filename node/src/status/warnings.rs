@@ -1,10 +1,10 @@
 //! The warnings about this replica's own state. Warnings about members and official nodes have their own modules.
 
 use ollin_archiver::ArchiverView;
-use ollin_consensus::{ClusterView, Evidence, Memory, Phase};
+use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase};
 use ollin_guard::Duty;
-use ollin_lead::signers::Faults;
-use ollin_schema::view::{L1Section, Warning};
+use ollin_lead::signers::SigningFaults;
+use ollin_schema::view::{L1Section, StatusWarning};
 
 use super::StatusFeed;
 
@@ -12,29 +12,33 @@ use super::StatusFeed;
 const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 
 impl StatusFeed {
-    pub(super) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<Warning> {
+    pub(super) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(Warning { code: code.to_owned(), message });
+        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
         if view.halted.is_some() {
             // // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
             // no warning.
-        } else if view.phase != Phase::Open {
+        } else if view.phase != SetupPhase::Open {
             warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());
         } else if view.leader.is_none() {
             warn("no_leader", "no leader is known: an election is under way, or no quorum is reachable".to_owned());
         }
-        if view.memory == Memory::Recovering && view.halted.is_none() && view.phase == Phase::Open || !view.waits_for.is_empty() {
+        if view.memory == RecoveryStatus::Recovering && view.halted.is_none() && view.phase == SetupPhase::Open
+            || !view.waits_for.is_empty()
+        {
             let waits = view.waits_for.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             let remedy =
                 "start those that are down, or, if one is lost for good, `ollin cluster proceed-without N` on this replica";
             let state = match view.memory {
-                Memory::Recovering if waits.is_empty() => "takes no part yet".to_owned(),
-                Memory::Recovering => format!("takes no part until replicas {waits} have answered: {remedy}"),
-                Memory::Doubtful | Memory::Whole => format!("fetches the newest entries, which replicas {waits} held: {remedy}"),
+                RecoveryStatus::Recovering if waits.is_empty() => "takes no part yet".to_owned(),
+                RecoveryStatus::Recovering => format!("takes no part until replicas {waits} have answered: {remedy}"),
+                RecoveryStatus::Doubtful | RecoveryStatus::Whole => {
+                    format!("fetches the newest entries, which replicas {waits} held: {remedy}")
+                }
             };
             warn("recovering", format!("this replica recovers and {state}"));
         }
-        if view.memory == Memory::Doubtful {
+        if view.memory == RecoveryStatus::Doubtful {
             warn("doubtful", "the cluster may have forgotten something: the slots that have begun are being closed".to_owned());
         }
         for replica in &view.diverged {
@@ -44,7 +48,7 @@ impl StatusFeed {
             );
             warn("diverged", message);
         }
-        for Evidence { duty, root, seen } in &view.frozen {
+        for ForeignSignature { duty, root, seen } in &view.frozen {
             let Duty { attester, slot, .. } = *duty;
             let message = format!(
                 "attester {attester} is frozen, because its key has signed elsewhere: {duty}, root {root} ({seen}). Somebody else holds \
@@ -53,7 +57,7 @@ impl StatusFeed {
             );
             warn("frozen", message);
         }
-        let unsigned = self.sources.chain.as_ref().map(|chain| Faults::of(&self.sources.log, chain)).unwrap_or_default();
+        let unsigned = self.sources.chain.as_ref().map(|chain| SigningFaults::of(&self.sources.log, chain)).unwrap_or_default();
         if let Some((attester, reason)) = unsigned.of.first() {
             let others = match unsigned.of.len().saturating_sub(1) {
                 0 => String::new(),
@@ -61,14 +65,14 @@ impl StatusFeed {
             };
             warn("signer", format!("this replica cannot sign for attester {attester}{others}: {reason}"));
         }
-        if self.sources.misses_l1 {
+        if self.sources.started_without_l1 {
             let does = "this replica votes, and does nothing else until it answers";
             warn("l1_missing", format!("L1 has not been usable since the start: {does}. See the log for the reason"));
         }
         for code in &self.sources.keystore_warnings {
             warn(code, "the keystore's files need attention: see this replica's startup log for details".to_owned());
         }
-        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.outline.schedule().slot_duration);
+        let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.rollup.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
             warn("archiver", reason);
         }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 /// One L1 transaction of a staking command, with the results of simulating and sending it.
 #[derive(Debug, Serialize)]
-pub(crate) struct Call {
+pub(crate) struct StakeCall {
     /// A description of the transaction's effect, for the person who will sign it.
     pub(crate) explanation: String,
     pub(crate) function: &'static str,
@@ -24,7 +24,7 @@ pub(crate) struct Call {
     pub(crate) awaits_approval: bool,
 }
 
-impl Call {
+impl StakeCall {
     pub(crate) fn new<C: SolCall>(to: Address, call: &C, explanation: String) -> Self {
         let data = call.abi_encode().into();
         Self { explanation, function: C::SIGNATURE, to, value: "0", data, gas: None, hash: None, awaits_approval: false }
@@ -33,18 +33,18 @@ impl Call {
 
 /// The output of a staking command. It lists the transactions that were sent or, with `--print`, that the operator should send.
 #[derive(Debug, Serialize)]
-pub(crate) struct Plan {
+pub(crate) struct StakePlan {
     pub(crate) chain_id: u64,
     /// The sending account, or `None` if any account may send the transactions.
     pub(crate) from: Option<Address>,
-    pub(crate) transactions: Vec<Call>,
+    pub(crate) transactions: Vec<StakeCall>,
     /// Instructions for the operator on what to do after the transactions are mined.
     pub(crate) next: String,
 }
 
-impl fmt::Display for Plan {
+impl fmt::Display for StakePlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Call { explanation, function, to, value, data, gas, hash, .. } in &self.transactions {
+        for StakeCall { explanation, function, to, value, data, gas, hash, .. } in &self.transactions {
             if let Some(hash) = hash {
                 writeln!(f, "mined: {hash}")?;
                 continue;

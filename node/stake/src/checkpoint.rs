@@ -18,7 +18,7 @@ pub(crate) struct Checkpoint {
 }
 
 /// The result of verifying a checkpoint's attestations. The rollup verifies only the proposer's, while nodes verify all of them.
-pub(crate) enum Verification {
+pub(crate) enum AttestationValidity {
     /// Nodes accept the attestations. The list has one entry for each member, in committee order.
     Valid(Vec<CommitteeEntry>),
     /// Nodes reject the attestations, because a signature is wrong or there are too few.
@@ -30,7 +30,7 @@ pub(crate) enum Verification {
 impl Checkpoint {
     /// Fetches the transaction that logged `event`, and looks for the attestations in its calldata.
     pub(crate) async fn read(l1: &L1, event: &CheckpointProposed) -> Result<Self, L1Error> {
-        let (transaction, payer) = l1.logged_with_payer(event.l1_block, event.transaction).await?;
+        let (transaction, payer) = l1.logged_transaction_with_sender(event.l1_block, event.transaction).await?;
         let (slot, attestations) = match recover_propose(&transaction, l1.contracts().rollup, event) {
             // In Aztec 4.1.2 the slot can be read from the decoded header, which saves a request for the L1 block.
             Some(call) => (call.slot, Some(call.attestations)),
@@ -46,16 +46,16 @@ impl Checkpoint {
     ///
     /// Attesters of 4.1.2 sign the logged digest with the prefix of EIP-191, and those of 5 and 6 sign the digest itself. Trying both
     /// cannot make an invalid checkpoint valid: the rollup has verified the proposer's signature, which fits only the right form.
-    pub(crate) fn verify(&self, committee: &[Address]) -> Verification {
-        let Some(attestations) = &self.attestations else { return Verification::Unreadable };
+    pub(crate) fn verify(&self, committee: &[Address]) -> AttestationValidity {
+        let Some(attestations) = &self.attestations else { return AttestationValidity::Unreadable };
         let roots = [eip191(self.payload_digest), SigningRoot::new(self.payload_digest)];
         if roots.iter().any(|root| attestations.validate(committee, root).is_ok()) {
-            return attestations.unpack(committee.len()).map_or(Verification::Unreadable, Verification::Valid);
+            return attestations.unpack(committee.len()).map_or(AttestationValidity::Unreadable, AttestationValidity::Valid);
         }
         // The rollup has verified the proposer's signature. If no member's signature recovers here, this program has misread the
         // format, and the checkpoint may well be valid.
         let is_understood = roots.iter().any(|root| has_member_signed(attestations, committee, root));
-        if is_understood { Verification::Invalid } else { Verification::Unreadable }
+        if is_understood { AttestationValidity::Invalid } else { AttestationValidity::Unreadable }
     }
 }
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 use alloy::primitives::{Address, address};
 use ollin_keys::{KeysError, input};
 use ollin_keystore::{AttesterEntry, Keystore};
-use ollin_l1::checkup::Execution;
-use ollin_l1::staking::Terms;
-use ollin_l1::{L1, L1Config};
+use ollin_l1::diagnostics::ExecutionEndpoint;
+use ollin_l1::staking::StakingTerms;
+use ollin_l1::{L1, L1ClientConfig};
 use url::Url;
 
 use crate::error::StakeError;
@@ -49,64 +49,70 @@ pub(crate) struct ConnectionArgs {
 }
 
 /// The context of a staking command: the L1 connection, the rollup's staking parameters and the operator's attesters.
-pub(crate) struct Rollup {
+pub(crate) struct StakeContext {
     pub(crate) l1: L1,
-    pub(crate) terms: Terms,
+    pub(crate) terms: StakingTerms,
     /// The attesters in the operator's keystore. The list is empty if no keystore was given.
     pub(crate) ours: Vec<AttesterEntry>,
 }
 
-impl Rollup {
+impl StakeContext {
     pub(crate) fn address(&self) -> Address {
         self.l1.contracts().rollup
     }
 }
 
 impl ConnectionArgs {
-    pub(crate) async fn connect(&self) -> Result<Rollup, StakeError> {
+    pub(crate) async fn connect(&self) -> Result<StakeContext, StakeError> {
         const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
         const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
         let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let rpc_urls: Option<Vec<Url>> = given(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
-        let rpc_urls = rpc_urls.ok_or_else(|| wrong(URLS, "expected L1 endpoints, each with http:// or https://"))?;
-        let registry = given(&self.registry_address).map(input::address).transpose().map_err(|fault| wrong(REGISTRY, fault))?;
-        let rollup_version = given(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
-        let rollup_version =
-            rollup_version.map_err(|_| wrong("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
-        let keystore = given(&self.key_store_directory).map(|path| Keystore::load(&PathBuf::from(path)));
+        let rpc_urls: Option<Vec<Url>> = non_empty(&self.l1_rpc_urls).and_then(|text| text.split(',').map(url).collect());
+        let rpc_urls = rpc_urls.ok_or_else(|| invalid_setting(URLS, "expected L1 endpoints, each with http:// or https://"))?;
+        let registry = non_empty(&self.registry_address)
+            .map(input::address)
+            .transpose()
+            .map_err(|fault| invalid_setting(REGISTRY, fault))?;
+        let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
+        let rollup_version = rollup_version
+            .map_err(|_| invalid_setting("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
+        let keystore = non_empty(&self.key_store_directory).map(|path| Keystore::load(&PathBuf::from(path)));
         let ours = keystore.transpose().map_err(KeysError::from)?.iter().flat_map(|keys| keys.attesters().cloned()).collect();
 
         let chain_id = self.chain_id(&rpc_urls).await?;
         let known = REGISTRIES.iter().find(|(chain, _)| *chain == chain_id).map(|(_, registry)| *registry);
-        let l1 = L1::connect(L1Config {
+        let l1 = L1::connect(L1ClientConfig {
             rpc_urls,
             consensus_urls: Vec::new(),
             blob_file_store_urls: Vec::new(),
             trace_urls: Vec::new(),
             registry: registry
                 .or(known)
-                .ok_or_else(|| wrong(REGISTRY, format!("none is known for chain {chain_id}: name it")))?,
+                .ok_or_else(|| invalid_setting(REGISTRY, format!("none is known for chain {chain_id}: name it")))?,
             rollup_version,
             expected_chain_id: Some(chain_id),
             ethereum_slot_duration: L1_SLOT_S,
             request_timeout: REQUEST_TIMEOUT,
         })
         .await?;
-        Ok(Rollup { terms: l1.staking_terms().await?, l1, ours })
+        Ok(StakeContext { terms: l1.staking_terms().await?, l1, ours })
     }
 
     /// Returns the chain id of the first endpoint that responds and, if `--l1-chain-id` is set, serves that chain.
     async fn chain_id(&self, urls: &[Url]) -> Result<u64, StakeError> {
         const CHAIN: &str = "--l1-chain-id (L1_CHAIN_ID)";
-        let expected =
-            given(&self.l1_chain_id).map(str::parse::<u64>).transpose().map_err(|_| wrong(CHAIN, "expected a number"))?;
-        let mut failure = wrong(CHAIN, "no endpoint is named");
+        let expected = non_empty(&self.l1_chain_id)
+            .map(str::parse::<u64>)
+            .transpose()
+            .map_err(|_| invalid_setting(CHAIN, "expected a number"))?;
+        let mut failure = invalid_setting(CHAIN, "no endpoint is named");
         for url in urls {
-            let endpoint = Execution::new(url, REQUEST_TIMEOUT)?;
+            let endpoint = ExecutionEndpoint::new(url, REQUEST_TIMEOUT)?;
             failure = match (endpoint.chain_id().await, expected) {
-                (Ok(found), Some(expected)) if found != expected => {
-                    wrong(CHAIN, format!("it is {expected}, and {} serves chain {found}: correct one of them", endpoint.name))
-                }
+                (Ok(found), Some(expected)) if found != expected => invalid_setting(
+                    CHAIN,
+                    format!("it is {expected}, and {} serves chain {found}: correct one of them", endpoint.name),
+                ),
                 (Ok(found), _) => return Ok(found),
                 (Err(error), _) => error.into(),
             };
@@ -115,10 +121,10 @@ impl ConnectionArgs {
     }
 }
 
-fn given(setting: &Option<String>) -> Option<&str> {
+fn non_empty(setting: &Option<String>) -> Option<&str> {
     setting.as_deref().filter(|text| !text.is_empty())
 }
 
-fn wrong(setting: &str, fault: impl std::fmt::Display) -> StakeError {
+fn invalid_setting(setting: &str, fault: impl std::fmt::Display) -> StakeError {
     StakeError::refused("setting", format!("{setting}: {fault}"))
 }

@@ -5,18 +5,18 @@ use std::path::PathBuf;
 
 use alloy::primitives::{Address, U256};
 use ollin_keys::{Registration, input};
-use ollin_l1::staking::State;
+use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
 
-use crate::call::{Call, Plan};
-use crate::connection::Rollup;
+use crate::call::{StakeCall, StakePlan};
+use crate::connection::StakeContext;
+use crate::display::stake;
 use crate::error::StakeError;
-use crate::wallet::{Wallet, WalletArgs};
-use crate::words::stake;
+use crate::wallet::{StakeWallet, WalletArgs};
 
 /// The maximum number of attesters admitted in one transaction. Each admission verifies a BLS proof, and all of them must fit
 /// within the gas limit.
-const FLUSH_MAX: u64 = 10;
+const ADMISSIONS_PER_FLUSH_MAX: u64 = 10;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RegisterArgs {
@@ -36,11 +36,11 @@ pub(crate) struct RegisterArgs {
     wallet: WalletArgs,
 }
 
-pub(crate) async fn register(rollup: &Rollup, arguments: &RegisterArgs) -> Result<Plan, StakeError> {
-    let (Rollup { l1, terms, .. }, spender) = (rollup, rollup.address());
-    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
+pub(crate) async fn register(rollup: &StakeContext, arguments: &RegisterArgs) -> Result<StakePlan, StakeError> {
+    let (StakeContext { l1, terms, .. }, spender) = (rollup, rollup.address());
+    let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
     let owner = wallet.address().or(arguments.from).unwrap_or(arguments.withdrawer);
-    let newcomers = newcomers(rollup, Registration::read_all(&arguments.staker_output)?).await?;
+    let newcomers = filter_unregistered(rollup, Registration::read_all(&arguments.staker_output)?).await?;
     let amount = terms.activation_threshold.saturating_mul(U256::from(newcomers.len()));
     let held = l1.view(terms.asset, IErc20::balanceOfCall { owner }).await?;
     if held < amount {
@@ -54,7 +54,7 @@ pub(crate) async fn register(rollup: &Rollup, arguments: &RegisterArgs) -> Resul
     let mut calls = Vec::new();
     if awaits_approval {
         let explanation = format!("Allows the rollup {spender} to take {}.", stake(amount, terms));
-        calls.push(Call::new(terms.asset, &IErc20::approveCall { spender, amount }, explanation));
+        calls.push(StakeCall::new(terms.asset, &IErc20::approveCall { spender, amount }, explanation));
     }
     for newcomer in newcomers {
         let mut call = deposit(rollup, arguments, newcomer);
@@ -63,17 +63,17 @@ pub(crate) async fn register(rollup: &Rollup, arguments: &RegisterArgs) -> Resul
     }
     let next =
         "A deposit waits in the entry queue: see `ollin sequencer status`. If nobody moves the queue: `ollin sequencer flush`.";
-    wallet.carry_out(Some(owner), calls, next.to_owned()).await
+    wallet.execute(Some(owner), calls, next.to_owned()).await
 }
 
 /// Returns the registrations of attesters that have no deposit yet. The rollup would accept a second deposit, and refund it only
 /// after it has passed through the entry queue.
-async fn newcomers(rollup: &Rollup, all: Vec<Registration>) -> Result<Vec<Registration>, StakeError> {
+async fn filter_unregistered(rollup: &StakeContext, all: Vec<Registration>) -> Result<Vec<Registration>, StakeError> {
     let (queue, mut newcomers) = (rollup.l1.entry_queue().await?, Vec::new());
     for registration in all {
         let attester = registration.attester;
-        let standing = rollup.l1.standing(&rollup.terms, attester).await?;
-        if standing.state == State::Validating || queue.contains(&attester) {
+        let standing = rollup.l1.stake_status(&rollup.terms, attester).await?;
+        if standing.state == StakeState::Validating || queue.contains(&attester) {
             eprintln!("attester {attester} has its deposit already");
         } else if standing.withdrawer.is_some() {
             let message = format!("attester {attester} was registered before, and no address is admitted twice: make new keys");
@@ -91,7 +91,7 @@ async fn newcomers(rollup: &Rollup, all: Vec<Registration>) -> Result<Vec<Regist
     Ok(newcomers)
 }
 
-fn deposit(rollup: &Rollup, &RegisterArgs { withdrawer, stay, .. }: &RegisterArgs, newcomer: Registration) -> Call {
+fn deposit(rollup: &StakeContext, &RegisterArgs { withdrawer, stay, .. }: &RegisterArgs, newcomer: Registration) -> StakeCall {
     let Registration { attester, public_key_g1: g1, public_key_g2: g2, proof_of_possession: proof } = newcomer;
     let explanation = format!(
         "Stakes {} on attester {attester}.\nOnly {withdrawer} can take it out again. It {}.\n\
@@ -99,24 +99,24 @@ fn deposit(rollup: &Rollup, &RegisterArgs { withdrawer, stay, .. }: &RegisterArg
         stake(rollup.terms.activation_threshold, &rollup.terms),
         if stay { "stays with this rollup" } else { "moves along to each newer rollup" },
     );
-    Call::new(
+    StakeCall::new(
         rollup.address(),
         &IStaking::depositCall { attester, withdrawer, g1, g2, proof, moveWithLatestRollup: !stay },
         explanation,
     )
 }
 
-pub(crate) async fn flush(rollup: &Rollup, arguments: &WalletArgs) -> Result<Plan, StakeError> {
-    let wallet = Wallet::open(rollup, arguments).await?;
+pub(crate) async fn flush(rollup: &StakeContext, arguments: &WalletArgs) -> Result<StakePlan, StakeError> {
+    let wallet = StakeWallet::open(rollup, arguments).await?;
     let waiting = rollup.l1.view(rollup.address(), IStaking::getEntryQueueLengthCall {}).await?;
     let places = rollup.l1.view(rollup.address(), IStaking::getAvailableValidatorFlushesCall {}).await?;
-    let count = waiting.min(places).min(U256::from(FLUSH_MAX));
+    let count = waiting.min(places).min(U256::from(ADMISSIONS_PER_FLUSH_MAX));
     if count.is_zero() {
         let message = format!("{waiting} attesters wait, and this epoch admits {places} more: see `ollin sequencer status`");
         return Err(StakeError::refused("nothing_to_flush", message));
     }
     let explanation = format!("Admits the first {count} of {waiting} attesters in the entry queue, whoever they belong to.");
-    let call = Call::new(rollup.address(), &IStaking::flushEntryQueueCall { toAdd: count }, explanation);
+    let call = StakeCall::new(rollup.address(), &IStaking::flushEntryQueueCall { toAdd: count }, explanation);
     let next = format!("They can be drawn for committees after this epoch and {} more.", rollup.terms.lag_epochs);
-    wallet.carry_out(None, vec![call], next).await
+    wallet.execute(None, vec![call], next).await
 }

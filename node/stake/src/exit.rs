@@ -3,13 +3,13 @@
 use alloy::primitives::Address;
 use ollin_keys::input;
 use ollin_l1::staking::abi::IStaking;
-use ollin_l1::staking::{Exit, State};
+use ollin_l1::staking::{StakeExit, StakeState};
 
-use crate::call::{Call, Plan};
-use crate::connection::Rollup;
+use crate::call::{StakeCall, StakePlan};
+use crate::connection::StakeContext;
+use crate::display::{date, stake};
 use crate::error::StakeError;
-use crate::wallet::{Wallet, WalletArgs};
-use crate::words::{date, stake};
+use crate::wallet::{StakeWallet, WalletArgs};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExitArgs {
@@ -32,11 +32,11 @@ pub(crate) struct FinalizeArgs {
     wallet: WalletArgs,
 }
 
-pub(crate) async fn initiate(rollup: &Rollup, arguments: &ExitArgs) -> Result<Plan, StakeError> {
-    let (Rollup { l1, terms, .. }, attester) = (rollup, arguments.attester);
-    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
-    let standing = l1.standing(terms, attester).await?;
-    let (State::Validating | State::Zombie, Some(withdrawer)) = (standing.state, standing.withdrawer) else {
+pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Result<StakePlan, StakeError> {
+    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
+    let standing = l1.stake_status(terms, attester).await?;
+    let (StakeState::Validating | StakeState::Zombie, Some(withdrawer)) = (standing.state, standing.withdrawer) else {
         return Err(wrong_state(attester, standing.state));
     };
     if let Some(sender) = wallet.address().filter(|sender| *sender != withdrawer) {
@@ -63,15 +63,15 @@ pub(crate) async fn initiate(rollup: &Rollup, arguments: &ExitArgs) -> Result<Pl
     };
     let explanation =
         format!("{consequence}\n{} go to {recipient}, from {when} on; the recipient cannot be changed.", stake(amount, terms));
-    let call = Call::new(rollup.address(), &IStaking::initiateWithdrawCall { attester, recipient }, explanation);
-    wallet.carry_out(Some(withdrawer), vec![call], format!("From {when} on: `ollin sequencer finalize {attester}`.")).await
+    let call = StakeCall::new(rollup.address(), &IStaking::initiateWithdrawCall { attester, recipient }, explanation);
+    wallet.execute(Some(withdrawer), vec![call], format!("From {when} on: `ollin sequencer finalize {attester}`.")).await
 }
 
-pub(crate) async fn finalize(rollup: &Rollup, arguments: &FinalizeArgs) -> Result<Plan, StakeError> {
-    let (Rollup { l1, terms, .. }, attester) = (rollup, arguments.attester);
-    let wallet = Wallet::open(rollup, &arguments.wallet).await?;
-    let standing = l1.standing(terms, attester).await?;
-    let Some(Exit { amount, recipient: Some(recipient), finalizable_at }) = standing.exit else {
+pub(crate) async fn finalize(rollup: &StakeContext, arguments: &FinalizeArgs) -> Result<StakePlan, StakeError> {
+    let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
+    let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
+    let standing = l1.stake_status(terms, attester).await?;
+    let Some(StakeExit { amount, recipient: Some(recipient), finalizable_at }) = standing.exit else {
         return Err(wrong_state(attester, standing.state));
     };
     let now = l1.head().await?.timestamp;
@@ -84,17 +84,17 @@ pub(crate) async fn finalize(rollup: &Rollup, arguments: &FinalizeArgs) -> Resul
         return Err(StakeError::refused("too_early", message));
     }
     let explanation = format!("Pays {}, the stake of attester {attester}, to {recipient}.", stake(amount, terms));
-    let call = Call::new(rollup.address(), &IStaking::finalizeWithdrawCall { attester }, explanation);
-    wallet.carry_out(None, vec![call], "That completes the exit.".to_owned()).await
+    let call = StakeCall::new(rollup.address(), &IStaking::finalizeWithdrawCall { attester }, explanation);
+    wallet.execute(None, vec![call], "That completes the exit.".to_owned()).await
 }
 
-fn wrong_state(attester: Address, state: State) -> StakeError {
+fn wrong_state(attester: Address, state: StakeState) -> StakeError {
     let (code, remedy) = match state {
-        State::None => {
+        StakeState::None => {
             ("no_stake", "check the address and --rollup-version; an attester in the entry queue has to be admitted first")
         }
-        State::Validating | State::Zombie => ("not_exiting", "`ollin sequencer exit` comes first"),
-        State::Exiting => ("exiting", "`ollin sequencer finalize` comes next"),
+        StakeState::Validating | StakeState::Zombie => ("not_exiting", "`ollin sequencer exit` comes first"),
+        StakeState::Exiting => ("exiting", "`ollin sequencer finalize` comes next"),
     };
     StakeError::refused(code, format!("the state of attester {attester} is {state}: {remedy}"))
 }

@@ -18,6 +18,7 @@
 mod call;
 mod checkpoint;
 mod connection;
+pub mod display;
 mod entry;
 mod error;
 mod exit;
@@ -25,7 +26,6 @@ mod performance;
 mod status;
 mod status_text;
 mod wallet;
-pub mod words;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -37,7 +37,7 @@ pub use status::PUBLISHER_BALANCE_MIN_WEI;
 #[derive(Debug, clap::Args)]
 pub struct SequencerArgs {
     #[command(subcommand)]
-    command: Command,
+    command: StakeCommand,
     /// Print the result, or the reason for a refusal, as one JSON object
     #[arg(long, global = true)]
     pub json: bool,
@@ -46,9 +46,9 @@ pub struct SequencerArgs {
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+enum StakeCommand {
     /// Show an attester's state, stake, funds and performance
-    Status(status::StatusArgs),
+    Status(status::StakeStatusArgs),
     /// Deposit the stake for the attesters in a staker output file, which puts them in the entry queue
     Register(entry::RegisterArgs),
     /// Admit attesters from the entry queue, up to this epoch's limit; any account may send this
@@ -66,11 +66,11 @@ enum Command {
 pub async fn run(arguments: &SequencerArgs) -> Result<ExitCode, StakeError> {
     let rollup = arguments.connection.connect().await?;
     match &arguments.command {
-        Command::Status(status) => print(&status::read(&rollup, status).await?, arguments.json),
-        Command::Register(register) => print(&entry::register(&rollup, register).await?, arguments.json),
-        Command::Flush(wallet) => print(&entry::flush(&rollup, wallet).await?, arguments.json),
-        Command::Exit(exit) => print(&exit::initiate(&rollup, exit).await?, arguments.json),
-        Command::Finalize(finalize) => print(&exit::finalize(&rollup, finalize).await?, arguments.json),
+        StakeCommand::Status(status) => print(&status::read(&rollup, status).await?, arguments.json),
+        StakeCommand::Register(register) => print(&entry::register(&rollup, register).await?, arguments.json),
+        StakeCommand::Flush(wallet) => print(&entry::flush(&rollup, wallet).await?, arguments.json),
+        StakeCommand::Exit(exit) => print(&exit::initiate(&rollup, exit).await?, arguments.json),
+        StakeCommand::Finalize(finalize) => print(&exit::finalize(&rollup, finalize).await?, arguments.json),
     }
     .map(|()| ExitCode::SUCCESS)
     .map_err(StakeError::Output)

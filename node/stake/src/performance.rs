@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 
 use alloy::primitives::Address;
 use futures::{StreamExt, TryStreamExt, stream};
-use ollin_l1::{L1, L1Error, L1Head, PastEpoch, Scrutiny};
+use ollin_l1::{L1, L1Error, L1Head, LogCheck, PastEpoch};
 use ollin_protocol::attestations::CommitteeEntry;
 use ollin_protocol::units::{Epoch, Slot};
 use serde::Serialize;
 
-use crate::checkpoint::{Checkpoint, Verification};
+use crate::checkpoint::{AttestationValidity, Checkpoint};
 
 /// The maximum number of checkpoint transactions that are fetched concurrently.
-const FETCHED_AT_ONCE: usize = 4;
+const CONCURRENT_FETCHES_MAX: usize = 4;
 
 /// The counts of due and completed duties in the slots from `from_slot` up to, but not including, `until_slot`.
 #[derive(Debug, Serialize)]
@@ -23,7 +23,7 @@ pub(crate) struct Performance {
     pub(crate) from_slot: Slot,
     pub(crate) until_slot: Slot,
     /// The totals over all committee members.
-    pub(crate) committee: Duties,
+    pub(crate) committee: DutyRates,
     /// The number of checkpoints whose attestations could not be read. They count as proposals, but are left out of all
     /// attestation rates.
     pub(crate) unread_checkpoints: u64,
@@ -31,14 +31,14 @@ pub(crate) struct Performance {
     #[serde(skip)]
     pub(crate) unread_by_member: BTreeMap<Address, u64>,
     #[serde(skip)]
-    pub(crate) members: BTreeMap<Address, Duties>,
+    pub(crate) members: BTreeMap<Address, DutyRates>,
     /// The account that paid for each proposer's latest checkpoint, keyed by proposer.
     #[serde(skip)]
     pub(crate) payers: BTreeMap<Address, Address>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Duties {
+pub(crate) struct DutyRates {
     /// The number of valid checkpoints that contain the member's signature, out of all valid checkpoints of its committees.
     pub(crate) attestations: Rate,
     /// The number of slots with a valid checkpoint, out of all slots in which the member was the proposer.
@@ -78,11 +78,11 @@ impl Performance {
     fn count_slot(&mut self, epoch: &PastEpoch, slot: Slot, checkpoint: Option<&Checkpoint>) {
         let Some(proposer) = epoch.proposer(slot) else { return };
         let verified = checkpoint.map(|checkpoint| (checkpoint.payer, checkpoint.verify(&epoch.committee)));
-        let accepted = verified.filter(|(_, verification)| !matches!(verification, Verification::Invalid));
+        let accepted = verified.filter(|(_, verification)| !matches!(verification, AttestationValidity::Invalid));
         self.count(proposer, |duties| &mut duties.proposals, accepted.is_some());
         let Some((payer, verification)) = accepted else { return };
         self.payers.insert(proposer, payer);
-        if let Verification::Valid(entries) = verification {
+        if let AttestationValidity::Valid(entries) = verification {
             for (member, entry) in epoch.committee.iter().zip(entries) {
                 self.count(*member, |duties| &mut duties.attestations, matches!(entry, CommitteeEntry::Signed(_)));
             }
@@ -94,7 +94,7 @@ impl Performance {
         }
     }
 
-    fn count(&mut self, member: Address, kind: fn(&mut Duties) -> &mut Rate, is_done: bool) {
+    fn count(&mut self, member: Address, kind: fn(&mut DutyRates) -> &mut Rate, is_done: bool) {
         for rate in [self.members.entry(member).or_default(), &mut self.committee].map(kind) {
             rate.due += 1;
             rate.done += u64::from(is_done);
@@ -105,11 +105,11 @@ impl Performance {
 /// Fetches the checkpoints published since slot `first`, keyed by slot. If a slot has several, the latest is kept.
 async fn checkpoints(l1: &L1, head: &L1Head, first: Slot) -> Result<BTreeMap<Slot, Checkpoint>, L1Error> {
     let from = l1.first_block_from(l1.schedule().slot_start(first), head.number).await?;
-    let shown = l1.checkpoints_proposed(from, head.number, Scrutiny::Check).await?;
+    let shown = l1.checkpoints_proposed(from, head.number, LogCheck::DetectPruning).await?;
     if shown.is_partial {
         let reason = format!("no endpoint keeps the logs from block {from} on: ask for fewer --epochs");
         return Err(L1Error::Malformed { call: "eth_getLogs", reason });
     }
-    let read = stream::iter(&shown.events).map(|event| Checkpoint::read(l1, event)).buffered(FETCHED_AT_ONCE);
+    let read = stream::iter(&shown.events).map(|event| Checkpoint::read(l1, event)).buffered(CONCURRENT_FETCHES_MAX);
     read.map_ok(|checkpoint| (checkpoint.slot, checkpoint)).try_collect().await
 }

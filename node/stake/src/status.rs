@@ -8,20 +8,20 @@ mod tests;
 use alloy::primitives::{Address, U256, uint};
 use ollin_keys::input;
 use ollin_l1::L1Error;
-use ollin_l1::staking::{State, Terms};
+use ollin_l1::staking::{StakeState, StakingTerms};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 use serde::{Serialize, Serializer};
 
-use crate::connection::Rollup;
+use crate::connection::StakeContext;
+use crate::display::{date, decimal};
 use crate::error::StakeError;
-use crate::performance::{Duties, Performance};
-use crate::words::{date, decimal};
+use crate::performance::{DutyRates, Performance};
 
 /// The minimum balance that Aztec's guide recommends for a publisher, 0.1 ether.
 pub const PUBLISHER_BALANCE_MIN_WEI: U256 = uint!(100_000_000_000_000_000_U256);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct StatusArgs {
+pub(crate) struct StakeStatusArgs {
     /// Address of the attester to show; defaults to all attesters in the keystore
     #[arg(value_parser = input::address)]
     address: Option<Address>,
@@ -31,42 +31,42 @@ pub(crate) struct StatusArgs {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Status {
+pub(crate) struct StakeReport {
     pub(crate) chain_id: u64,
     pub(crate) l1_block: L1BlockNumber,
     pub(crate) registry: Address,
     pub(crate) rollup: Address,
     pub(crate) rollup_version: u64,
     #[serde(flatten, serialize_with = "terms")]
-    pub(crate) terms: Terms,
+    pub(crate) terms: StakingTerms,
     pub(crate) checkpointed: CheckpointNumber,
     pub(crate) proven: CheckpointNumber,
     pub(crate) performance: Option<Performance>,
     /// The reason that `performance` is missing. The command still succeeds, because an endpoint that serves no logs can still
     /// report the stake.
     pub(crate) performance_error: Option<String>,
-    pub(crate) attesters: Vec<Attester>,
+    pub(crate) attesters: Vec<AttesterReport>,
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Attester {
+pub(crate) struct AttesterReport {
     pub(crate) address: Address,
-    pub(crate) state: State,
+    pub(crate) state: StakeState,
     /// The attester's position in the entry queue, starting at 1, or `None` if it is not queued.
     pub(crate) queue_position: Option<usize>,
     #[serde(serialize_with = "decimal")]
     pub(crate) effective_balance: U256,
     pub(crate) withdrawer: Option<Address>,
-    pub(crate) exit: Option<Exit>,
-    pub(crate) publishers: Vec<Publisher>,
-    pub(crate) performance: Option<Duties>,
+    pub(crate) exit: Option<ExitReport>,
+    pub(crate) publishers: Vec<PublisherFunds>,
+    pub(crate) performance: Option<DutyRates>,
     /// The number of checkpoints of this attester's committees whose attestations could not be read. Those attestations are
     /// missing from `performance`.
     pub(crate) unread_checkpoints: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Exit {
+pub(crate) struct ExitReport {
     #[serde(serialize_with = "decimal")]
     pub(crate) amount: U256,
     pub(crate) recipient: Option<Address>,
@@ -75,14 +75,14 @@ pub(crate) struct Exit {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Publisher {
+pub(crate) struct PublisherFunds {
     pub(crate) address: Address,
     #[serde(serialize_with = "decimal")]
     pub(crate) balance_wei: U256,
     pub(crate) low: bool,
 }
 
-pub(crate) async fn read(rollup: &Rollup, arguments: &StatusArgs) -> Result<Status, StakeError> {
+pub(crate) async fn read(rollup: &StakeContext, arguments: &StakeStatusArgs) -> Result<StakeReport, StakeError> {
     let l1 = &rollup.l1;
     let head = l1.head().await?;
     let tips = l1.rollup_status(head.hash, CheckpointNumber::new(0)).await?;
@@ -92,7 +92,7 @@ pub(crate) async fn read(rollup: &Rollup, arguments: &StatusArgs) -> Result<Stat
     for address in arguments.address.map_or_else(ours, |address| vec![address]) {
         attesters.push(attester(rollup, address, &queue, performance.as_ref().ok()).await?);
     }
-    Ok(Status {
+    Ok(StakeReport {
         chain_id: l1.constants().chain_id,
         l1_block: head.number,
         registry: l1.contracts().registry,
@@ -107,15 +107,20 @@ pub(crate) async fn read(rollup: &Rollup, arguments: &StatusArgs) -> Result<Stat
     })
 }
 
-async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Option<&Performance>) -> Result<Attester, L1Error> {
-    let standing = rollup.l1.standing(&rollup.terms, address).await?;
-    Ok(Attester {
+async fn attester(
+    rollup: &StakeContext,
+    address: Address,
+    queue: &[Address],
+    past: Option<&Performance>,
+) -> Result<AttesterReport, L1Error> {
+    let standing = rollup.l1.stake_status(&rollup.terms, address).await?;
+    Ok(AttesterReport {
         address,
         state: standing.state,
         queue_position: queue.iter().position(|queued| *queued == address).map(|index| index + 1),
         effective_balance: standing.effective_balance,
         withdrawer: standing.withdrawer,
-        exit: standing.exit.map(|exit| Exit {
+        exit: standing.exit.map(|exit| ExitReport {
             amount: exit.amount,
             recipient: exit.recipient,
             finalizable_at: exit.finalizable_at,
@@ -129,19 +134,23 @@ async fn attester(rollup: &Rollup, address: Address, queue: &[Address], past: Op
 
 /// Returns the attester's publishers with their balances. For an attester that is not in the keystore, returns the account that
 /// paid for its latest checkpoint.
-async fn publishers(rollup: &Rollup, attester: Address, past: Option<&Performance>) -> Result<Vec<Publisher>, L1Error> {
+async fn publishers(
+    rollup: &StakeContext,
+    attester: Address,
+    past: Option<&Performance>,
+) -> Result<Vec<PublisherFunds>, L1Error> {
     let entry = rollup.ours.iter().find(|entry| entry.address == attester);
     let payer = past.and_then(|past| past.payers.get(&attester).copied());
     let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.clone());
     let mut publishers = Vec::new();
     for address in addresses {
         let balance_wei = rollup.l1.balance(address).await?;
-        publishers.push(Publisher { address, balance_wei, low: balance_wei < PUBLISHER_BALANCE_MIN_WEI });
+        publishers.push(PublisherFunds { address, balance_wei, low: balance_wei < PUBLISHER_BALANCE_MIN_WEI });
     }
     Ok(publishers)
 }
 
-fn terms<S: Serializer>(terms: &Terms, serializer: S) -> Result<S::Ok, S::Error> {
+fn terms<S: Serializer>(terms: &StakingTerms, serializer: S) -> Result<S::Ok, S::Error> {
     let fields = serde_json::json!({
         "gse": terms.gse,
         "staking_asset": {"address": terms.asset, "symbol": terms.symbol, "decimals": terms.decimals},

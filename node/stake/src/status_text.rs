@@ -2,13 +2,13 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use ollin_l1::staking::{State, Terms};
+use ollin_l1::staking::{StakeState, StakingTerms};
 
+use crate::display::{ether, stake};
 use crate::performance::{Performance, Rate};
-use crate::status::{Attester, Status};
-use crate::words::{ether, stake};
+use crate::status::{AttesterReport, StakeReport};
 
-impl Display for Status {
+impl Display for StakeReport {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let terms = &self.terms;
         row(f, "L1", format!("chain {}, block {}", self.chain_id, self.l1_block))?;
@@ -23,7 +23,7 @@ impl Display for Status {
         self.performance_error.iter().try_for_each(|error| row(f, "rates", format!("not known: {error}")))?;
         for attester in &self.attesters {
             writeln!(f)?;
-            standing(f, attester, terms)?;
+            write_attester(f, attester, terms)?;
             if let Some((own, all)) = attester.performance.zip(self.performance.as_ref()) {
                 let of_attester = attestations(own.attestations, attester.unread_checkpoints.unwrap_or_default());
                 let of_committee = attestations(all.committee.attestations, all.unread_checkpoints);
@@ -38,13 +38,13 @@ impl Display for Status {
     }
 }
 
-fn standing(f: &mut Formatter<'_>, attester: &Attester, terms: &Terms) -> fmt::Result {
+fn write_attester(f: &mut Formatter<'_>, attester: &AttesterReport, terms: &StakingTerms) -> fmt::Result {
     let meaning = match (attester.state, attester.queue_position) {
-        (State::None, Some(position)) => &format!("number {position} in the entry queue"),
-        (State::None, None) => "no stake in this rollup",
-        (State::Validating, _) => "can be drawn for committees",
-        (State::Zombie, _) => "out of the set, by its own request or by slashing; `ollin sequencer exit` claims the stake",
-        (State::Exiting, _) => "`ollin sequencer finalize` pays the stake out",
+        (StakeState::None, Some(position)) => &format!("number {position} in the entry queue"),
+        (StakeState::None, None) => "no stake in this rollup",
+        (StakeState::Validating, _) => "can be drawn for committees",
+        (StakeState::Zombie, _) => "out of the set, by its own request or by slashing; `ollin sequencer exit` claims the stake",
+        (StakeState::Exiting, _) => "`ollin sequencer finalize` pays the stake out",
     };
     row(f, "attester", attester.address)?;
     row(f, "state", format!("{} ({meaning})", attester.state))?;

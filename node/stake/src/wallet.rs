@@ -14,10 +14,10 @@ use ollin_keys::input;
 use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
 use ollin_l1::{L1, SendError};
 
-use crate::call::{Call, Plan};
-use crate::connection::Rollup;
+use crate::call::{StakeCall, StakePlan};
+use crate::connection::StakeContext;
+use crate::display::ether;
 use crate::error::StakeError;
-use crate::words::ether;
 
 /// The extra gas that is added to every estimate.
 ///
@@ -25,7 +25,7 @@ use crate::words::ether;
 /// timestamp as another staker's transaction only overwrites the newest entries, whereas the real transaction must append
 /// entries, which costs more. Unused gas is not charged.
 const HISTORY_GAS: u64 = 500_000;
-const RECEIPT_EVERY: Duration = Duration::from_millis(500);
+const RECEIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct WalletArgs {
@@ -45,15 +45,15 @@ pub(crate) struct WalletArgs {
 
 /// The sender of a staking command's transactions. It signs with the key from `--key-file`, or only simulates if `--print` is
 /// set.
-pub(crate) struct Wallet<'a> {
+pub(crate) struct StakeWallet<'a> {
     l1: &'a L1,
     arguments: &'a WalletArgs,
     /// The key from `--key-file`, or `None` if the transactions are printed for an external wallet.
     key: Option<PrivateKeySigner>,
 }
 
-impl<'a> Wallet<'a> {
-    pub(crate) async fn open(rollup: &'a Rollup, arguments: &'a WalletArgs) -> Result<Self, StakeError> {
+impl<'a> StakeWallet<'a> {
+    pub(crate) async fn open(rollup: &'a StakeContext, arguments: &'a WalletArgs) -> Result<Self, StakeError> {
         let key = arguments.key_file.as_ref().map(|path| input::private_key("--key-file", path)).transpose()?;
         let wallet = Self { l1: &rollup.l1, arguments, key };
         if let Some(sender) = wallet.address() {
@@ -78,9 +78,14 @@ impl<'a> Wallet<'a> {
 
     /// Simulates the calls and, if the wallet has a key, sends them in order. `from` is the account that must send them, or
     /// `None` if any account may. `next` is advice to print afterwards.
-    pub(crate) async fn carry_out(&self, from: Option<Address>, calls: Vec<Call>, next: String) -> Result<Plan, StakeError> {
+    pub(crate) async fn execute(
+        &self,
+        from: Option<Address>,
+        calls: Vec<StakeCall>,
+        next: String,
+    ) -> Result<StakePlan, StakeError> {
         let (chain_id, from) = (self.l1.constants().chain_id, self.address().or(from));
-        let mut plan = Plan { chain_id, from, transactions: calls, next };
+        let mut plan = StakePlan { chain_id, from, transactions: calls, next };
         for call in plan.transactions.iter_mut().filter(|call| !call.awaits_approval) {
             call.gas = Some(self.simulate(from.unwrap_or_default(), call).await?);
         }
@@ -92,11 +97,11 @@ impl<'a> Wallet<'a> {
         Ok(plan)
     }
 
-    async fn simulate(&self, from: Address, call: &Call) -> Result<u64, StakeError> {
+    async fn simulate(&self, from: Address, call: &StakeCall) -> Result<u64, StakeError> {
         Ok(self.l1.estimate_gas(call.function, from, call.to, call.data.clone()).await?)
     }
 
-    async fn send(&self, key: &PrivateKeySigner, call: &mut Call) -> Result<B256, StakeError> {
+    async fn send(&self, key: &PrivateKeySigner, call: &mut StakeCall) -> Result<B256, StakeError> {
         let sender = key.address();
         let gas = *call.gas.insert(self.simulate(sender, call).await?);
         let market = self.l1.market_fees().await?;
@@ -123,7 +128,7 @@ impl<'a> Wallet<'a> {
         let signed = transaction.into_signed(signature);
         match self.l1.send_raw(&signed.encoded_2718()).await {
             // Wait for a receipt even if the endpoint did not respond, because it may still have accepted the transaction.
-            Ok(_) | Err(SendError::AlreadyKnown | SendError::Unreachable(_)) => self.mined(*signed.hash()).await,
+            Ok(_) | Err(SendError::AlreadyKnown | SendError::Unreachable(_)) => self.wait_until_mined(*signed.hash()).await,
             Err(refusal) => Err(StakeError::Unknown(*signed.hash(), refusal.to_string())),
         }
     }
@@ -152,11 +157,11 @@ impl<'a> Wallet<'a> {
         }
     }
 
-    async fn mined(&self, hash: B256) -> Result<B256, StakeError> {
+    async fn wait_until_mined(&self, hash: B256) -> Result<B256, StakeError> {
         eprintln!("  sent as {hash}, waiting for a block");
         let receipt = async {
             loop {
-                tokio::time::sleep(RECEIPT_EVERY).await;
+                tokio::time::sleep(RECEIPT_POLL_INTERVAL).await;
                 // Keep polling after an error, because a temporary endpoint failure does not mean that the transaction failed.
                 if let Ok(Some(receipt)) = self.l1.receipt(hash).await {
                     return receipt;

@@ -8,29 +8,31 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_consensus::{ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, Parts, Refusal, SigningLog, Timers};
-use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
+use ollin_consensus::{
+    ClaimRequest, ClusterFile, ConsensusConfig, Duty, Grant, OpenError, RaftTimers, Refusal, SigningLog, SigningLogParts,
+};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::units::{ReplicaId, Slot};
 use tokio::net::TcpSocket;
 use tokio_util::sync::CancellationToken;
 
-use crate::kept::{Kept, REPLICAS};
+use crate::fixture::{REPLICAS, UnpackedFixture};
 
 /// The timeout for anything that must succeed. It is generous because the machine may be busy.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The latest slot that may be claimed. It is far beyond every slot in the fixture.
 const HORIZON: Slot = Slot::new(1_000_000);
 
-pub(crate) struct Cluster {
+pub(crate) struct LoopbackCluster {
     pub(crate) logs: Vec<SigningLog>,
     /// Sockets that are bound but not listening, so that the kernel does not give the replicas' ports to another process.
     _reserved: Vec<TcpSocket>,
 }
 
-impl Cluster {
-    /// Opens the signing logs of all three replicas. No replica stands for election until [`Cluster::begin`] is called.
-    pub(crate) async fn open(kept: &Kept) -> Self {
+impl LoopbackCluster {
+    /// Opens the signing logs of all three replicas. No replica stands for election until [`LoopbackCluster::allow_elections`] is called.
+    pub(crate) async fn open(kept: &UnpackedFixture) -> Self {
         let reserved: Vec<TcpSocket> = REPLICAS.iter().map(|_| reserve()).collect();
         let listen: Vec<SocketAddr> = reserved.iter().map(|port| port.local_addr().unwrap()).collect();
         let file = ClusterFile::load(&kept.certificates(REPLICAS[0]).join("cluster.json")).unwrap();
@@ -39,14 +41,14 @@ impl Cluster {
         let mut logs = Vec::new();
         for (replica, listen) in REPLICAS.into_iter().zip(listen) {
             let config = config(kept, replica, listen);
-            let parts = Parts::of(&config).unwrap();
+            let parts = SigningLogParts::of(&config).unwrap();
             let wire = Arc::new(Redirected { wire: Arc::clone(&parts.wire), moved: Arc::clone(&moved) });
-            logs.push(SigningLog::open_with(config, Parts { wire, ..parts }).await.unwrap());
+            logs.push(SigningLog::open_with(config, SigningLogParts { wire, ..parts }).await.unwrap());
         }
         Self { logs, _reserved: reserved }
     }
 
-    pub(crate) fn begin(&self) {
+    pub(crate) fn allow_elections(&self) {
         for log in &self.logs {
             log.leadership().set_campaigns(true);
         }
@@ -78,19 +80,19 @@ impl Cluster {
 
 /// Returns the deadline for a claim or a signature that starts now.
 pub(crate) fn deadline() -> Instant {
-    Instant::now() + PATIENCE
+    Instant::now() + WAIT_TIMEOUT
 }
 
 /// Opens a replica's files as a start would, closes them again, and returns any error.
-pub(crate) fn opened(kept: &Kept, replica: ReplicaId) -> Result<(), OpenError> {
-    Parts::of(&config(kept, replica, (Ipv4Addr::LOCALHOST, 0).into())).map(drop)
+pub(crate) fn try_open(kept: &UnpackedFixture, replica: ReplicaId) -> Result<(), OpenError> {
+    SigningLogParts::of(&config(kept, replica, (Ipv4Addr::LOCALHOST, 0).into())).map(drop)
 }
 
-fn config(kept: &Kept, replica: ReplicaId, listen: SocketAddr) -> ConsensusConfig {
+fn config(kept: &UnpackedFixture, replica: ReplicaId, listen: SocketAddr) -> ConsensusConfig {
     let mut config = ConsensusConfig::new(kept.data(replica).join("consensus"), kept.certificates(replica), replica, listen);
     config.anchor_directory = Some(kept.anchors().to_owned());
     config.campaigns = false;
-    config.set_timers(Timers::MULTI_REGION);
+    config.set_timers(RaftTimers::MULTI_REGION);
     config
 }
 
@@ -114,12 +116,12 @@ impl Wire for Redirected {
         self.wire.fingerprint()
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let address = self.moved[&outgoing.address].clone();
-        self.wire.carry(Outgoing { address, ..outgoing })
+        self.wire.carry(WireRequest { address, ..outgoing })
     }
 
-    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<Serving>> {
+    fn listen(&self, server: Arc<dyn Handler>, stop: CancellationToken) -> BoxFuture<'_, io::Result<ServeFuture>> {
         self.wire.listen(server, stop)
     }
 }

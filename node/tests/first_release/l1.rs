@@ -9,17 +9,17 @@ use alloy_sol_types::SolCall;
 use axum::routing::post;
 use axum::{Json, Router};
 use ollin_l1::contract::{IRegistry, IRollup};
-use ollin_l1::{L1, L1Config};
+use ollin_l1::{L1, L1ClientConfig};
 use ollin_protocol::genesis::Genesis;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::kept::Kept;
+use crate::fixture::UnpackedFixture;
 
 /// The constants of the fixture's rollup, as recorded from the development L1 in `l1.json`.
 #[derive(Clone, Copy, Deserialize)]
-struct Rollup {
+struct FixtureRollup {
     chain_id: u64,
     registry: Address,
     rollup: Address,
@@ -36,16 +36,16 @@ struct Rollup {
 }
 
 /// Starts the endpoint for a rollup that began with `genesis`, and connects to it.
-pub(crate) async fn connect(kept: &Kept, genesis: &Genesis) -> L1 {
-    let rollup: Rollup = serde_json::from_slice(&fs::read(kept.path("l1.json")).unwrap()).unwrap();
-    let rollup = Rollup { genesis_archive: genesis.archive().root.to_be_bytes().into(), ..rollup };
+pub(crate) async fn connect(kept: &UnpackedFixture, genesis: &Genesis) -> L1 {
+    let rollup: FixtureRollup = serde_json::from_slice(&fs::read(kept.path("l1.json")).unwrap()).unwrap();
+    let rollup = FixtureRollup { genesis_archive: genesis.archive().root.to_be_bytes().into(), ..rollup };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let answer = move |Json(call): Json<Value>| async move {
         Json(json!({ "jsonrpc": "2.0", "id": call["id"], "result": rollup.answer(&call) }))
     };
     tokio::spawn(axum::serve(listener, Router::new().route("/", post(answer))).into_future());
-    let config = L1Config {
+    let config = L1ClientConfig {
         rpc_urls: vec![url.parse().unwrap()],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
@@ -59,7 +59,7 @@ pub(crate) async fn connect(kept: &Kept, genesis: &Genesis) -> L1 {
     L1::connect(config).await.unwrap()
 }
 
-impl Rollup {
+impl FixtureRollup {
     fn answer(&self, call: &Value) -> Value {
         let parameters = &call["params"];
         match call["method"].as_str().unwrap() {

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 mod cluster;
-mod kept;
+mod fixture;
 mod l1;
 mod rules_2;
 
@@ -19,7 +19,7 @@ use std::process::Command;
 
 use alloy_primitives::{Address, address};
 use ollin_archiver::Archiver;
-use ollin_consensus::{Duty, DutyKind, Memory, OfflineLog, OpenError, PublisherState, Refusal, StartRefusal};
+use ollin_consensus::{Duty, DutyKind, OfflineLog, OpenError, PublisherState, RecoveryStatus, Refusal, StartRefusal};
 use ollin_keystore::Keystore;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -30,8 +30,8 @@ use ollin_protocol::units::{CheckpointNumber, Slot};
 use ollin_schema::view::{DutyList, MissReason, MissedDuties};
 use serde_json::Value;
 
-use cluster::Cluster;
-use kept::{Kept, REPLICAS};
+use cluster::LoopbackCluster;
+use fixture::{REPLICAS, UnpackedFixture};
 
 const ATTESTER: Address = address!("70997970c51812dc3a010c7d01b50e0d17dc79c8");
 const PUBLISHER: Address = address!("bcd4042de499d14e55001ccbb24a551f3b954096");
@@ -59,7 +59,7 @@ fn duties(command: &str, directory: &Path, more: &[&str]) -> String {
 
 #[test]
 fn a_stopped_replica_lists_and_exports_what_its_cluster_had_signed_and_missed() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     let exported = std::fs::read_to_string(kept.path("duties.json")).unwrap();
     for replica in REPLICAS {
         let directory = kept.data(replica);
@@ -78,7 +78,7 @@ fn a_stopped_replica_lists_and_exports_what_its_cluster_had_signed_and_missed() 
 
 #[test]
 fn the_audits_hold_agree_and_end_where_the_log_says() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     let (audits, file) = (REPLICAS.map(|replica| kept.data(replica)), kept.path("duties.json"));
     let mut arguments = ["duties", "verify", "--json", "--head", AUDIT_HEAD].map(OsStr::new).to_vec();
     arguments.extend(audits.iter().map(|directory| directory.as_os_str()));
@@ -91,7 +91,7 @@ fn the_audits_hold_agree_and_end_where_the_log_says() {
 
 #[test]
 fn what_a_successor_needs_is_there_with_its_root_and_every_nonce_is_spent() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     for replica in REPLICAS {
         let log = OfflineLog::read(&kept.data(replica).join("consensus")).unwrap();
         let guard = log.state().guard();
@@ -106,7 +106,7 @@ fn what_a_successor_needs_is_there_with_its_root_and_every_nonce_is_spent() {
 
 #[test]
 fn a_log_that_begins_with_a_snapshot_tells_the_same_as_the_whole_one() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     let read = |directory: &Path| OfflineLog::read(directory).unwrap();
     let (whole, later) = (read(&kept.data(REPLICAS[1]).join("consensus")), read(&kept.path("snapshot-2")));
     let (whole, later) = (whole.state(), later.state());
@@ -115,25 +115,25 @@ fn a_log_that_begins_with_a_snapshot_tells_the_same_as_the_whole_one() {
 
 #[test]
 fn a_copy_of_a_data_directory_is_told_from_the_original() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     for replica in REPLICAS {
-        let refused = cluster::opened(&kept, replica);
+        let refused = cluster::try_open(&kept, replica);
         assert!(matches!(refused, Err(OpenError::Start(StartRefusal::Copied { .. }))), "{refused:?}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_its_place() {
-    let kept = Kept::unpack();
-    kept.settle();
-    let cluster = Cluster::open(&kept).await;
+    let kept = UnpackedFixture::unpack();
+    kept.adapt_to_this_host();
+    let cluster = LoopbackCluster::open(&kept).await;
     for log in &cluster.logs {
         let mut applied = log.applied();
         let whole = applied.wait_for(|applied| *applied >= ENTRIES - 1);
-        tokio::time::timeout(cluster::PATIENCE, whole).await.expect("its log is shorter").unwrap();
-        assert_eq!(*log.memory().borrow(), Memory::Whole, "it proves that it goes on where it stopped");
+        tokio::time::timeout(cluster::WAIT_TIMEOUT, whole).await.expect("its log is shorter").unwrap();
+        assert_eq!(*log.recovery_status().borrow(), RecoveryStatus::Whole, "it proves that it goes on where it stopped");
     }
-    cluster.begin();
+    cluster.allow_elections();
 
     let (exported, binding) = (kept.exported(), cluster.logs[0].view().binding.unwrap());
     let keystore = Keystore::load(&kept.path("keystore.json")).unwrap();
@@ -172,7 +172,7 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
 /// blocks nor state, and its checkpoints are empty, so they can be read from L1 again without blobs.
 #[tokio::test]
 async fn an_archive_is_moved_aside_unchanged_and_begun_anew() {
-    let kept = Kept::unpack();
+    let kept = UnpackedFixture::unpack();
     let l1 = l1::connect(&kept, &Genesis::default()).await;
     let entries = |directory: &std::path::Path| std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let contents = |directory: &std::path::Path| {

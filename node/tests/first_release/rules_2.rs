@@ -10,8 +10,8 @@ use std::fs;
 use std::time::Duration;
 
 use alloy_primitives::{Address, address, keccak256};
-use ollin_archiver::{Archiver, ArchiverHandle, Place, StoredBlock, Topic};
-use ollin_consensus::{Duty, DutyKind, Memory, OfflineLog, Refusal, RulesVersion, SigningLog, Supported};
+use ollin_archiver::{Archiver, ArchiverHandle, LogTopic, StoredBlock, TxPosition};
+use ollin_consensus::{Duty, DutyKind, OfflineLog, RecoveryStatus, Refusal, RulesVersion, SigningLog, SupportedRules};
 use ollin_guard::interchange::Interchange;
 use ollin_l1::L1;
 use ollin_mempool::{Pool, PoolConfig};
@@ -27,8 +27,8 @@ use ollin_schema::view::{DutyList, MissReason, MissedDuties};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, PATIENCE};
-use crate::kept::{Kept, REPLICAS};
+use crate::cluster::{LoopbackCluster, WAIT_TIMEOUT};
+use crate::fixture::{REPLICAS, UnpackedFixture};
 use crate::{ATTESTER, PUBLISHER, duties, l1, ollin};
 
 const FIXTURE: &str = "rules-2.tar.gz";
@@ -48,7 +48,7 @@ const MINED_BODIES: [usize; 2] = [15, 18];
 
 #[test]
 fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     // // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
     // log, so do the same here.
     let mut exported = kept.exported();
@@ -71,7 +71,7 @@ fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
 
 #[test]
 fn the_audits_agree_and_end_where_the_log_says() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     let directories = REPLICAS.map(|replica| kept.data(replica));
     let mut arguments = ["duties", "verify", "--json", "--head", AUDIT_HEAD].map(OsStr::new).to_vec();
     arguments.extend(directories.iter().map(|directory| directory.as_os_str()));
@@ -82,7 +82,7 @@ fn the_audits_agree_and_end_where_the_log_says() {
 
 #[test]
 fn the_records_of_missed_duties_hold_what_each_replica_had_judged() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     let read = |replica| serde_json::from_str::<MissedDuties>(&duties("missed", &kept.data(replica), &["--json"])).unwrap();
     let [restarted, others @ ..] = REPLICAS.map(read);
     assert_eq!((restarted.since, restarted.missed), (None, Vec::new()), "replica 1 had judged no slot");
@@ -95,18 +95,18 @@ fn the_records_of_missed_duties_hold_what_each_replica_had_judged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_replicas_go_on_and_keep_their_duties_when_the_rules_are_raised() {
-    let kept = Kept::unpack_from(FIXTURE);
-    kept.settle();
-    let cluster = Cluster::open(&kept).await;
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
+    kept.adapt_to_this_host();
+    let cluster = LoopbackCluster::open(&kept).await;
     for log in &cluster.logs {
         let mut applied = log.applied();
         let whole = applied.wait_for(|applied| *applied >= LAST_INDEX);
-        tokio::time::timeout(PATIENCE, whole).await.expect("the log is shorter than the one that was stored").unwrap();
-        assert_eq!(*log.memory().borrow(), Memory::Whole);
+        tokio::time::timeout(WAIT_TIMEOUT, whole).await.expect("the log is shorter than the one that was stored").unwrap();
+        assert_eq!(*log.recovery_status().borrow(), RecoveryStatus::Whole);
         assert!(log.is_drop_in(&DROP_IN_ATTESTER) && log.view().family.is_some());
     }
-    cluster.begin();
-    tokio::time::timeout(PATIENCE, raise_to_newest_rules(&cluster.logs[0])).await.expect("the rules are not raised");
+    cluster.allow_elections();
+    tokio::time::timeout(WAIT_TIMEOUT, raise_to_newest_rules(&cluster.logs[0])).await.expect("the rules are not raised");
 
     let duty = Duty { attester: ATTESTER, slot: LAST_LANDED, kind: DutyKind::Attestation };
     let (root, payload) = (kept.exported().duties()[&duty], cluster.logs[0].bound(&duty).unwrap().payload.unwrap());
@@ -123,7 +123,7 @@ async fn the_replicas_go_on_and_keep_their_duties_when_the_rules_are_raised() {
 
 #[tokio::test]
 async fn the_archives_hold_every_checkpoint_block_and_transaction() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     let answers: Vec<Value> = read_json(&kept, "blocks.json");
     for replica in WITH_CHAIN {
         let (_, archive) = open_archive(&kept, replica).await;
@@ -149,7 +149,7 @@ async fn the_archives_hold_every_checkpoint_block_and_transaction() {
             assert_eq!(effects.len(), answered.len());
             for (index, (effect, answer)) in (0..).zip(effects.iter().zip(answered)) {
                 assert_effect(effect, answer);
-                assert_indexed(&archive, effect, Place { block: block.number(), index });
+                assert_indexed(&archive, effect, TxPosition { block: block.number(), index });
             }
         }
     }
@@ -159,7 +159,7 @@ async fn the_archives_hold_every_checkpoint_block_and_transaction() {
 /// are intact.
 #[tokio::test]
 async fn the_world_states_hold_the_trees_of_every_block() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     for replica in WITH_CHAIN {
         let (_, archive) = open_archive(&kept, replica).await;
         assert_eq!(archive.state().tip().unwrap().block(), BlockNumber::new(7), "the world state was begun anew");
@@ -185,7 +185,7 @@ async fn the_world_states_hold_the_trees_of_every_block() {
 
 #[tokio::test]
 async fn the_pools_hold_the_pending_transactions_and_the_bodies_of_the_mined_ones() {
-    let kept = Kept::unpack_from(FIXTURE);
+    let kept = UnpackedFixture::unpack_from(FIXTURE);
     let pending: Vec<Tx> = read_json(&kept, "pending.json");
     for (replica, mined_bodies) in WITH_CHAIN.into_iter().zip(MINED_BODIES) {
         let (l1, archive) = open_archive(&kept, replica).await;
@@ -200,19 +200,19 @@ async fn the_pools_hold_the_pending_transactions_and_the_bodies_of_the_mined_one
     }
 }
 
-fn read_json<T: DeserializeOwned>(kept: &Kept, name: &str) -> T {
+fn read_json<T: DeserializeOwned>(kept: &UnpackedFixture, name: &str) -> T {
     serde_json::from_slice(&fs::read(kept.path(name)).unwrap()).unwrap()
 }
 
 /// Requests upgrades until this program's newest rules version is in force. A request fails until there is a leader that has had
 /// contact with every member.
 async fn raise_to_newest_rules(log: &SigningLog) {
-    while !log.upgrade().await.is_ok_and(|upgraded| upgraded.version == Supported::RELEASED.newest()) {
+    while !log.upgrade().await.is_ok_and(|upgraded| upgraded.version == SupportedRules::RELEASED.newest()) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-async fn open_archive(kept: &Kept, replica: ReplicaId) -> (L1, ArchiverHandle) {
+async fn open_archive(kept: &UnpackedFixture, replica: ReplicaId) -> (L1, ArchiverHandle) {
     let genesis = Genesis::new(&GenesisSettings::TEST_ACCOUNTS).unwrap();
     let l1 = l1::connect(kept, &genesis).await;
     let archiver = Archiver::open(&kept.data(replica).join("archiver"), l1.clone(), &genesis).unwrap();
@@ -236,10 +236,10 @@ fn assert_effect(effect: &TxEffect, answer: &Value) {
 }
 
 /// Checks that the archive finds a transaction by its hash, and by the tag of each private log.
-fn assert_indexed(archive: &ArchiverHandle, effect: &TxEffect, place: Place) {
+fn assert_indexed(archive: &ArchiverHandle, effect: &TxEffect, place: TxPosition) {
     assert_eq!(archive.block_of(TxHash::new(effect.tx_hash)).unwrap(), Some(place.block));
     for log in &effect.private_logs {
-        let found = archive.places_of(Topic::Private { tag: log[0] }, place).next().unwrap().unwrap();
+        let found = archive.positions_of(LogTopic::Private { tag: log[0] }, place).next().unwrap().unwrap();
         assert_eq!(found.0, place);
     }
 }

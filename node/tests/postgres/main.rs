@@ -20,7 +20,7 @@ use ollin_guard::interchange::Interchange;
 use ollin_protocol::signature::eip191;
 use ollin_protocol::units::Slot;
 
-use server::Server;
+use server::PostgresTestServer;
 
 const ROLLUP: &str = "0xcccccccccccccccccccccccccccccccccccccccc";
 
@@ -60,15 +60,15 @@ fn row(slot: u64, hash: B256, is_signed: bool) -> String {
 }
 
 /// Starts a server that is set up as operators usually do it: one role owns the duties table, and a second role may write to it.
-fn database() -> Server {
-    let server = Server::start();
-    server.told("postgres", "CREATE ROLE aztec LOGIN; CREATE ROLE signer LOGIN; GRANT CREATE ON SCHEMA public TO aztec");
-    server.told("aztec", SCHEMA);
-    server.told(
+fn database() -> PostgresTestServer {
+    let server = PostgresTestServer::start();
+    server.execute("postgres", "CREATE ROLE aztec LOGIN; CREATE ROLE signer LOGIN; GRANT CREATE ON SCHEMA public TO aztec");
+    server.execute("aztec", SCHEMA);
+    server.execute(
         "aztec",
         "GRANT SELECT, INSERT, UPDATE, DELETE ON validator_duties TO signer; GRANT INSERT ON validator_duties TO PUBLIC",
     );
-    server.told("signer", &format!("{}; {}", row(9, B256::repeat_byte(9), true), row(12, B256::repeat_byte(12), false)));
+    server.execute("signer", &format!("{}; {}", row(9, B256::repeat_byte(9), true), row(12, B256::repeat_byte(12), false)));
     server
 }
 
@@ -128,20 +128,21 @@ fn a_role_that_cannot_take_rights_away_changes_and_reads_nothing() {
     assert_eq!(refused.status.code(), Some(3), "{}", said(&refused));
     assert!(said(&refused).contains("connect as its owner, aztec"), "{}", said(&refused));
     assert!(!file.exists());
-    server.told("signer", &row(13, B256::repeat_byte(13), false));
+    server.execute("signer", &row(13, B256::repeat_byte(13), false));
 }
 
 #[test]
 fn a_table_of_another_version_or_of_several_rollups_is_left_as_it_is() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
-    server.told("signer", &row(13, B256::repeat_byte(13), false).replace(ROLLUP, "0xdddddddddddddddddddddddddddddddddddddddd"));
+    server
+        .execute("signer", &row(13, B256::repeat_byte(13), false).replace(ROLLUP, "0xdddddddddddddddddddddddddddddddddddddddd"));
     let refused = import(&server.url("postgres"), &file);
     assert!(refused.status.code() == Some(3) && said(&refused).contains("--rollup"), "{}", said(&refused));
-    server.told("aztec", "INSERT INTO schema_version (version) VALUES (3)");
+    server.execute("aztec", "INSERT INTO schema_version (version) VALUES (3)");
     let refused = import(&server.url("postgres"), &file);
     assert!(refused.status.code() == Some(3) && said(&refused).contains("version 3"), "{}", said(&refused));
-    server.told("signer", &row(14, B256::repeat_byte(14), false));
+    server.execute("signer", &row(14, B256::repeat_byte(14), false));
 }
 
 /// Checks that the import waits for an open write transaction, and includes the row that the transaction wrote.
@@ -151,11 +152,11 @@ fn what_is_being_written_is_waited_for_and_read() {
     let file = directory.path().join("duties.json");
     let slow = format!("BEGIN; {}; SELECT pg_sleep(2); COMMIT", row(20, B256::repeat_byte(20), true));
     std::thread::scope(|scope| {
-        let writer = scope.spawn(|| server.told("signer", &slow));
+        let writer = scope.spawn(|| server.execute("signer", &slow));
         let begun = "SELECT count(*) FROM pg_locks l JOIN pg_class c ON c.oid = l.relation \
                      WHERE c.relname = 'validator_duties' AND l.mode = 'RowExclusiveLock'";
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-        while server.told("postgres", begun) == "0" {
+        while server.execute("postgres", begun) == "0" {
             assert!(std::time::Instant::now() < deadline, "the writer does not begin");
         }
         let imported = import(&server.url("aztec"), &file);

@@ -3,26 +3,26 @@
 
 use alloy_primitives::{Address, B256};
 
-use crate::cluster::{self, ADMIN, Cluster, UNUSED};
-use crate::host::{Host, Ran, on_l1, until};
-use crate::server::Server;
+use crate::cluster::{self, ADMIN, LoopbackCluster, UNUSED};
+use crate::host::{FinishedCommand, OperatorShell, on_l1, until};
+use crate::server::PostgresTestServer;
 use crate::{ROLLUP, attester, database, row};
 
 const OTHER_ROLLUP: &str = "0xabcdefabcdefabcdefabcdefabcdefabcdefabcd";
 
 /// Returns a database with the schema of official release 6, in which all rows have expired and been deleted.
-fn empty_database() -> Server {
+fn empty_database() -> PostgresTestServer {
     let server = database();
-    server.told("aztec", "DELETE FROM validator_duties; UPDATE schema_version SET version = 2");
+    server.execute("aztec", "DELETE FROM validator_duties; UPDATE schema_version SET version = 2");
     server
 }
 
-fn import(server: &Server, options: &str) -> String {
+fn import(server: &PostgresTestServer, options: &str) -> String {
     format!("duties import --from-postgres {} --l1-chain-id 31337 {options}", server.url("aztec"))
 }
 
 /// Returns the first backquoted text in the command's error output that begins with `start`.
-fn advised<'a>(refused: &'a Ran, start: &str) -> &'a str {
+fn advised<'a>(refused: &'a FinishedCommand, start: &str) -> &'a str {
     refused.err.split('`').find(|quoted| quoted.starts_with(start)).unwrap_or_else(|| panic!("no `{start}` in {}", refused.err))
 }
 
@@ -32,7 +32,7 @@ fn insert(rollup: &str) -> String {
 }
 
 #[track_caller]
-fn assert_locked(server: &Server, rollup: &str) {
+fn assert_locked(server: &PostgresTestServer, rollup: &str) {
     for role in ["signer", "aztec", "postgres"] {
         let (written, refusal) = server.psql(role, &insert(rollup));
         assert!(!written && refusal.contains("violates check constraint"), "{role}: {refusal}");
@@ -42,9 +42,9 @@ fn assert_locked(server: &Server, rollup: &str) {
 #[tokio::test]
 async fn the_advice_for_an_empty_table_locks_it_and_leads_to_a_cluster() {
     let (server, (l1, host, _)) = (empty_database(), on_l1().await);
-    let cluster = Cluster::new(&l1, &host, 3);
+    let cluster = LoopbackCluster::new(&l1, &host, 3);
     let replicas = [1, 2, 3].map(|id| format!("--replica {id}={}", cluster.address(id))).join(" ");
-    host.done(&format!("cluster certificates --out cluster {replicas}")).await;
+    host.run_json(&format!("cluster certificates --out cluster {replicas}")).await;
     let _replicas = [1, 2, 3].map(|id| {
         let mut host = cluster.host(id).with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_LISTEN_ADDRESS", cluster.ip(id));
         host.variables.remove("KEY_STORE_DIRECTORY");
@@ -67,14 +67,14 @@ async fn the_advice_for_an_empty_table_locks_it_and_leads_to_a_cluster() {
     at_any_replica("cluster upgrade".to_owned()).await;
     let line = import(&server, &format!("--drop-in --family 5/6 {}", at(1)));
 
-    server.told("signer", &insert(OTHER_ROLLUP));
+    server.execute("signer", &insert(OTHER_ROLLUP));
     let refused = until("replica 1", async || host.run(&line).await, |ran| ran.exit == 3).await;
-    refused.says("holds duties only of rollup").says("again with `--rollup ADDRESS`");
-    server.told("signer", "DELETE FROM validator_duties");
+    refused.assert_contains("holds duties only of rollup").assert_contains("again with `--rollup ADDRESS`");
+    server.execute("signer", "DELETE FROM validator_duties");
 
     let refused = host.refused(&line, "postgres").await;
-    refused.says("is empty").says("24 hours").hides("--rollup");
-    server.told("aztec", advised(&refused, "ALTER TABLE"));
+    refused.assert_contains("is empty").assert_contains("24 hours").assert_omits("--rollup");
+    server.execute("aztec", advised(&refused, "ALTER TABLE"));
     assert_locked(&server, &l1.info().rollup.to_string());
     let command = |start| advised(&refused, start).trim_start_matches("ollin ");
     let second = Address::repeat_byte(2).to_string();
@@ -82,41 +82,41 @@ async fn the_advice_for_an_empty_table_locks_it_and_leads_to_a_cluster() {
     at_any_replica(command("ollin attester add").replace("ADDRESS", &second)).await;
     let list = async || host.run(&format!("duties list {}", at(1))).await;
     let listed = until("the second attester", list, |ran| ran.out.contains(&format!("{second}, drop-in"))).await;
-    listed.says(&format!("{}, drop-in", attester()));
+    listed.assert_contains(&format!("{}, drop-in", attester()));
 }
 
 #[tokio::test]
 async fn the_advised_lock_fails_if_a_node_has_signed_meanwhile() {
-    let (server, host) = (empty_database(), Host::new());
+    let (server, host) = (empty_database(), OperatorShell::new());
     let line = import(&server, &format!("--rollup {ROLLUP} --out duties.json"));
     let refused = host.refused(&line, "postgres").await;
-    refused.says("is empty").says("Nothing was changed");
+    refused.assert_contains("is empty").assert_contains("Nothing was changed");
     assert!(!host.path("duties.json").exists());
 
-    server.told("signer", &insert(ROLLUP));
+    server.execute("signer", &insert(ROLLUP));
     let (locked, refusal) = server.psql("aztec", advised(&refused, "ALTER TABLE"));
     assert!(!locked && refusal.contains("violated by some row"), "{refusal}");
-    assert_eq!(host.done(&line).await["stop_line"], 30);
+    assert_eq!(host.run_json(&line).await["stop_line"], 30);
 }
 
 #[tokio::test]
 async fn the_advice_for_a_table_of_other_rollups_locks_it_for_all() {
-    let (server, host) = (database(), Host::new());
+    let (server, host) = (database(), OperatorShell::new());
     let refused = host.refused(&import(&server, &format!("--rollup {OTHER_ROLLUP} --out duties.json")), "postgres").await;
-    refused.says(&format!("only of {ROLLUP}")).says("--family 4.x");
-    server.told("aztec", advised(&refused, "ALTER TABLE"));
+    refused.assert_contains(&format!("only of {ROLLUP}")).assert_contains("--family 4.x");
+    server.execute("aztec", advised(&refused, "ALTER TABLE"));
     assert_locked(&server, OTHER_ROLLUP);
     assert_locked(&server, ROLLUP);
 }
 
 #[tokio::test]
 async fn an_empty_file_and_a_database_dump_are_refused_with_advice() {
-    let host = Host::new();
+    let host = OperatorShell::new();
     let dump = "--\n-- PostgreSQL database dump\n--\n\nCOPY public.validator_duties (slot) FROM stdin;\n\\.\n";
     for (text, fault) in [("", "is empty"), (" \n", "is empty"), (dump, "is a dump")] {
         host.write("file", text);
         for line in ["duties import file".to_owned(), format!("attester add {} --after file", attester())] {
-            host.refused(&line, "file").await.says(fault).says("--from-postgres");
+            host.refused(&line, "file").await.assert_contains(fault).assert_contains("--from-postgres");
         }
     }
 }

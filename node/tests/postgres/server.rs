@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 use nix::unistd::{User, geteuid};
 use tempfile::TempDir;
 
-const UP: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A PostgreSQL server with the superuser `postgres`. Dropping this value stops the server.
-pub(crate) struct Server {
+pub(crate) struct PostgresTestServer {
     child: Child,
     port: u16,
     _directory: TempDir,
 }
 
-impl Drop for Server {
+impl Drop for PostgresTestServer {
     fn drop(&mut self) {
         // // Stop the server with SIGINT, because SIGKILL would leak its shared memory.
         let pid = nix::unistd::Pid::from_raw(self.child.id().try_into().unwrap());
@@ -29,7 +29,7 @@ impl Drop for Server {
     }
 }
 
-impl Server {
+impl PostgresTestServer {
     pub(crate) fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path().join("data");
@@ -45,7 +45,7 @@ impl Server {
         command.args(["-c", "unix_socket_directories=", "-c", "fsync=off"]);
         let child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
         let server = Self { child, port, _directory: directory };
-        let deadline = Instant::now() + UP;
+        let deadline = Instant::now() + START_TIMEOUT;
         while !server.psql("postgres", "SELECT 1").0 {
             assert!(Instant::now() < deadline, "PostgreSQL is not ready");
             std::thread::sleep(Duration::from_millis(50));
@@ -66,7 +66,7 @@ impl Server {
     }
 
     /// Runs SQL statements as `role`, asserts that they succeed, and returns the output of `psql`.
-    pub(crate) fn told(&self, role: &str, statements: &str) -> String {
+    pub(crate) fn execute(&self, role: &str, statements: &str) -> String {
         let (done, said) = self.psql(role, statements);
         assert!(done, "{role}: {said}");
         said

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 use tokio::process::Child;
 
-use crate::host::Host;
+use crate::host::OperatorShell;
 
 // // These ports are below the kernel's ephemeral range, so that no other process is given one while its replica is down.
 pub(crate) const PUBLIC: u16 = 21_080;
@@ -15,16 +15,16 @@ pub(crate) const ADMIN: u16 = 21_880;
 pub(crate) const UNUSED: u16 = 21_999;
 const ADMIN_KEY: &str = "the-admin-key";
 
-pub(crate) struct Cluster {
-    shared: Host,
+pub(crate) struct LoopbackCluster {
+    shared: OperatorShell,
     number: u16,
     anchors: TempDir,
 }
 
-impl Cluster {
+impl LoopbackCluster {
     /// Prepares the settings of a test cluster. `number` must differ between the clusters of one test process, because it
     /// determines their addresses.
-    pub(crate) fn new(l1: &DevL1, host: &Host, number: u16) -> Self {
+    pub(crate) fn new(l1: &DevL1, host: &OperatorShell, number: u16) -> Self {
         host.write("admin.key", ADMIN_KEY);
         let shared = host
             .with("KEY_STORE_DIRECTORY", "keys")
@@ -55,7 +55,7 @@ impl Cluster {
         format!("{}:{}", self.ip(id), 21_700 + 10 * self.number + id)
     }
 
-    pub(crate) fn host(&self, id: u16) -> Host {
+    pub(crate) fn host(&self, id: u16) -> OperatorShell {
         self.shared
             .with("OLLIN_REPLICA_ID", id)
             .with("DATA_DIRECTORY", format!("data-{id}"))
@@ -68,7 +68,7 @@ impl Cluster {
 }
 
 /// Starts a replica with the command `line`. The process is killed when the returned handle is dropped.
-pub(crate) fn start(host: &Host, line: &str) -> Child {
+pub(crate) fn start(host: &OperatorShell, line: &str) -> Child {
     let log = File::create(host.path(&format!("log-{}", host.variables["OLLIN_REPLICA_ID"]))).unwrap();
     host.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()
 }

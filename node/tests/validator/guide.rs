@@ -1,7 +1,7 @@
 //! Runs the commands in the table of `docs/validator.md`, row by row.
 
-use crate::cluster::{self, ADMIN, Cluster, PUBLIC};
-use crate::host::{RECIPIENT, Ran, address, on_l1, until, whole};
+use crate::cluster::{self, ADMIN, LoopbackCluster, PUBLIC};
+use crate::host::{FinishedCommand, RECIPIENT, address, on_l1, until, whole};
 use crate::relay;
 
 /// The commands from the table in `docs/validator.md`. The test fills in their placeholders as it learns the values.
@@ -25,7 +25,7 @@ impl Rows {
 #[tokio::test]
 async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid_back() {
     let (l1, stranger, withdrawer) = on_l1().await;
-    let (cluster, mut rows) = (Cluster::new(&l1, &stranger, 1), Rows::read());
+    let (cluster, mut rows) = (LoopbackCluster::new(&l1, &stranger, 1), Rows::read());
     let host = cluster.host(1);
     rows.fill("AZTEC_ADDRESS", RECIPIENT);
     rows.fill("WITHDRAWER", withdrawer);
@@ -33,40 +33,40 @@ async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid
     rows.fill("NODE_URL", cluster.url(1, PUBLIC));
     (1..=3).for_each(|id| rows.fill(&format!("HOST_{id}"), cluster.address(id)));
     let in_time = async |row: String| until(&row, async || host.run(&row).await, |ran| ran.exit == 0).await;
-    let confirming = async |row: String| host.typing(&row, "yes\nyes\n").await.ended(0);
+    let confirming = async |row: String| host.run_with_input(&row, "yes\nyes\n").await.assert_exit(0);
     // // Make the rollup's initial attester exit, so that every committee consists of this cluster's attester.
     let first = &l1.info().validators[0];
     host.write("first.key", first.private_key);
-    stranger.done(&format!("sequencer exit {} --key-file first.key --yes", first.address)).await;
+    stranger.run_json(&format!("sequencer exit {} --key-file first.key --yes", first.address)).await;
 
-    host.run(&rows.next()).await.ended(0).says("Write these words down");
-    host.run(&rows.next()).await.ended(0).says("valid");
-    let listed = host.done(&rows.next()).await["attesters"][0].take();
+    host.run(&rows.next()).await.assert_exit(0).assert_contains("Write these words down");
+    host.run(&rows.next()).await.assert_exit(0).assert_contains("valid");
+    let listed = host.run_json(&rows.next()).await["attesters"][0].take();
     let (attester, publisher) = (address(&listed["address"]), address(&listed["publishers"][0]));
     rows.fill("ATTESTER", attester);
     l1.set_balance(publisher, whole(1)).await.unwrap();
-    host.run(&rows.next()).await.ended(0);
+    host.run(&rows.next()).await.assert_exit(0);
     let start = rows.next();
     let replicas = [1, 2, 3].map(|id| cluster::start(&cluster.host(id), &start));
     let create = rows.next();
     until(&create, async || host.run(&create).await, |ran| ran.exit == 0 || ran.err.contains("(exists)")).await;
-    confirming(rows.next()).await.says("Stakes 100 ");
-    confirming(rows.next()).await.says("Admits the first 1 of 1");
+    confirming(rows.next()).await.assert_contains("Stakes 100 ");
+    confirming(rows.next()).await.assert_contains("Admits the first 1 of 1");
     assert_eq!(l1.staking_balance(withdrawer).await.unwrap(), whole(200));
-    in_time(rows.next()).await.says("healthy");
+    in_time(rows.next()).await.assert_contains("healthy");
 
     let look = async || stranger.run(&format!("sequencer status {attester} --epochs 1 --json")).await;
-    let has_proposed = |ran: &Ran| ran.json()["attesters"][0]["performance"]["proposals"]["done"].as_u64() > Some(0);
+    let has_proposed = |ran: &FinishedCommand| ran.json()["attesters"][0]["performance"]["proposals"]["done"].as_u64() > Some(0);
     let seen = until("a checkpoint of the new attester", look, has_proposed).await.json()["attesters"][0].take();
     assert_eq!(address(&seen["publishers"][0]["address"]), publisher, "known from L1 alone");
     let unindexed = stranger.with("ETHEREUM_HOSTS", relay::without(&l1, "eth_getTransactionByHash").await);
-    let seen = unindexed.done(&format!("sequencer status {attester}")).await["attesters"][0].take();
+    let seen = unindexed.run_json(&format!("sequencer status {attester}")).await["attesters"][0].take();
     assert_eq!(address(&seen["publishers"][0]["address"]), publisher, "also where no transaction is found by its hash");
     let status = in_time(rows.next()).await;
-    status.says("validating").says("(100%); committee").says(&format!("{publisher} holds 0.9"));
+    status.assert_contains("validating").assert_contains("(100%); committee").assert_contains(&format!("{publisher} holds 0.9"));
     let doctor = in_time(rows.next()).await;
     let exit = confirming(rows.next()).await;
-    exit.says("keep the replicas running until");
+    exit.assert_contains("keep the replicas running until");
     println!("{}\n{}\n{}{}", status.out, doctor.out, exit.err, exit.out);
 
     drop(replicas);

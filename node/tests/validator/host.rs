@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, U256};
-use ollin_dev_l1::{DevL1, Options, Profile};
+use ollin_dev_l1::{DevL1, Options, RollupProfile};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
@@ -17,23 +17,23 @@ use tokio::process::Command;
 
 pub(crate) const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000111";
 /// The timeout for a command or a wait. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(240);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(240);
 
 #[derive(Clone)]
-pub(crate) struct Host {
+pub(crate) struct OperatorShell {
     folder: Arc<TempDir>,
     pub(crate) variables: BTreeMap<&'static str, String>,
 }
 
 /// The exit code and the output of a finished command.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct FinishedCommand {
     pub(crate) exit: i32,
     pub(crate) out: String,
     pub(crate) err: String,
 }
 
-impl Host {
+impl OperatorShell {
     /// Creates a shell with an empty working directory. The directory is under Cargo's target directory, because `/tmp` may not
     /// be on a real disk.
     pub(crate) fn new() -> Self {
@@ -77,34 +77,34 @@ impl Host {
         command
     }
 
-    pub(crate) async fn run(&self, line: &str) -> Ran {
-        self.typing(line, "").await
+    pub(crate) async fn run(&self, line: &str) -> FinishedCommand {
+        self.run_with_input(line, "").await
     }
 
-    pub(crate) async fn typing(&self, line: &str, typed: &str) -> Ran {
+    pub(crate) async fn run_with_input(&self, line: &str, typed: &str) -> FinishedCommand {
         let mut child = self.command(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         // // A write error is ignored, because a command that reads no input may have exited already.
         let _ = child.stdin.take().unwrap().write_all(typed.as_bytes()).await;
-        let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await.expect(line).unwrap();
+        let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output()).await.expect(line).unwrap();
         let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        Ran { exit: output.status.code().unwrap(), out, err }
+        FinishedCommand { exit: output.status.code().unwrap(), out, err }
     }
 
     /// Runs a command with `--json`, asserts that it succeeds, and returns its parsed output.
-    pub(crate) async fn done(&self, line: &str) -> Value {
-        self.run(&format!("{line} --json")).await.ended(0).json()
+    pub(crate) async fn run_json(&self, line: &str) -> Value {
+        self.run(&format!("{line} --json")).await.assert_exit(0).json()
     }
 
-    pub(crate) async fn refused(&self, line: &str, code: &str) -> Ran {
+    pub(crate) async fn refused(&self, line: &str, code: &str) -> FinishedCommand {
         let ran = self.run(&format!("{line} --json")).await;
         assert_eq!((ran.exit, ran.json()["error"]["code"].as_str()), (3, Some(code)), "{line}: {ran:?}");
         ran
     }
 }
 
-impl Ran {
+impl FinishedCommand {
     #[track_caller]
-    pub(crate) fn ended(self, exit: i32) -> Self {
+    pub(crate) fn assert_exit(self, exit: i32) -> Self {
         assert_eq!(self.exit, exit, "{}{}", self.out, self.err);
         self
     }
@@ -114,20 +114,24 @@ impl Ran {
     }
 
     #[track_caller]
-    pub(crate) fn says(&self, words: &str) -> &Self {
+    pub(crate) fn assert_contains(&self, words: &str) -> &Self {
         assert!(self.out.contains(words) || self.err.contains(words), "no {words:?} in\n{}{}", self.out, self.err);
         self
     }
 
     #[track_caller]
-    pub(crate) fn hides(&self, secret: &str) -> &Self {
+    pub(crate) fn assert_omits(&self, secret: &str) -> &Self {
         assert!(!self.out.contains(secret) && !self.err.contains(secret), "{secret:?} in {self:?}");
         self
     }
 }
 
 /// Reruns `command` every second until `is_wanted` accepts its output. Panics after a timeout.
-pub(crate) async fn until(what: &str, command: impl AsyncFn() -> Ran, is_wanted: impl Fn(&Ran) -> bool) -> Ran {
+pub(crate) async fn until(
+    what: &str,
+    command: impl AsyncFn() -> FinishedCommand,
+    is_wanted: impl Fn(&FinishedCommand) -> bool,
+) -> FinishedCommand {
     let (start, mut tick) = (Instant::now(), tokio::time::interval(Duration::from_secs(1)));
     loop {
         tick.tick().await;
@@ -135,15 +139,16 @@ pub(crate) async fn until(what: &str, command: impl AsyncFn() -> Ran, is_wanted:
         if is_wanted(&ran) {
             return ran;
         }
-        assert!(start.elapsed() < PATIENCE, "waited for {what}:\n{}{}", ran.out, ran.err);
+        assert!(start.elapsed() < COMMAND_TIMEOUT, "waited for {what}:\n{}{}", ran.out, ran.err);
     }
 }
 
 /// Starts a development L1, and creates a shell that knows only its endpoint. The shell's `withdrawer.key` is the key of an
 /// account with ether and enough tokens for three stakes. That account's address is returned too.
-pub(crate) async fn on_l1() -> (DevL1, Host, Address) {
-    let l1 = ollin_dev_l1::start(Options::new(Profile::Demo)).await.unwrap();
-    let (host, withdrawer) = (Host::new().with("ETHEREUM_HOSTS", &l1.info().rpc_url), l1.info().publisher_keys[1].clone());
+pub(crate) async fn on_l1() -> (DevL1, OperatorShell, Address) {
+    let l1 = ollin_dev_l1::start(Options::new(RollupProfile::Demo)).await.unwrap();
+    let (host, withdrawer) =
+        (OperatorShell::new().with("ETHEREUM_HOSTS", &l1.info().rpc_url), l1.info().publisher_keys[1].clone());
     host.write("withdrawer.key", withdrawer.private_key);
     l1.mint_stake(withdrawer.address, whole(300)).await.unwrap();
     (l1, host, withdrawer.address)

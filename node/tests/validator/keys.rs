@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 use serde_json::json;
 
-use crate::host::{Host, RECIPIENT};
+use crate::host::{OperatorShell, RECIPIENT};
 
 const WORDS: &str = "test test test test test test test test test test test junk";
 
@@ -15,9 +15,11 @@ fn new(flags: &str) -> String {
 
 #[tokio::test]
 async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret() {
-    let host = Host::new();
-    let made =
-        host.typing(&new("--count 1 --from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n"))).await.ended(0);
+    let host = OperatorShell::new();
+    let made = host
+        .run_with_input(&new("--count 1 --from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n")))
+        .await
+        .assert_exit(0);
     let validator = json!({
         "attester": ["0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"],
         "publisher": ["0x59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d"],
@@ -27,26 +29,26 @@ async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret
     assert_eq!(host.read_json("keys/keystore.json"), json!({"schemaVersion": 1, "validators": [validator]}));
     assert_eq!(["keys", "keys/keystore.json"].map(|name| host.path(name).metadata().unwrap().mode() & 0o777), [0o700, 0o600]);
     for ran in [made, host.run("keys list").await, host.run("keys list --json").await] {
-        ran.says("0x70997970").hides("ac0974be").hides("59c6995e").hides("junk");
+        ran.assert_contains("0x70997970").assert_omits("ac0974be").assert_omits("59c6995e").assert_omits("junk");
     }
     host.refused("keys list --staker-output", "bls_key").await;
 }
 
 #[tokio::test]
 async fn fresh_words_are_stored_nowhere_and_make_the_same_keys_again_also_encrypted() {
-    let host = Host::new();
-    let made = host.done(&new("--count 3 --staker-output")).await;
+    let host = OperatorShell::new();
+    let made = host.run_json(&new("--count 3 --staker-output")).await;
     let words = made["mnemonic"].as_str().unwrap();
     assert_eq!((words.split(' ').count(), made["attesters"].as_array().unwrap().len()), (24, 3));
     assert!(!host.read("keys/keystore.json").contains(words));
-    assert_ne!(host.done(&new("--out other")).await["mnemonic"], words);
+    assert_ne!(host.run_json(&new("--out other")).await["mnemonic"], words);
 
     host.write("words", words);
-    let again = host.done(&new("--count 3 --from-mnemonic words --encrypted --out locked --staker-output again.json")).await;
+    let again = host.run_json(&new("--count 3 --from-mnemonic words --encrypted --out locked --staker-output again.json")).await;
     assert_eq!((&again["attesters"], &again["mnemonic"]), (&made["attesters"], &json!(null)));
     assert_eq!(host.read("again.json"), host.read("staker_output.json"));
-    let plain = host.done("keys list keys --staker-output plain.json").await;
-    assert_eq!(host.done("keys list locked --staker-output opened.json").await["attesters"], plain["attesters"]);
+    let plain = host.run_json("keys list keys --staker-output plain.json").await;
+    assert_eq!(host.run_json("keys list locked --staker-output opened.json").await["attesters"], plain["attesters"]);
     assert_eq!(host.read("opened.json"), host.read("plain.json"));
     let key = host.read_json("keys/keystore.json")["validators"][0]["attester"][0]["eth"].take();
     let files = host.path("locked/encrypted").read_dir().unwrap().map(|entry| entry.unwrap().path());
@@ -58,11 +60,11 @@ async fn fresh_words_are_stored_nowhere_and_make_the_same_keys_again_also_encryp
 
 #[tokio::test]
 async fn key_files_take_a_chosen_password_and_the_path_of_a_container() {
-    let (host, line) = (Host::new(), new("--encrypted --password-file password --mounted-at /var/lib/keystore"));
+    let (host, line) = (OperatorShell::new(), new("--encrypted --password-file password --mounted-at /var/lib/keystore"));
     host.write("password", "short\n");
     host.refused(&line, "content").await;
     host.write("password", "a long enough password\n");
-    host.run(&line).await.ended(0).hides("long enough");
+    host.run(&line).await.assert_exit(0).assert_omits("long enough");
     let account = host.read_json("keys/keystore.json")["validators"][0]["attester"][0].take();
     let file = host.read_json(&account["path"].as_str().unwrap().replace("/var/lib/keystore/", "keys/"));
     assert_eq!((&account["password"], &file["crypto"]["kdfparams"]["c"]), (&json!("a long enough password"), &json!(262_144)));
@@ -70,19 +72,19 @@ async fn key_files_take_a_chosen_password_and_the_path_of_a_container() {
 
 #[tokio::test]
 async fn a_refusal_changes_no_file_and_leaves_none() {
-    let host = Host::new();
+    let host = OperatorShell::new();
     host.write("taken/keystore.json", "mine");
-    host.refused(&new("--out taken --encrypted"), "exists").await.hides("Write these words");
+    host.refused(&new("--out taken --encrypted"), "exists").await.assert_omits("Write these words");
     host.refused(&new("--staker-output taken/keystore.json"), "exists").await;
     host.refused(&new("--staker-output keys/staker.json"), "beside_keystore").await;
     for (words, fault) in
         [("junk junk", "2 words"), (&WORDS.replace("junk", "junky"), "place 12"), (&"junk ".repeat(12), "checksum")]
     {
         host.write("words", words);
-        host.refused(&new("--count 1 --from-mnemonic words"), "content").await.says(fault).hides("junk");
+        host.refused(&new("--count 1 --from-mnemonic words"), "content").await.assert_contains(fault).assert_omits("junk");
     }
-    host.run(&new(&format!("--count 1 --from-mnemonic {}", WORDS.replace(' ', "\t")))).await.ended(1).hides("junk");
-    host.run(&new("--coinbase 0xF39Fd6e51aad88F6F4ce6aB8827279cffFb92266")).await.ended(2).says("checksum");
+    host.run(&new(&format!("--count 1 --from-mnemonic {}", WORDS.replace(' ', "\t")))).await.assert_exit(1).assert_omits("junk");
+    host.run(&new("--coinbase 0xF39Fd6e51aad88F6F4ce6aB8827279cffFb92266")).await.assert_exit(2).assert_contains("checksum");
     let unseen = host.command(&new("--count 1")).stdout(File::create("/dev/full").unwrap()).status().await.unwrap();
     assert_eq!(unseen.code(), Some(1));
     assert_eq!(host.read("taken/keystore.json"), "mine");
@@ -91,11 +93,11 @@ async fn a_refusal_changes_no_file_and_leaves_none() {
 
 #[tokio::test]
 async fn the_check_names_file_field_and_remedy_of_every_fault() {
-    let (host, key) = (Host::new(), "ab".repeat(32));
+    let (host, key) = (OperatorShell::new(), "ab".repeat(32));
     let attester = json!({"eth": "ETH_PRIVATE_KEY_0", "bls": "0x12"});
     let validator = json!({"attester": attester, "publisher": [key], "coinbase": 7, "feeRecipient": RECIPIENT});
     host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
-    let faults = host.run("keys check --json").await.ended(3).hides(&key).json()["faults"].take();
+    let faults = host.run("keys check --json").await.assert_exit(3).assert_omits(&key).json()["faults"].take();
     let expected =
         [("attester.bls", "copy"), ("attester.eth", "ollin keys new"), ("publisher[0]", "0x in front"), ("coinbase", "change")];
     for (index, (field, remedy)) in expected.into_iter().enumerate() {
@@ -103,6 +105,6 @@ async fn the_check_names_file_field_and_remedy_of_every_fault() {
         assert!(fault["file"] == "keys/keystore.json" && fault["field"] == format!("validators[0].{field}"), "{fault}");
         assert!(fault["remedy"].as_str().unwrap().contains(remedy), "{fault}");
     }
-    host.run("keys check").await.ended(3).says("4 fault(s)").hides(&key);
-    host.run(&format!("keys check 0x{key}")).await.ended(1).hides(&key);
+    host.run("keys check").await.assert_exit(3).assert_contains("4 fault(s)").assert_omits(&key);
+    host.run(&format!("keys check 0x{key}")).await.assert_exit(1).assert_omits(&key);
 }

@@ -4,20 +4,20 @@ use alloy_primitives::{Address, U256};
 use ollin_dev_l1::DevL1;
 use serde_json::{Value, json};
 
-use crate::host::{Host, RECIPIENT, address, on_l1, until, whole};
+use crate::host::{OperatorShell, RECIPIENT, address, on_l1, until, whole};
 use crate::relay;
 
 const SEND: &str = "--key-file withdrawer.key --yes";
 
-async fn status(host: &Host, attester: Address) -> Value {
-    host.done(&format!("sequencer status {attester} --epochs 0")).await["attesters"][0].take()
+async fn status(host: &OperatorShell, attester: Address) -> Value {
+    host.run_json(&format!("sequencer status {attester} --epochs 0")).await["attesters"][0].take()
 }
 
 #[tokio::test]
 async fn a_stake_is_registered_slashed_to_a_zombie_and_paid_out_after_its_delay() {
     let (l1, host, withdrawer) = on_l1().await;
     an_endpoint_is_all_that_status_needs(&l1, &host).await;
-    let made = host.done(&format!("keys new --fee-recipient {RECIPIENT} --count 2 --staker-output")).await;
+    let made = host.run_json(&format!("keys new --fee-recipient {RECIPIENT} --count 2 --staker-output")).await;
     let [zombie, leaver] = [0, 1].map(|index| address(&made["attesters"][index]["address"]));
     host.refused(&format!("sequencer exit {zombie} --print"), "no_stake").await;
     wrong_registrations_send_nothing(&l1, &host, withdrawer).await;
@@ -27,25 +27,25 @@ async fn a_stake_is_registered_slashed_to_a_zombie_and_paid_out_after_its_delay(
 
     let (recipient, finalize) = (Address::repeat_byte(0x11), format!("sequencer finalize {zombie} {SEND}"));
     host.refused(&finalize, "not_exiting").await;
-    host.done(&format!("sequencer exit {zombie} --recipient {recipient} {SEND}")).await;
+    host.run_json(&format!("sequencer exit {zombie} --recipient {recipient} {SEND}")).await;
     host.refused(&format!("sequencer exit {zombie} {SEND}"), "exiting").await;
     let exit = status(&host, zombie).await["exit"].take();
     let due = exit["finalizable_at"].as_u64().unwrap();
     l1.pause_mining().await.unwrap();
     l1.leap_to(due - 1).await.unwrap();
-    host.refused(&finalize, "too_early").await.says(exit["date"].as_str().unwrap());
+    host.refused(&finalize, "too_early").await.assert_contains(exit["date"].as_str().unwrap());
     l1.leap_to(due).await.unwrap();
-    assert!(host.done(&format!("sequencer finalize {zombie} --print")).await["transactions"][0]["gas"].is_u64());
+    assert!(host.run_json(&format!("sequencer finalize {zombie} --print")).await["transactions"][0]["gas"].is_u64());
     relay::ask(&l1, "evm_setIntervalMining", json!([1])).await;
-    host.done(&finalize).await;
+    host.run_json(&finalize).await;
     assert_eq!(l1.staking_balance(recipient).await.unwrap(), whole(97));
     assert_eq!(status(&host, zombie).await["state"], "none");
     host.refused(&format!("sequencer register --withdrawer {withdrawer} {SEND}"), "used").await;
 }
 
-async fn an_endpoint_is_all_that_status_needs(l1: &DevL1, host: &Host) {
+async fn an_endpoint_is_all_that_status_needs(l1: &DevL1, host: &OperatorShell) {
     let (facts, line) = (l1.info(), format!("sequencer status {} --epochs 2", l1.info().validators[0].address));
-    let all = host.done(&line).await;
+    let all = host.run_json(&line).await;
     assert_eq!((address(&all["registry"]), address(&all["rollup"])), (facts.registry, facts.rollup));
     for (name, tokens) in [("activation", 100), ("ejection", 50), ("local_ejection", 98)] {
         assert_eq!(all[format!("{name}_threshold")], whole(tokens).to_string());
@@ -55,72 +55,82 @@ async fn an_endpoint_is_all_that_status_needs(l1: &DevL1, host: &Host) {
     assert_eq!(all["attesters"][0]["performance"]["proposals"], json!({"done": 0, "due": slots}), "nobody runs it");
 
     let through = |url: String| host.with("ETHEREUM_HOSTS", url);
-    through(relay::without(l1, "eth_getLogs").await).run(&line).await.ended(0).says("validating").says("not known: ");
+    through(relay::without(l1, "eth_getLogs").await)
+        .run(&line)
+        .await
+        .assert_exit(0)
+        .assert_contains("validating")
+        .assert_contains("not known: ");
     let elsewhere = through(relay::answering(l1, "eth_chainId", json!("0x7")).await);
-    elsewhere.refused(&line, "setting").await.says("none is known for chain 7");
-    assert_eq!(elsewhere.done(&format!("{line} --registry-address {}", facts.registry)).await["chain_id"], 7);
-    host.with("L1_CHAIN_ID", 7).refused(&line, "setting").await.says("serves chain 31337");
-    through("no-scheme/my-api-key".to_owned()).refused(&line, "setting").await.hides("my-api-key");
+    elsewhere.refused(&line, "setting").await.assert_contains("none is known for chain 7");
+    assert_eq!(elsewhere.run_json(&format!("{line} --registry-address {}", facts.registry)).await["chain_id"], 7);
+    host.with("L1_CHAIN_ID", 7).refused(&line, "setting").await.assert_contains("serves chain 31337");
+    through("no-scheme/my-api-key".to_owned()).refused(&line, "setting").await.assert_omits("my-api-key");
 }
 
-async fn wrong_registrations_send_nothing(l1: &DevL1, host: &Host, withdrawer: Address) {
+async fn wrong_registrations_send_nothing(l1: &DevL1, host: &OperatorShell, withdrawer: Address) {
     let register = format!("sequencer register --withdrawer {withdrawer}");
     let mut forged = host.read_json("staker_output.json");
     forged[0]["proofOfPossession"] = forged[1]["proofOfPossession"].clone();
     host.write("forged.json", forged);
-    host.refused(&format!("{register} --staker-output forged.json {SEND}"), "content").await.says("wrong proof");
+    host.refused(&format!("{register} --staker-output forged.json {SEND}"), "content").await.assert_contains("wrong proof");
     host.write("publisher.key", host.read_json("keys/keystore.json")["validators"][0]["publisher"][0].as_str().unwrap());
     host.refused(&format!("{register} --key-file publisher.key"), "funds").await;
     host.with("KEY_STORE_DIRECTORY", "keys").refused(&format!("{register} --key-file publisher.key"), "publisher").await;
     host.refused(&format!("{register} --key-file forged.json"), "content").await;
-    host.refused(&format!("{register} --key-file withdrawer.key"), "not_confirmed").await.says("simulated: succeeds");
+    host.refused(&format!("{register} --key-file withdrawer.key"), "not_confirmed").await.assert_contains("simulated: succeeds");
     l1.set_balance(withdrawer, U256::from(1)).await.unwrap();
-    host.refused(&format!("{register} {SEND}"), "funds").await.says("send it ether");
+    host.refused(&format!("{register} {SEND}"), "funds").await.assert_contains("send it ether");
     l1.set_balance(withdrawer, whole(10)).await.unwrap();
-    assert_eq!(host.done(&format!("{register} --print")).await["transactions"].as_array().unwrap().len(), 3);
+    assert_eq!(host.run_json(&format!("{register} --print")).await["transactions"].as_array().unwrap().len(), 3);
     host.refused("sequencer flush --print", "nothing_to_flush").await;
     assert_eq!(relay::ask(l1, "eth_getTransactionCount", json!([withdrawer, "pending"])).await, "0x0");
 }
 
-async fn a_registration_that_broke_off_goes_on(l1: &DevL1, host: &Host, withdrawer: Address, second: Address) {
+async fn a_registration_that_broke_off_goes_on(l1: &DevL1, host: &OperatorShell, withdrawer: Address, second: Address) {
     let register = format!("sequencer register --withdrawer {withdrawer} --key-file withdrawer.key");
-    host.typing(&register, "yes\nyes\nno\n").await.ended(1).says("2 transaction(s) were mined");
+    host.run_with_input(&register, "yes\nyes\nno\n").await.assert_exit(1).assert_contains("2 transaction(s) were mined");
     l1.pause_mining().await.unwrap();
-    host.run(&format!("{register} --yes --timeout 1")).await.ended(1).says("(unknown)");
+    host.run(&format!("{register} --yes --timeout 1")).await.assert_exit(1).assert_contains("(unknown)");
     host.refused(&format!("{register} --yes"), "pending").await;
     l1.resume_mining().await.unwrap();
     let look = async || host.run(&format!("sequencer status {second}")).await;
     until("the second deposit", look, |ran| ran.out.contains("none (number 2 in the entry queue)")).await;
     host.refused(&format!("{register} --yes"), "registered").await;
     assert_eq!(l1.staking_balance(withdrawer).await.unwrap(), whole(100));
-    host.done(&format!("sequencer flush {SEND}")).await;
+    host.run_json(&format!("sequencer flush {SEND}")).await;
     let admitted = status(host, second).await;
     assert_eq!((&admitted["state"], address(&admitted["withdrawer"])), (&json!("validating"), withdrawer));
 }
 
-async fn slashing_makes_a_zombie(l1: &DevL1, host: &Host, attester: Address) {
+async fn slashing_makes_a_zombie(l1: &DevL1, host: &OperatorShell, attester: Address) {
     l1.slash(attester, whole(3) / U256::from(2)).await.unwrap();
-    host.run(&format!("sequencer status {attester}")).await.says("validating").says("98.5 STK, 0.5 STK above ejection");
+    host.run(&format!("sequencer status {attester}"))
+        .await
+        .assert_contains("validating")
+        .assert_contains("98.5 STK, 0.5 STK above ejection");
     l1.slash(attester, whole(3) / U256::from(2)).await.unwrap();
-    host.run(&format!("sequencer status {attester}")).await.says("zombie").says("97 STK to nobody yet");
+    host.run(&format!("sequencer status {attester}")).await.assert_contains("zombie").assert_contains("97 STK to nobody yet");
 }
 
-async fn printed_calldata_exits(l1: &DevL1, host: &Host, attester: Address) {
+async fn printed_calldata_exits(l1: &DevL1, host: &OperatorShell, attester: Address) {
     host.refused(&format!("sequencer exit {attester} --key-file publisher.key"), "not_withdrawer").await;
-    let plan = host.done(&format!("sequencer exit {attester} --print")).await;
+    let plan = host.run_json(&format!("sequencer exit {attester} --print")).await;
     let call = &plan["transactions"][0];
-    host.run(&format!("sequencer exit {attester} --print")).await.says(call["data"].as_str().unwrap());
+    host.run(&format!("sequencer exit {attester} --print")).await.assert_contains(call["data"].as_str().unwrap());
     assert_eq!(status(host, attester).await["state"], "validating");
     // // Send the printed calldata through anvil, which acts as the operator's external wallet.
     let transaction = json!({"from": plan["from"], "to": call["to"], "data": call["data"], "gas": "0x200000"});
     relay::ask(l1, "eth_sendTransaction", json!([transaction])).await;
     let look = async || host.run(&format!("sequencer status {attester}")).await;
-    until("the exit", look, |ran| ran.out.contains("exiting")).await.says(&format!("100 STK to {}", address(&plan["from"])));
+    until("the exit", look, |ran| ran.out.contains("exiting"))
+        .await
+        .assert_contains(&format!("100 STK to {}", address(&plan["from"])));
 }
 
 #[test]
 fn amounts_and_dates_are_written_out() {
-    use ollin_stake::words::{date, ether};
+    use ollin_stake::display::{date, ether};
     assert_eq!([U256::ZERO, whole(10), U256::from(1_999_999_999)].map(ether), ["0 ETH", "10 ETH", "0.000000001 ETH"]);
     assert_eq!([1_709_168_523, u64::MAX].map(date), ["2024-02-29T01:02:03Z", "Unix time 18446744073709551615"]);
 }

@@ -27,16 +27,16 @@ pub fn is_key(text: &str) -> bool {
 
 /// Returns the text with everything that looks like a key or a mnemonic redacted.
 pub fn hide(text: &str) -> String {
-    hide_those_of(text, text)
+    hide_secrets_from(text, text)
 }
 
 /// Redacts from `text` the apparent keys and mnemonics that occur in this process's arguments or environment variables. Other
 /// long hex strings, such as roots and hashes, are kept.
 pub fn hide_arguments(text: &str) -> String {
     let given = std::env::args_os().skip(1).chain(std::env::vars_os().map(|(_, value)| value));
-    given.fold(text.to_owned(), |text, given| hide_those_of(&given.to_string_lossy(), &text))
+    given.fold(text.to_owned(), |text, given| hide_secrets_from(&given.to_string_lossy(), &text))
 }
 
-fn hide_those_of(source: &str, text: &str) -> String {
+fn hide_secrets_from(source: &str, text: &str) -> String {
     keys(source).chain(mnemonic(source)).fold(text.to_owned(), |text, key| text.replace(key, HIDDEN))
 }

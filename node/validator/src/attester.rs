@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use alloy_primitives::Address;
 use ollin_consensus::{ClaimError, ClaimRequest, Duty, DutyKind, Refusal, SigningLog, failpoint};
 use ollin_gossip::{Gossip, Release};
-use ollin_keystore::{Keystore, SignError, Signed};
+use ollin_keystore::{Keystore, SignError, SignedDuty};
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 
 /// A handle that claims and signs attestations for our attesters.
 #[derive(Clone)]
-pub struct Attester {
+pub struct AttestationSigner {
     /// The signing log in which attestations are claimed.
     pub log: SigningLog,
     /// The keystore that signs the granted attestations.
@@ -34,7 +34,7 @@ pub enum AttestError {
     Refused(Box<Refusal>),
 }
 
-impl Attester {
+impl AttestationSigner {
     /// Checks whether Ollin's own sequencer and validator sign for `attester`. A drop-in attester does not count, even if its key
     /// is in the keystore for the use of official nodes (rule R26).
     pub fn signs_for(&self, attester: &Address) -> bool {
@@ -57,7 +57,7 @@ impl Attester {
         members: &[Address],
         payload: AttestationPayload,
         gossip: Option<&Gossip>,
-    ) -> Result<Vec<Result<Signed, SignError>>, AttestError> {
+    ) -> Result<Vec<Result<SignedDuty, SignError>>, AttestError> {
         let slot = payload.header.slot;
         let duties = members.iter().map(|attester| Duty { attester: *attester, slot, kind: DutyKind::Attestation }).collect();
         let request = ClaimRequest { duties, payload: DutyPayload::Attestation(payload) };
@@ -80,7 +80,7 @@ impl Attester {
         failpoint::reach("attestation-signed", slot).await;
         for signed in &batch {
             match (signed, gossip) {
-                (Ok(Signed { duty, signature, .. }), Some(gossip)) => {
+                (Ok(SignedDuty { duty, signature, .. }), Some(gossip)) => {
                     gossip.release(Release { duty: *duty, signature: *signature, block_signature: None });
                 }
                 (Ok(_), None) => {}

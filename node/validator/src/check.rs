@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use ollin_builder::{Executed, L1Inputs};
+use ollin_builder::{ExecutedClaims, L1Inputs};
 use ollin_execution::{MAX_TRANSACTIONS, ValidatorLimits};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::field::Fr;
@@ -38,7 +38,7 @@ pub(crate) enum BlockFault {
 
 impl Validated {
     /// Accepts `attestation` if it is for exactly the checkpoint that this replica's execution produced.
-    pub(crate) fn by_execution(attestation: AttestationPayload, executed: &Executed) -> Option<Self> {
+    pub(crate) fn by_execution(attestation: AttestationPayload, executed: &ExecutedClaims) -> Option<Self> {
         let closed = executed.proposal.as_ref().map(|proposal| proposal.checkpoint.propose_args());
         (closed == Some(attestation.propose_args()) || planted(Fault::AttestedUnexecuted)).then_some(Self(attestation))
     }
@@ -93,7 +93,7 @@ pub(crate) fn check_block(
 #[cfg(test)]
 mod tests {
     use alloy_primitives::B256;
-    use ollin_builder::claims::Claims;
+    use ollin_builder::claims::SlotClaims;
     use ollin_builder::proposal::AbandonReason;
     use ollin_builder::sample::{drafted, inputs, reexecute, several};
     use ollin_protocol::signature::Signature;
@@ -148,7 +148,8 @@ mod tests {
     #[test]
     fn the_signed_parts_alone_repeat_a_checkpoint_and_only_over_exactly_its_blocks() {
         let closing = several(1, 3).checkpoint.unwrap().propose_args();
-        let repeat = |count: usize| reexecute(Claims::heard(&blocks()[..count], Some(closing), inputs().checkpoint), &inputs());
+        let repeat =
+            |count: usize| reexecute(SlotClaims::from_gossip(&blocks()[..count], Some(closing), inputs().checkpoint), &inputs());
         assert_eq!(repeat(3).unwrap().checkpoint.propose_args(), closing);
         assert!(matches!(repeat(2), Err(AbandonReason::HeaderDiffers { .. })));
     }
@@ -159,10 +160,10 @@ mod tests {
             let ProposeArgs { archive, fee_asset_price_modifier, header } = drafted(coinbase).checkpoint.propose_args();
             AttestationPayload { header, archive, fee_asset_price_modifier, proposer_signature: signature() }
         };
-        let closed = Executed { claims: Claims::single(drafted(1).checkpoint), proposal: Some(drafted(1)) };
+        let closed = ExecutedClaims { claims: SlotClaims::single(drafted(1).checkpoint), proposal: Some(drafted(1)) };
         assert!(Validated::by_execution(attestation(1), &closed).is_some());
         assert_eq!(Validated::by_execution(attestation(2), &closed), None, "nobody has executed that checkpoint");
-        assert_eq!(Validated::by_execution(attestation(1), &Executed { proposal: None, ..closed }), None);
+        assert_eq!(Validated::by_execution(attestation(1), &ExecutedClaims { proposal: None, ..closed }), None);
         let on_l1 = attestation(1).propose_args();
         assert_eq!([1, 2].map(|coinbase| Validated::by_l1(attestation(coinbase), &on_l1).is_some()), [true, false]);
     }

@@ -8,18 +8,18 @@
 //! 3. The `repeater` module fetches the block's transactions, executes the block once its parent is available, and makes it
 //!    visible to wallets.
 //! 4. When the checkpoint arrives, it is compared with the result of the execution.
-//! 5. If they match, the leader's [`Attester`] claims the attestations of all our committee members in the signing log, signs
+//! 5. If they match, the leader's [`AttestationSigner`] claims the attestations of all our committee members in the signing log, signs
 //!    them and releases them to gossip.
 //!
 //! Followers run steps 1 to 4 too, so after a failover the new leader only has to do what is left. A slot that ends without our
-//! attestation is reported as [`Unattested`]. The sequencer also uses the [`Attester`] for our own checkpoints.
+//! attestation is reported as [`UnattestedSlot`]. The sequencer also uses the [`AttestationSigner`] for our own checkpoints.
 
 mod attester;
 mod check;
-mod obstacle;
-mod repeater;
+mod miss_cause;
+mod reexecutor;
 mod validator;
 
-pub use attester::{AttestError, Attester};
-pub use obstacle::{Obstacle, Unattested};
+pub use attester::{AttestError, AttestationSigner};
+pub use miss_cause::{AttestationMissCause, UnattestedSlot};
 pub use validator::Validator;

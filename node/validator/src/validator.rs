@@ -6,9 +6,9 @@ use alloy_primitives::Address;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use ollin_builder::{Executor, L1View};
-use ollin_clock::{Horizon, slot_to_build, time_until};
+use ollin_clock::{HorizonUpdater, slot_to_build, time_until};
 use ollin_consensus::{Duty, DutyKind};
-use ollin_gossip::{Gossip, Turn};
+use ollin_gossip::{Gossip, SlotCommittee};
 use ollin_keystore::SignError;
 use ollin_l1::L1;
 use ollin_protocol::payload::{AttestationPayload, DutyPayload};
@@ -17,35 +17,35 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::attester::{AttestError, Attester};
+use crate::attester::{AttestError, AttestationSigner};
 use crate::check::Validated;
-use crate::obstacle::{Obstacle, Unattested};
-use crate::repeater::Repeater;
+use crate::miss_cause::{AttestationMissCause, UnattestedSlot};
+use crate::reexecutor::Reexecutor;
 
 /// The interval between checks for an upcoming slot.
-const TICK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The backoff before retrying a claim or a signature that failed temporarily.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The task that executes other proposers' blocks, and attests their checkpoints while this replica is the active leader.
 pub struct Validator {
-    attester: Attester,
+    attester: AttestationSigner,
     gossip: Gossip,
     executor: Executor,
     view: L1View,
-    horizon: Horizon,
-    reports: mpsc::Sender<Unattested>,
+    horizon: HorizonUpdater,
+    reports: mpsc::Sender<UnattestedSlot>,
 }
 
 impl Validator {
     /// Creates a validator, which [`Self::run`] starts. Each slot that ends without our attestation is reported to `reports`.
     pub fn new(
-        attester: Attester,
+        attester: AttestationSigner,
         gossip: Gossip,
         executor: Executor,
         l1: L1,
-        horizon: Horizon,
-        reports: mpsc::Sender<Unattested>,
+        horizon: HorizonUpdater,
+        reports: mpsc::Sender<UnattestedSlot>,
     ) -> Self {
         let view = L1View { l1, archiver: executor.archiver().clone() };
         Self { attester, gossip, executor, view, horizon, reports }
@@ -54,7 +54,7 @@ impl Validator {
     /// Validates slots until `shutdown` is cancelled.
     pub async fn run(self, shutdown: CancellationToken) {
         let (mut slots, mut begun) = (FuturesUnordered::new(), Vec::new());
-        let mut tick = tokio::time::interval(TICK);
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             tokio::select! {
@@ -77,13 +77,14 @@ impl Validator {
     async fn work(&self, slot: Slot) -> Slot {
         let window = self.view.l1.schedule().window(slot);
         sleep(time_until(window.opens)).await;
-        let obstacle = watch::Sender::new(Some(Obstacle::CommitteeUnread));
+        let obstacle = watch::Sender::new(Some(AttestationMissCause::CommitteeUnread));
         let duty = async {
-            let turn = self.gossip.turn(slot).await;
+            let turn = self.gossip.wait_for_committee(slot).await;
             obstacle.send_replace(None);
             // Holding the proposer's key is not enough to make the slot ours. The attester may have been released and now propose
             // elsewhere.
-            let is_ours = |proposer: &Address| self.attester.signs_for(proposer) && self.attester.log.answers_for(proposer, slot);
+            let is_ours =
+                |proposer: &Address| self.attester.signs_for(proposer) && self.attester.log.is_responsible_for(proposer, slot);
             if turn.proposer.is_some_and(|proposer| !is_ours(&proposer)) {
                 self.validate(slot, &turn, &obstacle).await;
             }
@@ -94,21 +95,21 @@ impl Validator {
         if let Some(obstacle) = last_obstacle {
             tracing::debug!(%slot, %obstacle, "the slot is not attested");
             // If the channel is full the report is dropped, which only makes the recorded reason for the miss less precise.
-            drop(self.reports.try_send(Unattested { slot, obstacle }));
+            drop(self.reports.try_send(UnattestedSlot { slot, cause: obstacle }));
         }
         slot
     }
 
-    async fn validate(&self, slot: Slot, turn: &Turn, obstacle: &watch::Sender<Option<Obstacle>>) {
+    async fn validate(&self, slot: Slot, turn: &SlotCommittee, obstacle: &watch::Sender<Option<AttestationMissCause>>) {
         let Self { gossip, executor, view, .. } = self;
         let deadline = Instant::now() + time_until(view.l1.schedule().window(slot).execute_until);
-        let repeater = Repeater { slot, gossip, executor, view, limits: executor.limits(), deadline, obstacle };
+        let repeater = Reexecutor { slot, gossip, executor, view, limits: executor.limits(), deadline, obstacle };
         let validated = watch::Sender::new(None);
         let repeat = async {
             match repeater.run().await {
                 Ok(attestation) => {
                     tracing::debug!(%slot, "another proposer's checkpoint is valid");
-                    obstacle.send_replace(turn.is_hatch_open.then_some(Obstacle::HatchOpen));
+                    obstacle.send_replace(turn.is_hatch_open.then_some(AttestationMissCause::HatchOpen));
                     validated.send_replace(Some(attestation));
                 }
                 Err(invalid) => {
@@ -129,7 +130,7 @@ impl Validator {
         slot: Slot,
         mut members: Vec<Address>,
         mut validated: watch::Receiver<Option<Validated>>,
-        obstacle: &watch::Sender<Option<Obstacle>>,
+        obstacle: &watch::Sender<Option<AttestationMissCause>>,
     ) {
         let mut role = self.attester.log.role();
         loop {
@@ -160,14 +161,14 @@ impl Validator {
 
     /// Makes one attempt to claim and sign, and removes the attesters that signed from `members`. Returns the failure, if any,
     /// and true if a retry may help.
-    async fn attest_once(&self, members: &mut Vec<Address>, payload: AttestationPayload) -> (Option<Obstacle>, bool) {
+    async fn attest_once(&self, members: &mut Vec<Address>, payload: AttestationPayload) -> (Option<AttestationMissCause>, bool) {
         let slot = payload.header.slot;
         self.horizon.advance();
         let batch = match self.attester.attest(members, payload, Some(&self.gossip)).await {
             Ok(batch) => batch,
-            Err(AttestError::Claim(error)) => return (Some(Obstacle::NoQuorum(error.to_string())), true),
-            Err(AttestError::Conflict(refusal)) => return (Some(Obstacle::Refused(refusal)), true),
-            Err(AttestError::Refused(refusal)) => return (Some(Obstacle::Refused(refusal)), false),
+            Err(AttestError::Claim(error)) => return (Some(AttestationMissCause::NoQuorum(error.to_string())), true),
+            Err(AttestError::Conflict(refusal)) => return (Some(AttestationMissCause::Refused(refusal)), true),
+            Err(AttestError::Refused(refusal)) => return (Some(AttestationMissCause::Refused(refusal)), false),
         };
         let signed: Vec<Address> = batch.iter().flatten().map(|signed| signed.duty.attester).collect();
         if !signed.is_empty() {
@@ -175,8 +176,11 @@ impl Validator {
             tracing::info!(%slot, attesters = signed.len(), "attested");
         }
         members.retain(|member| !signed.contains(member));
-        let failure = batch.into_iter().filter_map(Result::err).max_by_key(SignError::may_pass);
-        (failure.as_ref().map(|error| Obstacle::SignerFailed(error.to_string())), failure.is_some_and(|error| error.may_pass()))
+        let failure = batch.into_iter().filter_map(Result::err).max_by_key(SignError::is_transient);
+        (
+            failure.as_ref().map(|error| AttestationMissCause::SignerFailed(error.to_string())),
+            failure.is_some_and(|error| error.is_transient()),
+        )
     }
 
     fn bound(&self, slot: Slot, members: &[Address]) -> Option<AttestationPayload> {

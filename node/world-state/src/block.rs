@@ -1,4 +1,4 @@
-//! The two final stages of a block's state. A `Sealed` block has its tree roots, and a `Closed` block also has its own hash in
+//! The two final stages of a block's state. A `SealedBlock` block has its tree roots, and a `ClosedBlock` block also has its own hash in
 //! the archive tree.
 
 use std::sync::Arc;
@@ -7,30 +7,30 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::header::StateReference;
 use ollin_protocol::units::BlockNumber;
 
-use crate::change::Changes;
-use crate::edit::Edit;
-use crate::error::SealError;
+use crate::change::BlockChanges;
+use crate::edit::TreeEdit;
+use crate::error::BlockSealError;
 use crate::tree::{BlockState, Tree};
-use crate::view::{Layer, View};
+use crate::view::{BlockLayer, StateView};
 
 /// A block whose transactions are all applied and hashed, so the roots for its header are known. The block's hash depends on that
 /// header, and is added later by [`Self::close`].
 #[derive(Debug)]
-pub struct Sealed {
-    parent: View,
+pub struct SealedBlock {
+    parent: StateView,
     state: BlockState,
-    changes: Changes,
+    changes: BlockChanges,
 }
 
 /// A finished block, whose hash has been appended to the archive tree. It can be committed, and the next block can build on it.
 #[derive(Debug)]
-pub struct Closed {
-    parent: View,
-    layer: Arc<Layer>,
+pub struct ClosedBlock {
+    parent: StateView,
+    layer: Arc<BlockLayer>,
 }
 
-impl Sealed {
-    pub(crate) const fn new(parent: View, state: BlockState, changes: Changes) -> Self {
+impl SealedBlock {
+    pub(crate) const fn new(parent: StateView, state: BlockState, changes: BlockChanges) -> Self {
         Self { parent, state, changes }
     }
 
@@ -42,20 +42,20 @@ impl Sealed {
     /// Appends the block's hash to the archive tree, which finishes the block.
     ///
     /// # Errors
-    /// [`SealError`] if the archive is full or the state cannot be read.
-    pub fn close(self, block_hash: Fr) -> Result<Arc<Closed>, SealError> {
+    /// [`BlockSealError`] if the archive is full or the state cannot be read.
+    pub fn close(self, block_hash: Fr) -> Result<Arc<ClosedBlock>, BlockSealError> {
         let Self { parent, state, mut changes } = self;
         let reader = parent.read()?;
-        let mut edit = Edit::new(Some(&reader), state);
+        let mut edit = TreeEdit::new(Some(&reader), state);
         edit.append(Tree::Archive, &[block_hash])?;
         let (state, archive) = edit.finish()?;
         drop(reader);
         changes.extend(archive);
-        Ok(Arc::new(Closed { parent, layer: Arc::new(Layer { state, changes }) }))
+        Ok(Arc::new(ClosedBlock { parent, layer: Arc::new(BlockLayer { state, changes }) }))
     }
 }
 
-impl Closed {
+impl ClosedBlock {
     /// Returns the block's number.
     pub fn number(&self) -> BlockNumber {
         self.parent.block().saturating_add(1)
@@ -67,15 +67,15 @@ impl Closed {
     }
 
     /// Returns a readable view of the state after the block.
-    pub fn view(&self) -> View {
+    pub fn view(&self) -> StateView {
         self.parent.with(Arc::clone(&self.layer))
     }
 
-    pub(crate) const fn parent(&self) -> &View {
+    pub(crate) const fn parent(&self) -> &StateView {
         &self.parent
     }
 
-    pub(crate) fn changes(&self) -> &Changes {
+    pub(crate) fn changes(&self) -> &BlockChanges {
         &self.layer.changes
     }
 }

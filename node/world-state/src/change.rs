@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::leaf::{Leaf, LeafAt};
-use crate::page::{Page, PageAt};
-use crate::row::Row;
+use crate::leaf::{LeafKey, LeafRow};
+use crate::page::{NodePage, PageAddress};
+use crate::row::TreeRow;
 
 /// The value of a database row before and after a block.
 #[derive(Clone, Debug)]
-pub(crate) struct Change<T> {
+pub(crate) struct RowChange<T> {
     pub(crate) before: Option<T>,
     pub(crate) after: T,
 }
@@ -17,9 +17,9 @@ pub(crate) struct Change<T> {
 /// All pages and leaves that a block changes. The old values are kept here too, because they may come from an earlier block of
 /// the same checkpoint that is not on disk yet.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
-    pub(crate) pages: BTreeMap<PageAt, Change<Arc<Page>>>,
-    pub(crate) leaves: BTreeMap<LeafAt, Change<Leaf>>,
+pub(crate) struct BlockChanges {
+    pub(crate) pages: BTreeMap<PageAddress, RowChange<Arc<NodePage>>>,
+    pub(crate) leaves: BTreeMap<LeafKey, RowChange<LeafRow>>,
 }
 
 /// A changed row, encoded as bytes. `before` is empty if the row did not exist.
@@ -29,7 +29,7 @@ pub(crate) struct ChangedRow {
     pub(crate) after: Vec<u8>,
 }
 
-impl Changes {
+impl BlockChanges {
     /// Returns the changed rows in encoded form, pages first.
     pub(crate) fn rows(&self) -> impl Iterator<Item = ChangedRow> {
         let pages = self.pages.iter().map(|(at, change)| changed_row(at, change.before.as_deref(), &*change.after));
@@ -43,6 +43,6 @@ impl Changes {
     }
 }
 
-fn changed_row<R: Row>(at: &R::At, before: Option<&R>, after: &R) -> ChangedRow {
+fn changed_row<R: TreeRow>(at: &R::At, before: Option<&R>, after: &R) -> ChangedRow {
     ChangedRow { key: R::key(at), before: before.map(|row| row.write(at)).unwrap_or_default(), after: after.write(at) }
 }

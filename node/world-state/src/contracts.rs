@@ -9,28 +9,28 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate};
 use ollin_protocol::units::BlockNumber;
 
-use crate::error::ReadError;
+use crate::error::StateReadError;
 
 /// Lookups of the contract classes, instances and upgrades that transactions have published. The component that stores the blocks
 /// implements this trait.
-pub trait Contracts: Debug + Send + Sync {
+pub trait ContractSource: Debug + Send + Sync {
     /// Returns the contract instance at an address, if it has been published.
-    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError>;
+    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, StateReadError>;
 
     /// Returns a contract class with its code, if it has been published.
-    fn class(&self, id: Fr) -> Result<Option<ContractClass>, ReadError>;
+    fn class(&self, id: Fr) -> Result<Option<ContractClass>, StateReadError>;
 
     /// Checks whether a contract class has been published, without the cost of reading its code.
-    fn has_class(&self, id: Fr) -> Result<bool, ReadError>;
+    fn has_class(&self, id: Fr) -> Result<bool, StateReadError>;
 
     /// Returns the upgrade announcement that applies to a contract in `block`. Announcements made in `block` or later are
     /// ignored.
-    fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, ReadError>;
+    fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, StateReadError>;
 }
 
 /// An in-memory set of published contracts, from one transaction or from blocks that are not on L1 yet.
 #[derive(Clone, Debug, Default)]
-pub struct Published {
+pub struct PublishedContracts {
     /// The contract classes, by class id.
     pub classes: BTreeMap<Fr, ContractClass>,
     /// The contract instances, by address.
@@ -40,7 +40,7 @@ pub struct Published {
     pub updates: BTreeMap<Fr, (u32, ContractUpdate)>,
 }
 
-impl Published {
+impl PublishedContracts {
     /// Collects the contracts that the effects of one block publish. A log whose class id or address does not match its contents
     /// is ignored.
     pub fn of(effects: &[TxEffect]) -> Self {
@@ -73,20 +73,20 @@ impl Published {
     }
 }
 
-impl Contracts for Published {
-    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, ReadError> {
+impl ContractSource for PublishedContracts {
+    fn instance(&self, address: Fr) -> Result<Option<ContractInstance>, StateReadError> {
         Ok(self.instances.get(&address).copied())
     }
 
-    fn class(&self, id: Fr) -> Result<Option<ContractClass>, ReadError> {
+    fn class(&self, id: Fr) -> Result<Option<ContractClass>, StateReadError> {
         Ok(self.classes.get(&id).cloned())
     }
 
-    fn has_class(&self, id: Fr) -> Result<bool, ReadError> {
+    fn has_class(&self, id: Fr) -> Result<bool, StateReadError> {
         Ok(self.classes.contains_key(&id))
     }
 
-    fn update(&self, address: Fr, _: BlockNumber) -> Result<Option<ContractUpdate>, ReadError> {
+    fn update(&self, address: Fr, _: BlockNumber) -> Result<Option<ContractUpdate>, StateReadError> {
         Ok(self.updates.get(&address).map(|(_, update)| *update))
     }
 }

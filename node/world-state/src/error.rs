@@ -8,16 +8,16 @@ use crate::tree::Tree;
 /// An error from reading the world state.
 #[derive(Clone, Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ReadError {
+pub enum StateReadError {
     /// The block that the view is based on has been unwound or pruned. The caller should start again from the tip.
     #[error("the state after block {block} is gone: the block was unwound or pruned")]
-    Moved {
+    BlockGone {
         /// The stored block that the view was based on.
         block: BlockNumber,
     },
     /// The requested block has been pruned, or does not exist yet.
     #[error("the state after block {block} is not kept, only those after blocks {oldest} to {newest}")]
-    Outside {
+    NotKept {
         /// The requested block.
         block: BlockNumber,
         /// The oldest block whose state is kept.
@@ -39,7 +39,7 @@ pub enum ReadError {
     Database(#[from] rocksdb::Error),
 }
 
-impl ReadError {
+impl StateReadError {
     pub(crate) fn damaged(what: &'static str, family: &'static str, key: &[u8]) -> Self {
         Self::Damaged { what, family, key: key.iter().map(|byte| format!("{byte:02x}")).collect() }
     }
@@ -47,7 +47,7 @@ impl ReadError {
 
 /// An error from opening the world state.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum StateOpenError {
     /// The database was opened without one of [`crate::column_families`].
     #[error("the database was opened without the column family {0}")]
     Family(&'static str),
@@ -69,12 +69,12 @@ pub enum OpenError {
     },
     /// The stored state cannot be read.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] StateReadError),
 }
 
 /// An error from applying a transaction's effects. The failed call leaves the fork unchanged.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum ApplyError {
+pub enum ApplyEffectError {
     /// The nullifier already exists, so the transaction cannot be included in the block.
     #[error("nullifier {0} is already present")]
     DuplicateNullifier(Fr),
@@ -83,19 +83,19 @@ pub enum ApplyError {
     TooMany(Tree),
     /// The state cannot be read.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] StateReadError),
 }
 
 /// An error from computing a block's state.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum SealError {
+pub enum BlockSealError {
     /// The tree has no free leaves left. Its size is limited by its height, and by the four bytes in which a snapshot stores the
     /// size.
     #[error("the {0:?} tree is full")]
     Full(Tree),
     /// The state cannot be read.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] StateReadError),
 }
 
 /// An error from committing blocks.
@@ -111,5 +111,5 @@ pub enum CommitError {
     },
     /// The tip cannot be read.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] StateReadError),
 }

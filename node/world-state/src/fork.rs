@@ -5,32 +5,32 @@ use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tree::{MESSAGES_PER_CHECKPOINT, TooManyLeaves};
 
-use crate::block::{Closed, Sealed};
-use crate::edit::Edit;
-use crate::error::{ApplyError, ReadError, SealError};
-use crate::leaf::LeafAt;
-use crate::pending::{Mark, Pending};
+use crate::block::{ClosedBlock, SealedBlock};
+use crate::edit::TreeEdit;
+use crate::error::{ApplyEffectError, BlockSealError, StateReadError};
+use crate::leaf::LeafKey;
+use crate::pending::{ForkSavepoint, PendingWrites};
 use crate::tree::Tree;
-use crate::view::{Reader, View};
+use crate::view::{StateView, ViewReader};
 
 /// The writable state of a block under construction, on top of its parent's state.
 ///
 /// Reads include the writes made so far. A fork stays usable when later blocks are committed. If its parent block is unwound,
-/// reading and sealing fail with [`ReadError::Moved`].
+/// reading and sealing fail with [`StateReadError::BlockGone`].
 #[derive(Clone, Debug)]
 pub struct Fork {
-    parent: View,
-    pending: Pending,
+    parent: StateView,
+    pending: PendingWrites,
 }
 
-impl View {
+impl StateView {
     /// Starts building the block that follows this state.
     pub fn fork(&self) -> Fork {
-        Fork { parent: self.clone(), pending: Pending::default() }
+        Fork { parent: self.clone(), pending: PendingWrites::default() }
     }
 }
 
-impl Closed {
+impl ClosedBlock {
     /// Starts building the block that follows this block.
     pub fn fork(&self) -> Fork {
         self.view().fork()
@@ -39,7 +39,7 @@ impl Closed {
 
 impl Fork {
     /// Returns the state that the block builds on. The archive of that state is the `last_archive` in the block's header.
-    pub const fn parent(&self) -> &View {
+    pub const fn parent(&self) -> &StateView {
         &self.parent
     }
 
@@ -61,9 +61,9 @@ impl Fork {
     /// Applies all effects of a transaction. After an error, none of them is applied.
     ///
     /// # Errors
-    /// [`ApplyError`] if a nullifier already exists, the transaction has too many leaves, or the state cannot be read.
-    pub fn apply(&mut self, effect: &TxEffect) -> Result<(), ApplyError> {
-        let before = self.mark();
+    /// [`ApplyEffectError`] if a nullifier already exists, the transaction has too many leaves, or the state cannot be read.
+    pub fn apply(&mut self, effect: &TxEffect) -> Result<(), ApplyEffectError> {
+        let before = self.savepoint();
         let state = self.parent.read()?;
         let applied = apply(&state, &mut self.pending, effect);
         if applied.is_err() {
@@ -75,16 +75,16 @@ impl Fork {
     /// Appends a note hash for the current transaction.
     ///
     /// # Errors
-    /// [`ApplyError::TooMany`] if the transaction already has 64 note hashes.
-    pub fn append_note_hash(&mut self, note_hash: Fr) -> Result<(), ApplyError> {
+    /// [`ApplyEffectError::TooMany`] if the transaction already has 64 note hashes.
+    pub fn append_note_hash(&mut self, note_hash: Fr) -> Result<(), ApplyEffectError> {
         self.pending.push_note_hash(note_hash)
     }
 
     /// Inserts a nullifier for the current transaction.
     ///
     /// # Errors
-    /// [`ApplyError`] if the nullifier already exists, the transaction already has 64 nullifiers, or the state cannot be read.
-    pub fn insert_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyError> {
+    /// [`ApplyEffectError`] if the nullifier already exists, the transaction already has 64 nullifiers, or the state cannot be read.
+    pub fn insert_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyEffectError> {
         insert_nullifier(&self.parent.read()?, &mut self.pending, nullifier)
     }
 
@@ -100,36 +100,36 @@ impl Fork {
 
     /// Returns a savepoint to which [`Self::undo`] can roll back. Callers take a savepoint before a transaction, a phase or a
     /// nested call.
-    pub const fn mark(&self) -> Mark {
-        self.pending.mark()
+    pub const fn savepoint(&self) -> ForkSavepoint {
+        self.pending.savepoint()
     }
 
     /// Rolls back everything that transactions wrote after the savepoint `to`.
-    pub fn undo(&mut self, to: Mark) {
+    pub fn undo(&mut self, to: ForkSavepoint) {
         self.pending.undo(to);
     }
 
     /// Returns the value of a public data slot, or zero if it was never written.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn public_data(&self, slot: Fr) -> Result<Fr, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn public_data(&self, slot: Fr) -> Result<Fr, StateReadError> {
         self.pending.value(slot).map_or_else(|| self.parent.public_data(slot), Ok)
     }
 
     /// Checks whether a nullifier exists, in this block or in an earlier block.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn has_nullifier(&self, nullifier: Fr) -> Result<bool, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn has_nullifier(&self, nullifier: Fr) -> Result<bool, StateReadError> {
         Ok(self.pending.has_nullifier(nullifier) || self.parent.find(Tree::Nullifier, nullifier)?.is_some())
     }
 
     /// Returns the note hash at a leaf index, or zero if there is none.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn note_hash(&self, index: u64) -> Result<Fr, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn note_hash(&self, index: u64) -> Result<Fr, StateReadError> {
         self.appended(Tree::NoteHash, self.pending.note_hashes(), index)
     }
 
@@ -141,8 +141,8 @@ impl Fork {
     /// Returns the L1-to-L2 message at a leaf index, or zero if there is none.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn message(&self, index: u64) -> Result<Fr, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn message(&self, index: u64) -> Result<Fr, StateReadError> {
         self.appended(Tree::L1ToL2Message, &self.pending.messages, index)
     }
 
@@ -150,10 +150,10 @@ impl Fork {
     /// ended.
     ///
     /// # Errors
-    /// [`SealError`] if a tree is full or the state cannot be read.
-    pub fn seal(self) -> Result<Sealed, SealError> {
+    /// [`BlockSealError`] if a tree is full or the state cannot be read.
+    pub fn seal(self) -> Result<SealedBlock, BlockSealError> {
         let state = self.parent.read()?;
-        let mut edit = Edit::new(Some(&state), *self.parent.state());
+        let mut edit = TreeEdit::new(Some(&state), *self.parent.state());
         edit.append(Tree::L1ToL2Message, &self.pending.messages)?;
         edit.append(Tree::NoteHash, self.pending.note_hashes())?;
         edit.insert_nullifiers(self.pending.nullifiers())?;
@@ -162,10 +162,10 @@ impl Fork {
         }
         let (after, changes) = edit.finish()?;
         drop(state);
-        Ok(Sealed::new(self.parent, after, changes))
+        Ok(SealedBlock::new(self.parent, after, changes))
     }
 
-    fn appended(&self, tree: Tree, leaves: &[Fr], index: u64) -> Result<Fr, ReadError> {
+    fn appended(&self, tree: Tree, leaves: &[Fr], index: u64) -> Result<Fr, StateReadError> {
         match index.checked_sub(u64::from(self.parent.state().of(tree).next_available_leaf_index)) {
             Some(offset) => Ok(usize::try_from(offset).ok().and_then(|offset| leaves.get(offset)).copied().unwrap_or_default()),
             None => self.parent.leaf_node(tree, index),
@@ -173,7 +173,7 @@ impl Fork {
     }
 }
 
-fn apply(state: &Reader<'_>, pending: &mut Pending, effect: &TxEffect) -> Result<(), ApplyError> {
+fn apply(state: &ViewReader<'_>, pending: &mut PendingWrites, effect: &TxEffect) -> Result<(), ApplyEffectError> {
     effect.note_hashes.iter().try_for_each(|note_hash| pending.push_note_hash(*note_hash))?;
     effect.nullifiers.iter().try_for_each(|nullifier| insert_nullifier(state, pending, *nullifier))?;
     effect.public_data_writes.iter().for_each(|write| pending.write(write.leaf_slot, write.value));
@@ -181,9 +181,9 @@ fn apply(state: &Reader<'_>, pending: &mut Pending, effect: &TxEffect) -> Result
     Ok(())
 }
 
-fn insert_nullifier(state: &Reader<'_>, pending: &mut Pending, nullifier: Fr) -> Result<(), ApplyError> {
-    if state.leaf(&LeafAt { tree: Tree::Nullifier, key: nullifier })?.is_some() {
-        return Err(ApplyError::DuplicateNullifier(nullifier));
+fn insert_nullifier(state: &ViewReader<'_>, pending: &mut PendingWrites, nullifier: Fr) -> Result<(), ApplyEffectError> {
+    if state.leaf(&LeafKey { tree: Tree::Nullifier, key: nullifier })?.is_some() {
+        return Err(ApplyEffectError::DuplicateNullifier(nullifier));
     }
     pending.push_nullifier(nullifier)
 }

@@ -3,29 +3,29 @@
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::tree::IndexedLeaf;
 
-use crate::row::Row;
+use crate::row::TreeRow;
 use crate::tree::Tree;
 
 /// The lookup key of a leaf. `key` is the nullifier, public data slot, note hash, message or block hash that the leaf holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LeafAt {
+pub(crate) struct LeafKey {
     pub(crate) tree: Tree,
     pub(crate) key: Fr,
 }
 
 /// The data stored for a leaf. Append-only trees use only `index`, and only the public data tree uses `value`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Leaf {
+pub(crate) struct LeafRow {
     pub(crate) index: u32,
     pub(crate) next_index: u32,
     pub(crate) next_key: Fr,
     pub(crate) value: Fr,
 }
 
-impl Leaf {
+impl LeafRow {
     /// Returns the leaf in the form that an indexed tree hashes. Returns `None` for an append-only tree, whose leaf values are
     /// used as nodes directly.
-    pub(crate) fn indexed(&self, at: &LeafAt) -> Option<IndexedLeaf> {
+    pub(crate) fn indexed(&self, at: &LeafKey) -> Option<IndexedLeaf> {
         let value = match at.tree {
             Tree::Nullifier => None,
             Tree::PublicData => Some(self.value),
@@ -36,7 +36,7 @@ impl Leaf {
 
     /// Checks whether this leaf has the greatest key up to `key`. That is the case if `key` is at least this leaf's key and is
     /// below the next linked key, if there is any.
-    pub(crate) fn precedes(&self, at: &LeafAt, key: Fr) -> bool {
+    pub(crate) fn precedes(&self, at: &LeafKey, key: Fr) -> bool {
         at.key <= key && (self.next_key.is_zero() || key < self.next_key)
     }
 }
@@ -51,16 +51,16 @@ const fn width(tree: Tree) -> usize {
     }
 }
 
-impl Row for Leaf {
-    type At = LeafAt;
+impl TreeRow for LeafRow {
+    type At = LeafKey;
 
-    fn key(at: &LeafAt) -> Vec<u8> {
+    fn key(at: &LeafKey) -> Vec<u8> {
         let mut key = vec![b'l', at.tree.id()];
         key.extend(at.key.to_be_bytes());
         key
     }
 
-    fn write(&self, at: &LeafAt) -> Vec<u8> {
+    fn write(&self, at: &LeafKey) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(width(Tree::PublicData));
         bytes.extend(self.index.to_be_bytes());
         bytes.extend(self.next_index.to_be_bytes());
@@ -70,7 +70,7 @@ impl Row for Leaf {
         bytes
     }
 
-    fn read(at: &LeafAt, bytes: &[u8]) -> Option<Self> {
+    fn read(at: &LeafKey, bytes: &[u8]) -> Option<Self> {
         if bytes.len() != width(at.tree) {
             return None;
         }
@@ -94,17 +94,17 @@ mod tests {
 
     #[test]
     fn a_leaf_reads_back_in_its_own_tree_only() {
-        let whole = Leaf { index: 1, next_index: 2, next_key: Fr::from_u64(3), value: Fr::from_u64(4) };
+        let whole = LeafRow { index: 1, next_index: 2, next_key: Fr::from_u64(3), value: Fr::from_u64(4) };
         for (tree, leaf) in [
             (Tree::PublicData, whole),
-            (Tree::Nullifier, Leaf { value: Fr::ZERO, ..whole }),
-            (Tree::Archive, Leaf { index: 1, ..Leaf::default() }),
+            (Tree::Nullifier, LeafRow { value: Fr::ZERO, ..whole }),
+            (Tree::Archive, LeafRow { index: 1, ..LeafRow::default() }),
         ] {
-            let at = LeafAt { tree, key: Fr::from_u64(5) };
+            let at = LeafKey { tree, key: Fr::from_u64(5) };
             let bytes = whole.write(&at);
-            assert_eq!(Leaf::read(&at, &bytes), Some(leaf));
+            assert_eq!(LeafRow::read(&at, &bytes), Some(leaf));
             for length in (0..=80).filter(|length| *length != bytes.len()) {
-                assert_eq!(Leaf::read(&at, &vec![0; length]), None);
+                assert_eq!(LeafRow::read(&at, &vec![0; length]), None);
             }
         }
     }

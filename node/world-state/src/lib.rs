@@ -4,11 +4,11 @@
 //! [`WorldState`] stores the trees in column families of the archiver's database, so that a checkpoint's record and its state are
 //! written in one atomic batch. A block takes this path:
 //!
-//! 1. [`WorldState::tip`] returns a [`View`], which is the read-only state after one block.
-//! 2. [`View::fork`] starts the next block as a [`Fork`]. Transactions read and write values on the fork, and nothing is hashed
+//! 1. [`WorldState::tip`] returns a [`StateView`], which is the read-only state after one block.
+//! 2. [`StateView::fork`] starts the next block as a [`Fork`]. Transactions read and write values on the fork, and nothing is hashed
 //!    yet.
-//! 3. [`Fork::seal`] hashes all changes once and returns a [`Sealed`] block, which has the roots for the block's header.
-//! 4. [`Sealed::close`] appends the block's hash to the archive and returns a [`Closed`] block. The next block can build on it
+//! 3. [`Fork::seal`] hashes all changes once and returns a [`SealedBlock`] block, which has the roots for the block's header.
+//! 4. [`SealedBlock::close`] appends the block's hash to the archive and returns a [`ClosedBlock`] block. The next block can build on it
 //!    even before it is on disk.
 //! 5. [`WorldState::commit`] adds closed blocks to a write batch, which the caller writes.
 //!
@@ -23,11 +23,11 @@
 mod block;
 mod change;
 mod contracts;
+mod db_snapshot;
 mod edit;
 mod error;
 mod fork;
 mod leaf;
-mod moment;
 mod page;
 mod pending;
 mod row;
@@ -38,12 +38,12 @@ mod tree;
 mod view;
 mod world_state;
 
-pub use block::{Closed, Sealed};
-pub use contracts::{Contracts, Published};
-pub use error::{ApplyError, CommitError, OpenError, ReadError, SealError};
+pub use block::{ClosedBlock, SealedBlock};
+pub use contracts::{ContractSource, PublishedContracts};
+pub use error::{ApplyEffectError, BlockSealError, CommitError, StateOpenError, StateReadError};
 pub use fork::Fork;
-pub use pending::Mark;
+pub use pending::ForkSavepoint;
 pub use store::{column_families, table_options};
 pub use tree::{BlockState, Tree};
-pub use view::View;
+pub use view::StateView;
 pub use world_state::WorldState;

@@ -4,7 +4,7 @@
 use ollin_protocol::field::{FIELD_BYTES, Fr};
 use ollin_protocol::tree::empty_root;
 
-use crate::row::Row;
+use crate::row::TreeRow;
 use crate::tree::Tree;
 
 /// The number of tree levels in a page.
@@ -14,11 +14,11 @@ pub(crate) const PAGE_LEVELS: u8 = 4;
 const PAGE_NODES: usize = 30;
 
 /// The size in bytes of the bitmap at the start of an encoded page. The bitmap marks the nodes that are stored.
-const MAP_BYTES: usize = 4;
+const BITMAP_BYTES: usize = 4;
 
 /// The address of a node in a tree. Level 0 holds the leaves, and `position` counts from the left within a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Node {
+pub(crate) struct NodeAddress {
     pub(crate) tree: Tree,
     pub(crate) level: u8,
     pub(crate) position: u32,
@@ -27,7 +27,7 @@ pub(crate) struct Node {
 /// The address of a page. `level` is the page's lowest tree level, a multiple of four. `position` counts the pages of that level
 /// from the left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct PageAt {
+pub(crate) struct PageAddress {
     pub(crate) tree: Tree,
     pub(crate) level: u8,
     pub(crate) position: u32,
@@ -35,9 +35,9 @@ pub(crate) struct PageAt {
 
 /// The hashes of the four levels of nodes below one tree node, stored as one database row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Page([Fr; PAGE_NODES]);
+pub(crate) struct NodePage([Fr; PAGE_NODES]);
 
-impl Node {
+impl NodeAddress {
     pub(crate) const fn leaf(tree: Tree, index: u32) -> Self {
         Self { tree, level: 0, position: index }
     }
@@ -60,9 +60,9 @@ impl Node {
     }
 
     /// Returns the address of the page that holds this node.
-    pub(crate) const fn page(self) -> PageAt {
+    pub(crate) const fn page(self) -> PageAddress {
         let depth = self.level % PAGE_LEVELS;
-        PageAt { tree: self.tree, level: self.level - depth, position: self.position >> (PAGE_LEVELS - depth) }
+        PageAddress { tree: self.tree, level: self.level - depth, position: self.position >> (PAGE_LEVELS - depth) }
     }
 
     /// Returns the node's index within its page, in which the lowest level comes first.
@@ -77,7 +77,7 @@ impl Node {
     }
 }
 
-impl Page {
+impl NodePage {
     /// Returns the page at `level` of a subtree whose leaves are all zero.
     pub(crate) fn empty(level: u8) -> Self {
         let mut nodes = [Fr::ZERO; PAGE_NODES];
@@ -87,19 +87,19 @@ impl Page {
         Self(nodes)
     }
 
-    pub(crate) fn get(&self, node: Node) -> Fr {
+    pub(crate) fn get(&self, node: NodeAddress) -> Fr {
         self.0[node.slot()]
     }
 
-    pub(crate) fn set(&mut self, node: Node, hash: Fr) {
+    pub(crate) fn set(&mut self, node: NodeAddress, hash: Fr) {
         self.0[node.slot()] = hash;
     }
 }
 
-impl Row for Page {
-    type At = PageAt;
+impl TreeRow for NodePage {
+    type At = PageAddress;
 
-    fn key(at: &PageAt) -> Vec<u8> {
+    fn key(at: &PageAddress) -> Vec<u8> {
         let mut key = vec![b'p', at.tree.id(), at.level];
         key.extend(at.position.to_be_bytes());
         key
@@ -107,20 +107,20 @@ impl Row for Page {
 
     /// Encodes the page as a bitmap followed by the nodes that it marks. Nodes that are the root of an empty subtree are left
     /// out.
-    fn write(&self, at: &PageAt) -> Vec<u8> {
+    fn write(&self, at: &PageAddress) -> Vec<u8> {
         let empty = Self::empty(at.level);
         let mut map = 0u32;
-        let mut bytes = vec![0; MAP_BYTES];
+        let mut bytes = vec![0; BITMAP_BYTES];
         for (bit, (node, _)) in self.0.iter().zip(&empty.0).enumerate().filter(|(_, (node, empty))| node != empty) {
             map |= 1 << bit;
             bytes.extend(node.to_be_bytes());
         }
-        bytes[..MAP_BYTES].copy_from_slice(&map.to_be_bytes());
+        bytes[..BITMAP_BYTES].copy_from_slice(&map.to_be_bytes());
         bytes
     }
 
-    fn read(at: &PageAt, bytes: &[u8]) -> Option<Self> {
-        let (map, nodes) = bytes.split_first_chunk::<MAP_BYTES>()?;
+    fn read(at: &PageAddress, bytes: &[u8]) -> Option<Self> {
+        let (map, nodes) = bytes.split_first_chunk::<BITMAP_BYTES>()?;
         let map = u32::from_be_bytes(*map);
         let (nodes, []) = nodes.as_chunks::<FIELD_BYTES>() else { return None };
         if map >> PAGE_NODES != 0 || u32::try_from(nodes.len()) != Ok(map.count_ones()) {
@@ -145,11 +145,15 @@ mod tests {
     fn the_nodes_of_a_page_have_places_of_their_own_and_siblings_share_the_page() {
         let nodes = (0..4).flat_map(|above: u8| {
             let first = 5u32 << (4 - above);
-            (first..first + (1 << (4 - above))).map(move |position| Node { tree: Tree::Archive, level: 8 + above, position })
+            (first..first + (1 << (4 - above))).map(move |position| NodeAddress {
+                tree: Tree::Archive,
+                level: 8 + above,
+                position,
+            })
         });
         let places: BTreeSet<_> = nodes
             .map(|node| {
-                assert_eq!(node.page(), PageAt { tree: Tree::Archive, level: 8, position: 5 });
+                assert_eq!(node.page(), PageAddress { tree: Tree::Archive, level: 8, position: 5 });
                 assert_eq!(node.sibling().page(), node.page());
                 node.slot()
             })
@@ -159,18 +163,18 @@ mod tests {
 
     #[test]
     fn a_page_reads_back_and_no_other_bytes_do() {
-        let at = PageAt { tree: Tree::NoteHash, level: 4, position: 9 };
-        let mut page = Page::empty(4);
-        assert_eq!(page.write(&at).len(), MAP_BYTES, "an empty page holds no node");
-        page.set(Node { tree: Tree::NoteHash, level: 7, position: 19 }, Fr::from_u64(7));
-        page.set(Node { tree: Tree::NoteHash, level: 4, position: 9 << 4 }, Fr::ZERO);
+        let at = PageAddress { tree: Tree::NoteHash, level: 4, position: 9 };
+        let mut page = NodePage::empty(4);
+        assert_eq!(page.write(&at).len(), BITMAP_BYTES, "an empty page holds no node");
+        page.set(NodeAddress { tree: Tree::NoteHash, level: 7, position: 19 }, Fr::from_u64(7));
+        page.set(NodeAddress { tree: Tree::NoteHash, level: 4, position: 9 << 4 }, Fr::ZERO);
         let bytes = page.write(&at);
-        assert_eq!(Page::read(&at, &bytes), Some(page));
+        assert_eq!(NodePage::read(&at, &bytes), Some(page));
         for cut in 0..bytes.len() {
-            assert_eq!(Page::read(&at, &bytes[..cut]), None);
+            assert_eq!(NodePage::read(&at, &bytes[..cut]), None);
         }
-        assert_eq!(Page::read(&at, &[&bytes[..], &[0; 32]].concat()), None, "a node that the map does not know");
-        assert_eq!(Page::read(&at, &[0xff; MAP_BYTES + 32 * FIELD_BYTES]), None, "more nodes than a page has");
-        assert_eq!(Page::read(&at, &[&bytes[..MAP_BYTES], &[0xff; 64]].concat()), None, "no field elements");
+        assert_eq!(NodePage::read(&at, &[&bytes[..], &[0; 32]].concat()), None, "a node that the map does not know");
+        assert_eq!(NodePage::read(&at, &[0xff; BITMAP_BYTES + 32 * FIELD_BYTES]), None, "more nodes than a page has");
+        assert_eq!(NodePage::read(&at, &[&bytes[..BITMAP_BYTES], &[0xff; 64]].concat()), None, "no field elements");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use ollin_protocol::field::Fr;
 
-use crate::error::ApplyError;
+use crate::error::ApplyEffectError;
 use crate::tree::Tree;
 
 /// The number of leaves that each transaction occupies in the note hash tree and in the nullifier tree. Unused leaves are padded
@@ -13,7 +13,7 @@ const LEAVES_PER_TRANSACTION: usize = 64;
 
 /// A savepoint in a block under construction, to which [`crate::Fork::undo`] can roll back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct ForkSavepoint {
     transactions: usize,
     note_hashes: usize,
     nullifiers: usize,
@@ -23,7 +23,7 @@ pub struct Mark {
 /// The writes of a block under construction. They are recorded in append-only lists, so that an undo only has to truncate the
 /// lists.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pending {
+pub(crate) struct PendingWrites {
     /// The L1-to-L2 messages, padded with zeros to 1024 leaves.
     pub(crate) messages: Vec<Fr>,
     transactions: usize,
@@ -40,9 +40,9 @@ pub(crate) struct Pending {
     writes: Vec<(Fr, Option<Fr>)>,
 }
 
-impl Pending {
-    pub(crate) const fn mark(&self) -> Mark {
-        Mark {
+impl PendingWrites {
+    pub(crate) const fn savepoint(&self) -> ForkSavepoint {
+        ForkSavepoint {
             transactions: self.transactions,
             note_hashes: self.note_hashes.len(),
             nullifiers: self.nullifiers.len(),
@@ -50,7 +50,7 @@ impl Pending {
         }
     }
 
-    pub(crate) fn undo(&mut self, to: Mark) {
+    pub(crate) fn undo(&mut self, to: ForkSavepoint) {
         self.transactions = self.transactions.min(to.transactions);
         self.note_hashes.truncate(to.note_hashes);
         for nullifier in self.nullifiers.drain(to.nullifiers.min(self.nullifiers.len())..) {
@@ -91,21 +91,21 @@ impl Pending {
         self.present_nullifiers.contains(&nullifier)
     }
 
-    pub(crate) fn push_note_hash(&mut self, note_hash: Fr) -> Result<(), ApplyError> {
-        if self.note_hashes.len() >= self.room() {
-            return Err(ApplyError::TooMany(Tree::NoteHash));
+    pub(crate) fn push_note_hash(&mut self, note_hash: Fr) -> Result<(), ApplyEffectError> {
+        if self.note_hashes.len() >= self.leaf_limit() {
+            return Err(ApplyEffectError::TooMany(Tree::NoteHash));
         }
         self.note_hashes.push(note_hash);
         Ok(())
     }
 
     /// Adds a nullifier. The caller must have checked that the parent state does not contain it.
-    pub(crate) fn push_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyError> {
-        if self.nullifiers.len() >= self.room() {
-            return Err(ApplyError::TooMany(Tree::Nullifier));
+    pub(crate) fn push_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyEffectError> {
+        if self.nullifiers.len() >= self.leaf_limit() {
+            return Err(ApplyEffectError::TooMany(Tree::Nullifier));
         }
         if !self.present_nullifiers.insert(nullifier) {
-            return Err(ApplyError::DuplicateNullifier(nullifier));
+            return Err(ApplyEffectError::DuplicateNullifier(nullifier));
         }
         self.nullifiers.push(nullifier);
         Ok(())
@@ -120,7 +120,7 @@ impl Pending {
     }
 
     pub(crate) fn end_transaction(&mut self) {
-        let leaves = self.room();
+        let leaves = self.leaf_limit();
         self.note_hashes.resize(leaves, Fr::ZERO);
         self.nullifiers.resize(leaves, Fr::ZERO);
         self.transactions += 1;
@@ -128,7 +128,7 @@ impl Pending {
 
     /// Returns the number of leaves that the block will occupy in the note hash tree, and in the nullifier tree, once the current
     /// transaction ends.
-    const fn room(&self) -> usize {
+    const fn leaf_limit(&self) -> usize {
         (self.transactions + 1) * LEAVES_PER_TRANSACTION
     }
 }
@@ -157,7 +157,7 @@ mod tests {
         prop::collection::vec(step, 0..40)
     }
 
-    fn run(pending: &mut Pending, steps: &[Step]) {
+    fn run(pending: &mut PendingWrites, steps: &[Step]) {
         for step in steps {
             match *step {
                 Step::Note(hash) => drop(pending.push_note_hash(Fr::from_u64(hash))),
@@ -171,10 +171,10 @@ mod tests {
     proptest! {
         #[test]
         fn what_is_undone_leaves_no_trace(kept in steps(), undone in steps(), then in steps()) {
-            let mut expected = Pending::default();
+            let mut expected = PendingWrites::default();
             run(&mut expected, &kept);
             let mut found = expected.clone();
-            let mark = found.mark();
+            let mark = found.savepoint();
             run(&mut found, &undone);
             found.undo(mark);
             run(&mut expected, &then);
@@ -183,7 +183,7 @@ mod tests {
             prop_assert_eq!(found.note_hashes(), expected.note_hashes());
             prop_assert_eq!(found.nullifiers(), expected.nullifiers());
             prop_assert_eq!(&found.present_nullifiers, &expected.present_nullifiers);
-            prop_assert_eq!(found.mark(), expected.mark());
+            prop_assert_eq!(found.savepoint(), expected.savepoint());
         }
     }
 }

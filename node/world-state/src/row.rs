@@ -5,7 +5,7 @@
 const CHECKSUM_BYTES: usize = 4;
 
 /// A part of a tree (a page or a leaf) that is stored as one database row.
-pub(crate) trait Row: Sized {
+pub(crate) trait TreeRow: Sized {
     /// The address that identifies a row of this kind.
     type At;
 
@@ -54,14 +54,14 @@ mod tests {
     use ollin_protocol::field::Fr;
 
     use super::*;
-    use crate::leaf::{Leaf, LeafAt};
-    use crate::page::{Page, PageAt};
+    use crate::leaf::{LeafKey, LeafRow};
+    use crate::page::{NodePage, PageAddress};
     use crate::tree::Tree;
 
     #[test]
     fn keys_are_told_apart_by_their_first_byte() {
-        let page = Page::key(&PageAt { tree: Tree::Archive, level: 8, position: 3 });
-        let leaf = Leaf::key(&LeafAt { tree: Tree::Nullifier, key: Fr::from_u64(9) });
+        let page = NodePage::key(&PageAddress { tree: Tree::Archive, level: 8, position: 3 });
+        let leaf = LeafRow::key(&LeafKey { tree: Tree::Nullifier, key: Fr::from_u64(9) });
         let keys = [page.clone(), leaf.clone()].concat();
         let (first, rest) = split_key(&keys).unwrap();
         assert_eq!((first, rest), (&page[..], &leaf[..]));

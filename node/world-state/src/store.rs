@@ -3,25 +3,25 @@
 use std::sync::Arc;
 
 use ollin_protocol::field::{FIELD_BYTES, Fr};
-use ollin_protocol::header::Snapshot;
+use ollin_protocol::header::TreeSnapshot;
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options, WriteBatch};
 
-use crate::change::Changes;
-use crate::error::OpenError;
+use crate::change::BlockChanges;
+use crate::error::StateOpenError;
 use crate::row::with_checksum;
 use crate::tree::{BlockState, Tree};
 
 /// The column family with the pages and leaves as of the tip.
-pub(crate) const PRESENT: &str = "state";
+pub(crate) const TIP_FAMILY: &str = "state";
 
 /// The column family with the old values of the pages and leaves that each block changed, keyed by row key and block number. An
 /// empty value means that the row did not exist before the block.
-pub(crate) const BEFORE: &str = "state-before";
+pub(crate) const HISTORY_FAMILY: &str = "state-before";
 
 /// The column family with each block's tree roots and sizes, and the list of keys that the block changed. It also holds the
 /// format version and the genesis archive root.
-pub(crate) const BLOCKS: &str = "state-blocks";
+pub(crate) const BLOCKS_FAMILY: &str = "state-blocks";
 
 /// The version of the on-disk format of this crate.
 pub(crate) const FORMAT: u8 = 1;
@@ -55,19 +55,22 @@ pub fn column_families(tables: &BlockBasedOptions) -> Vec<ColumnFamilyDescriptor
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     // Compression is off because the rows are mostly hashes, which do not compress.
     options.set_compression_type(rocksdb::DBCompressionType::None);
-    [PRESENT, BEFORE, BLOCKS].into_iter().map(|name| ColumnFamilyDescriptor::new(name, options.clone())).collect()
+    [TIP_FAMILY, HISTORY_FAMILY, BLOCKS_FAMILY]
+        .into_iter()
+        .map(|name| ColumnFamilyDescriptor::new(name, options.clone()))
+        .collect()
 }
 
 /// The world state's handle to the RocksDB database, which it shares with the archiver.
 #[derive(Clone, Debug)]
-pub(crate) struct Store {
+pub(crate) struct StateStore {
     db: Arc<DB>,
 }
 
-impl Store {
-    pub(crate) fn new(db: Arc<DB>) -> Result<Self, OpenError> {
-        match [PRESENT, BEFORE, BLOCKS].into_iter().find(|name| db.cf_handle(name).is_none()) {
-            Some(missing) => Err(OpenError::Family(missing)),
+impl StateStore {
+    pub(crate) fn new(db: Arc<DB>) -> Result<Self, StateOpenError> {
+        match [TIP_FAMILY, HISTORY_FAMILY, BLOCKS_FAMILY].into_iter().find(|name| db.cf_handle(name).is_none()) {
+            Some(missing) => Err(StateOpenError::Family(missing)),
             None => Ok(Self { db }),
         }
     }
@@ -85,33 +88,33 @@ impl Store {
     }
 
     /// Adds the genesis state (block 0) to a batch, together with the genesis archive root and the format version.
-    pub(crate) fn put_genesis(&self, batch: &mut WriteBatch, state: &BlockState, changes: &Changes) {
+    pub(crate) fn put_genesis(&self, batch: &mut WriteBatch, state: &BlockState, changes: &BlockChanges) {
         for row in changes.rows() {
-            self.put(batch, PRESENT, &row.key, row.after);
+            self.put(batch, TIP_FAMILY, &row.key, row.after);
         }
-        self.put(batch, BLOCKS, &state_key(BlockNumber::new(0)), write_state(state));
-        self.put(batch, BLOCKS, GENESIS_KEY, state.archive.root.to_be_bytes().to_vec());
-        batch.put_cf(self.family(BLOCKS), FORMAT_KEY, [FORMAT]);
+        self.put(batch, BLOCKS_FAMILY, &state_key(BlockNumber::new(0)), write_state(state));
+        self.put(batch, BLOCKS_FAMILY, GENESIS_KEY, state.archive.root.to_be_bytes().to_vec());
+        batch.put_cf(self.family(BLOCKS_FAMILY), FORMAT_KEY, [FORMAT]);
     }
 
     /// Adds the block that follows the tip to a batch, including the old values needed to unwind it.
-    pub(crate) fn put_block(&self, batch: &mut WriteBatch, block: BlockNumber, state: &BlockState, changes: &Changes) {
+    pub(crate) fn put_block(&self, batch: &mut WriteBatch, block: BlockNumber, state: &BlockState, changes: &BlockChanges) {
         let mut keys = Vec::new();
         for row in changes.rows() {
-            self.put(batch, PRESENT, &row.key, row.after);
-            self.put(batch, BEFORE, &before_key(&row.key, block), row.before);
+            self.put(batch, TIP_FAMILY, &row.key, row.after);
+            self.put(batch, HISTORY_FAMILY, &before_key(&row.key, block), row.before);
             keys.extend(row.key);
         }
-        self.put(batch, BLOCKS, &keys_key(block), keys);
-        self.put(batch, BLOCKS, &state_key(block), write_state(state));
+        self.put(batch, BLOCKS_FAMILY, &changed_keys_key(block), keys);
+        self.put(batch, BLOCKS_FAMILY, &state_key(block), write_state(state));
     }
 
     /// Restores a row to the old value `value`. An empty `value` means that the row did not exist, so the row is deleted.
     pub(crate) fn restore(&self, batch: &mut WriteBatch, key: &[u8], value: Vec<u8>) {
         if value.is_empty() {
-            batch.delete_cf(self.family(PRESENT), key);
+            batch.delete_cf(self.family(TIP_FAMILY), key);
         } else {
-            self.put(batch, PRESENT, key, value);
+            self.put(batch, TIP_FAMILY, key, value);
         }
     }
 
@@ -126,7 +129,7 @@ pub(crate) fn state_key(block: BlockNumber) -> Vec<u8> {
 }
 
 /// Returns the key under which the list of a block's changed keys is stored.
-pub(crate) fn keys_key(block: BlockNumber) -> Vec<u8> {
+pub(crate) fn changed_keys_key(block: BlockNumber) -> Vec<u8> {
     [&b"k"[..], &block.get().to_be_bytes()].concat()
 }
 
@@ -152,7 +155,7 @@ pub(crate) fn read_state(bytes: &[u8]) -> Option<BlockState> {
     for (tree, bytes) in Tree::ALL.into_iter().zip(snapshots) {
         let (root, size) = bytes.split_last_chunk::<4>()?;
         *state.of_mut(tree) =
-            Snapshot { root: Fr::try_from_slice(root).ok()?, next_available_leaf_index: u32::from_be_bytes(*size) };
+            TreeSnapshot { root: Fr::try_from_slice(root).ok()?, next_available_leaf_index: u32::from_be_bytes(*size) };
     }
     Some(state)
 }

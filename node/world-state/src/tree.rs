@@ -1,6 +1,6 @@
 //! The five trees of the world state, and their roots and sizes after a block.
 
-use ollin_protocol::header::{PartialState, Snapshot, StateReference};
+use ollin_protocol::header::{PartialState, StateReference, TreeSnapshot};
 use ollin_protocol::tree::{
     ARCHIVE_HEIGHT, MESSAGE_TREE_HEIGHT, NOTE_HASH_TREE_HEIGHT, NULLIFIER_TREE_HEIGHT, PUBLIC_DATA_TREE_HEIGHT, empty_root,
 };
@@ -56,13 +56,13 @@ pub struct BlockState {
     /// The roots and sizes of the four trees that appear in the block's header.
     pub state: StateReference,
     /// The archive tree, including this block's hash. Its size equals the number of the next block.
-    pub archive: Snapshot,
+    pub archive: TreeSnapshot,
 }
 
 impl BlockState {
     /// Returns the state of five empty trees.
     pub(crate) fn empty() -> Self {
-        let empty = |tree: Tree| Snapshot { root: empty_root(tree.height()), next_available_leaf_index: 0 };
+        let empty = |tree: Tree| TreeSnapshot { root: empty_root(tree.height()), next_available_leaf_index: 0 };
         Self {
             state: StateReference {
                 l1_to_l2_message: empty(Tree::L1ToL2Message),
@@ -77,7 +77,7 @@ impl BlockState {
     }
 
     /// Returns the root and size of one tree.
-    pub const fn of(&self, tree: Tree) -> &Snapshot {
+    pub const fn of(&self, tree: Tree) -> &TreeSnapshot {
         match tree {
             Tree::Nullifier => &self.state.partial.nullifier,
             Tree::NoteHash => &self.state.partial.note_hash,
@@ -87,7 +87,7 @@ impl BlockState {
         }
     }
 
-    pub(crate) const fn of_mut(&mut self, tree: Tree) -> &mut Snapshot {
+    pub(crate) const fn of_mut(&mut self, tree: Tree) -> &mut TreeSnapshot {
         match tree {
             Tree::Nullifier => &mut self.state.partial.nullifier,
             Tree::NoteHash => &mut self.state.partial.note_hash,

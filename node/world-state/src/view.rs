@@ -6,41 +6,41 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tree::IndexedLeaf;
 use ollin_protocol::units::BlockNumber;
 
-use crate::change::Changes;
-use crate::error::ReadError;
-use crate::leaf::{Leaf, LeafAt};
-use crate::moment::Moment;
-use crate::page::{Node, PAGE_LEVELS, Page, PageAt};
-use crate::row::Row;
-use crate::store::{PRESENT, Store};
+use crate::change::BlockChanges;
+use crate::db_snapshot::DbSnapshot;
+use crate::error::StateReadError;
+use crate::leaf::{LeafKey, LeafRow};
+use crate::page::{NodeAddress, NodePage, PAGE_LEVELS, PageAddress};
+use crate::row::TreeRow;
+use crate::store::{StateStore, TIP_FAMILY};
 use crate::tree::{BlockState, Tree};
 
 /// A read-only view of the state after one block. It stays readable while the tip advances, until its block is unwound or pruned.
 #[derive(Clone, Debug)]
-pub struct View {
-    store: Store,
+pub struct StateView {
+    store: StateStore,
     /// The stored block on which this view is based. `base_state` has the roots and sizes after that block.
     base: BlockNumber,
     base_state: BlockState,
     /// The blocks on top of `base` that are held in memory, oldest first.
-    above: Vec<Arc<Layer>>,
+    above: Vec<Arc<BlockLayer>>,
 }
 
 /// The changes of one block that is held in memory, and the roots and sizes after that block.
 #[derive(Debug)]
-pub(crate) struct Layer {
+pub(crate) struct BlockLayer {
     pub(crate) state: BlockState,
-    pub(crate) changes: Changes,
+    pub(crate) changes: BlockChanges,
 }
 
-impl View {
+impl StateView {
     /// Creates a view of the state after a stored block.
-    pub(crate) const fn new(store: Store, base: BlockNumber, base_state: BlockState) -> Self {
+    pub(crate) const fn new(store: StateStore, base: BlockNumber, base_state: BlockState) -> Self {
         Self { store, base, base_state, above: Vec::new() }
     }
 
     /// Returns a view with one more in-memory block on top of this view.
-    pub(crate) fn with(&self, block: Arc<Layer>) -> Self {
+    pub(crate) fn with(&self, block: Arc<BlockLayer>) -> Self {
         let mut view = self.clone();
         view.above.push(block);
         view
@@ -59,10 +59,10 @@ impl View {
     /// Returns the value of a public data slot, or zero if it was never written.
     ///
     /// # Errors
-    /// [`ReadError::Moved`] if the view's block has been unwound or pruned, or another error if the database fails. The same
+    /// [`StateReadError::BlockGone`] if the view's block has been unwound or pruned, or another error if the database fails. The same
     /// applies to all reads of a view.
-    pub fn public_data(&self, slot: Fr) -> Result<Fr, ReadError> {
-        let leaf = self.read()?.leaf(&LeafAt { tree: Tree::PublicData, key: slot })?;
+    pub fn public_data(&self, slot: Fr) -> Result<Fr, StateReadError> {
+        let leaf = self.read()?.leaf(&LeafKey { tree: Tree::PublicData, key: slot })?;
         Ok(leaf.map_or(Fr::ZERO, |leaf| leaf.value))
     }
 
@@ -70,17 +70,17 @@ impl View {
     /// more than once, the first index is returned.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn find(&self, tree: Tree, value: Fr) -> Result<Option<u32>, ReadError> {
-        Ok(self.read()?.leaf(&LeafAt { tree, key: value })?.map(|leaf| leaf.index))
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn find(&self, tree: Tree, value: Fr) -> Result<Option<u32>, StateReadError> {
+        Ok(self.read()?.leaf(&LeafKey { tree, key: value })?.map(|leaf| leaf.index))
     }
 
     /// Returns the index and contents of the leaf with the greatest key up to `key`. This leaf proves whether `key` is in the
     /// tree. Returns `None` for an append-only tree, whose leaves are not ordered.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn low_leaf(&self, tree: Tree, key: Fr) -> Result<Option<(u32, IndexedLeaf)>, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn low_leaf(&self, tree: Tree, key: Fr) -> Result<Option<(u32, IndexedLeaf)>, StateReadError> {
         if !matches!(tree, Tree::Nullifier | Tree::PublicData) {
             return Ok(None);
         }
@@ -91,10 +91,10 @@ impl View {
     /// Returns the node at a leaf index, or zero if there is none. In an append-only tree, this node is the leaf's value itself.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn leaf_node(&self, tree: Tree, index: u64) -> Result<Fr, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn leaf_node(&self, tree: Tree, index: u64) -> Result<Fr, StateReadError> {
         match u32::try_from(index) {
-            Ok(index) => self.read()?.node(Node::leaf(tree, index)),
+            Ok(index) => self.read()?.node(NodeAddress::leaf(tree, index)),
             Err(_) => Ok(Fr::ZERO),
         }
     }
@@ -102,13 +102,13 @@ impl View {
     /// Returns the Merkle path of a leaf, which lists the sibling hashes from the leaf's level up to the root.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn path(&self, tree: Tree, index: u32) -> Result<Vec<Fr>, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn path(&self, tree: Tree, index: u32) -> Result<Vec<Fr>, StateReadError> {
         let state = self.read()?;
         let mut siblings = Vec::with_capacity(usize::from(tree.height()));
-        let mut node = Node::leaf(tree, index);
+        let mut node = NodeAddress::leaf(tree, index);
         while node.level < tree.height() {
-            let page = state.page(&node.page())?.unwrap_or_else(|| Arc::new(Page::empty(node.level)));
+            let page = state.page(&node.page())?.unwrap_or_else(|| Arc::new(NodePage::empty(node.level)));
             for _ in 0..PAGE_LEVELS.min(tree.height() - node.level) {
                 siblings.push(page.get(node.sibling()));
                 node = node.parent();
@@ -118,55 +118,55 @@ impl View {
     }
 
     /// Takes a database snapshot for a series of consistent reads. Fails if the view's base block has been unwound or pruned.
-    pub(crate) fn read(&self) -> Result<Reader<'_>, ReadError> {
-        let moment = Moment::of(&self.store);
+    pub(crate) fn read(&self) -> Result<ViewReader<'_>, StateReadError> {
+        let moment = DbSnapshot::of(&self.store);
         if moment.state(self.base)? != Some(self.base_state) {
-            return Err(ReadError::Moved { block: self.base });
+            return Err(StateReadError::BlockGone { block: self.base });
         }
         let is_tip = moment.state(self.base.saturating_add(1))?.is_none();
-        Ok(Reader { moment, is_tip, view: self })
+        Ok(ViewReader { snapshot: moment, is_tip, view: self })
     }
 }
 
-/// A [`View`] combined with a database snapshot, so that several reads see the same data.
-pub(crate) struct Reader<'a> {
-    moment: Moment<'a>,
+/// A [`StateView`] combined with a database snapshot, so that several reads see the same data.
+pub(crate) struct ViewReader<'a> {
+    snapshot: DbSnapshot<'a>,
     /// True if the view's base block is the stored tip. Rows can then be read directly, without searching the saved old values.
     is_tip: bool,
-    view: &'a View,
+    view: &'a StateView,
 }
 
-impl Reader<'_> {
-    pub(crate) fn page(&self, at: &PageAt) -> Result<Option<Arc<Page>>, ReadError> {
+impl ViewReader<'_> {
+    pub(crate) fn page(&self, at: &PageAddress) -> Result<Option<Arc<NodePage>>, StateReadError> {
         match self.view.above.iter().rev().find_map(|block| block.changes.pages.get(at)) {
             Some(change) => Ok(Some(Arc::clone(&change.after))),
-            None if self.is_tip => Ok(self.moment.present(at)?.map(Arc::new)),
-            None => Ok(self.moment.after(at, self.view.base)?.map(Arc::new)),
+            None if self.is_tip => Ok(self.snapshot.row_at_tip(at)?.map(Arc::new)),
+            None => Ok(self.snapshot.row_after(at, self.view.base)?.map(Arc::new)),
         }
     }
 
-    pub(crate) fn node(&self, node: Node) -> Result<Fr, ReadError> {
+    pub(crate) fn node(&self, node: NodeAddress) -> Result<Fr, StateReadError> {
         let page = self.page(&node.page())?;
-        Ok(page.map_or_else(|| Page::empty(node.page().level).get(node), |page| page.get(node)))
+        Ok(page.map_or_else(|| NodePage::empty(node.page().level).get(node), |page| page.get(node)))
     }
 
-    pub(crate) fn leaf(&self, at: &LeafAt) -> Result<Option<Leaf>, ReadError> {
+    pub(crate) fn leaf(&self, at: &LeafKey) -> Result<Option<LeafRow>, StateReadError> {
         match self.view.above.iter().rev().find_map(|block| block.changes.leaves.get(at)) {
             Some(change) => Ok(Some(change.after)),
-            None if self.is_tip => self.moment.present(at),
-            None => self.moment.after(at, self.view.base),
+            None if self.is_tip => self.snapshot.row_at_tip(at),
+            None => self.snapshot.row_after(at, self.view.base),
         }
     }
 
     /// Returns the leaf of an indexed tree with the greatest key up to `key`.
-    pub(crate) fn low_leaf(&self, tree: Tree, key: Fr) -> Result<(LeafAt, Leaf), ReadError> {
+    pub(crate) fn low_leaf(&self, tree: Tree, key: Fr) -> Result<(LeafKey, LeafRow), StateReadError> {
         let size = self.view.base_state.of(tree).next_available_leaf_index;
-        let (mut at, mut leaf) = self.moment.low_leaf(tree, key, size)?;
+        let (mut at, mut leaf) = self.snapshot.low_leaf(tree, key, size)?;
         if !self.is_tip {
-            leaf = self.moment.after(&at, self.view.base)?.unwrap_or(leaf);
+            leaf = self.snapshot.row_after(&at, self.view.base)?.unwrap_or(leaf);
         }
         for block in &self.view.above {
-            let range = LeafAt { tree, key: at.key }..=LeafAt { tree, key };
+            let range = LeafKey { tree, key: at.key }..=LeafKey { tree, key };
             if let Some((later, change)) = block.changes.leaves.range(range).next_back() {
                 (at, leaf) = (*later, change.after);
             }
@@ -176,7 +176,7 @@ impl Reader<'_> {
         if leaf.precedes(&at, key) {
             Ok((at, leaf))
         } else {
-            Err(ReadError::damaged("a leaf that does not lead to the next one", PRESENT, &Leaf::key(&at)))
+            Err(StateReadError::damaged("a leaf that does not lead to the next one", TIP_FAMILY, &LeafRow::key(&at)))
         }
     }
 }

@@ -6,16 +6,16 @@ use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{DB, WriteBatch};
 
-use crate::block::Closed;
-use crate::change::Changes;
-use crate::edit::Edit;
-use crate::error::{CommitError, OpenError, ReadError, SealError};
+use crate::block::ClosedBlock;
+use crate::change::BlockChanges;
+use crate::db_snapshot::DbSnapshot;
+use crate::edit::TreeEdit;
+use crate::error::{BlockSealError, CommitError, StateOpenError, StateReadError};
 use crate::fork::Fork;
-use crate::moment::Moment;
 use crate::row::split_key;
-use crate::store::{BEFORE, BLOCKS, Store, before_key, keys_key, state_key};
+use crate::store::{BLOCKS_FAMILY, HISTORY_FAMILY, StateStore, before_key, changed_keys_key, state_key};
 use crate::tree::{BlockState, Tree};
-use crate::view::View;
+use crate::view::StateView;
 
 /// The five trees as of every block whose state is kept.
 ///
@@ -23,18 +23,18 @@ use crate::view::View;
 /// writer, which writes each batch before it prepares the next batch. Any number of readers may run concurrently.
 #[derive(Clone, Debug)]
 pub struct WorldState {
-    store: Store,
+    store: StateStore,
 }
 
 impl WorldState {
     /// Opens the world state in a database that has [`crate::column_families`]. An empty database is initialised with `genesis`.
     ///
     /// # Errors
-    /// [`OpenError`] if the state has another format or genesis, a column family is missing, or the data is damaged.
-    pub fn open(db: Arc<DB>, genesis: &Genesis) -> Result<Self, OpenError> {
-        let store = Store::new(db)?;
-        if !Moment::of(&store).is_begun(genesis.archive().root)? {
-            begin(&store, genesis)?;
+    /// [`StateOpenError`] if the state has another format or genesis, a column family is missing, or the data is damaged.
+    pub fn open(db: Arc<DB>, genesis: &Genesis) -> Result<Self, StateOpenError> {
+        let store = StateStore::new(db)?;
+        if !DbSnapshot::of(&store).is_initialized(genesis.archive().root)? {
+            write_genesis(&store, genesis)?;
         }
         Ok(Self { store })
     }
@@ -42,39 +42,39 @@ impl WorldState {
     /// Returns the state after the newest stored block.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn tip(&self) -> Result<View, ReadError> {
-        let now = Moment::of(&self.store);
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn tip(&self) -> Result<StateView, StateReadError> {
+        let now = DbSnapshot::of(&self.store);
         self.view(&now, now.newest()?)
     }
 
     /// Returns the state after a stored block.
     ///
     /// # Errors
-    /// [`ReadError::Outside`] if the block has been pruned or does not exist yet.
-    pub fn at(&self, block: BlockNumber) -> Result<View, ReadError> {
-        let now = Moment::of(&self.store);
-        let (oldest, newest) = now.kept()?;
+    /// [`StateReadError::NotKept`] if the block has been pruned or does not exist yet.
+    pub fn at(&self, block: BlockNumber) -> Result<StateView, StateReadError> {
+        let now = DbSnapshot::of(&self.store);
+        let (oldest, newest) = now.kept_range()?;
         if (oldest..=newest).contains(&block) {
             self.view(&now, block)
         } else {
-            Err(ReadError::Outside { block, oldest, newest })
+            Err(StateReadError::NotKept { block, oldest, newest })
         }
     }
 
     /// Returns the oldest block whose state is kept.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn oldest(&self) -> Result<BlockNumber, ReadError> {
-        Ok(Moment::of(&self.store).kept()?.0)
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn oldest(&self) -> Result<BlockNumber, StateReadError> {
+        Ok(DbSnapshot::of(&self.store).kept_range()?.0)
     }
 
     /// Starts building the block that follows the tip.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read.
-    pub fn fork(&self) -> Result<Fork, ReadError> {
+    /// [`StateReadError`] if the state cannot be read.
+    pub fn fork(&self) -> Result<Fork, StateReadError> {
         Ok(self.tip()?.fork())
     }
 
@@ -83,7 +83,7 @@ impl WorldState {
     ///
     /// # Errors
     /// [`CommitError`] if a block does not follow the previous state, or the tip cannot be read. The batch must then be dropped.
-    pub fn commit(&self, blocks: &[Arc<Closed>], batch: &mut WriteBatch) -> Result<(), CommitError> {
+    pub fn commit(&self, blocks: &[Arc<ClosedBlock>], batch: &mut WriteBatch) -> Result<(), CommitError> {
         let mut tip = self.tip()?;
         for block in blocks {
             if (block.parent().block(), block.parent().state()) != (tip.block(), tip.state()) {
@@ -102,23 +102,23 @@ impl WorldState {
     /// batch with the deletion of its record.
     ///
     /// # Errors
-    /// [`ReadError::Outside`] if the block has been pruned or does not exist. The batch must then be dropped.
-    pub fn unwind(&self, to: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
-        let now = Moment::of(&self.store);
-        let (oldest, newest) = now.kept()?;
+    /// [`StateReadError::NotKept`] if the block has been pruned or does not exist. The batch must then be dropped.
+    pub fn unwind(&self, to: BlockNumber, batch: &mut WriteBatch) -> Result<(), StateReadError> {
+        let now = DbSnapshot::of(&self.store);
+        let (oldest, newest) = now.kept_range()?;
         if !(oldest..=newest).contains(&to) {
-            return Err(ReadError::Outside { block: to, oldest, newest });
+            return Err(StateReadError::NotKept { block: to, oldest, newest });
         }
         // Unwind the newest block first. If several blocks changed a row, the value from before the oldest of them is then
         // written last and wins.
         for block in numbers(to, newest).rev() {
             for_each_key(&now, block, |key| {
-                self.store.restore(batch, key, now.before(key, block)?);
-                batch.delete_cf(self.store.family(BEFORE), before_key(key, block));
+                self.store.restore(batch, key, now.value_before(key, block)?);
+                batch.delete_cf(self.store.family(HISTORY_FAMILY), before_key(key, block));
                 Ok(())
             })?;
-            batch.delete_cf(self.store.family(BLOCKS), keys_key(block));
-            batch.delete_cf(self.store.family(BLOCKS), state_key(block));
+            batch.delete_cf(self.store.family(BLOCKS_FAMILY), changed_keys_key(block));
+            batch.delete_cf(self.store.family(BLOCKS_FAMILY), state_key(block));
         }
         Ok(())
     }
@@ -129,9 +129,9 @@ impl WorldState {
     /// If `oldest` is past the tip, the tip is used instead.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read. The batch must then be dropped.
-    pub fn prune(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
-        let (first, newest) = Moment::of(&self.store).kept()?;
+    /// [`StateReadError`] if the state cannot be read. The batch must then be dropped.
+    pub fn prune(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), StateReadError> {
+        let (first, newest) = DbSnapshot::of(&self.store).kept_range()?;
         numbers(first, oldest.min(newest)).try_for_each(|next| self.prune_block(next.saturating_sub(1), batch))
     }
 
@@ -139,34 +139,34 @@ impl WorldState {
     /// kept, and must not be the tip.
     ///
     /// # Errors
-    /// [`ReadError`] if the state cannot be read. The batch must then be dropped.
-    pub fn prune_block(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), ReadError> {
+    /// [`StateReadError`] if the state cannot be read. The batch must then be dropped.
+    pub fn prune_block(&self, oldest: BlockNumber, batch: &mut WriteBatch) -> Result<(), StateReadError> {
         let next = oldest.saturating_add(1);
-        for_each_key(&Moment::of(&self.store), next, |key| {
-            batch.delete_cf(self.store.family(BEFORE), before_key(key, next));
+        for_each_key(&DbSnapshot::of(&self.store), next, |key| {
+            batch.delete_cf(self.store.family(HISTORY_FAMILY), before_key(key, next));
             Ok(())
         })?;
-        batch.delete_cf(self.store.family(BLOCKS), keys_key(next));
-        batch.delete_cf(self.store.family(BLOCKS), state_key(oldest));
+        batch.delete_cf(self.store.family(BLOCKS_FAMILY), changed_keys_key(next));
+        batch.delete_cf(self.store.family(BLOCKS_FAMILY), state_key(oldest));
         Ok(())
     }
 
-    fn view(&self, now: &Moment<'_>, block: BlockNumber) -> Result<View, ReadError> {
-        let missing = || ReadError::damaged("no state of a block that is kept", BLOCKS, &state_key(block));
-        Ok(View::new(self.store.clone(), block, now.state(block)?.ok_or_else(missing)?))
+    fn view(&self, now: &DbSnapshot<'_>, block: BlockNumber) -> Result<StateView, StateReadError> {
+        let missing = || StateReadError::damaged("no state of a block that is kept", BLOCKS_FAMILY, &state_key(block));
+        Ok(StateView::new(self.store.clone(), block, now.state(block)?.ok_or_else(missing)?))
     }
 }
 
 /// Writes the genesis state into an empty database.
-fn begin(store: &Store, genesis: &Genesis) -> Result<(), ReadError> {
+fn write_genesis(store: &StateStore, genesis: &Genesis) -> Result<(), StateReadError> {
     let (state, changes) = build(genesis).expect("nothing is read before genesis, and no tree is full");
     let mut batch = WriteBatch::default();
     store.put_genesis(&mut batch, &state, &changes);
     Ok(store.write(batch)?)
 }
 
-fn build(genesis: &Genesis) -> Result<(BlockState, Changes), SealError> {
-    let mut edit = Edit::new(None, BlockState::empty());
+fn build(genesis: &Genesis) -> Result<(BlockState, BlockChanges), BlockSealError> {
+    let mut edit = TreeEdit::new(None, BlockState::empty());
     edit.fill(Tree::Nullifier, genesis.nullifiers())?;
     edit.fill(Tree::PublicData, genesis.public_data())?;
     edit.append(Tree::Archive, &[genesis.block_hash()])?;
@@ -180,14 +180,15 @@ fn numbers(after: BlockNumber, last: BlockNumber) -> impl DoubleEndedIterator<It
 
 /// Calls `each` with the key of every row that a block changed.
 fn for_each_key(
-    now: &Moment<'_>,
+    now: &DbSnapshot<'_>,
     block: BlockNumber,
-    mut each: impl FnMut(&[u8]) -> Result<(), ReadError>,
-) -> Result<(), ReadError> {
-    let keys = now.keys(block)?;
+    mut each: impl FnMut(&[u8]) -> Result<(), StateReadError>,
+) -> Result<(), StateReadError> {
+    let keys = now.changed_keys(block)?;
     let mut rest = &keys[..];
     while !rest.is_empty() {
-        let (key, behind) = split_key(rest).ok_or_else(|| ReadError::damaged("no list of keys", BLOCKS, &keys_key(block)))?;
+        let (key, behind) =
+            split_key(rest).ok_or_else(|| StateReadError::damaged("no list of keys", BLOCKS_FAMILY, &changed_keys_key(block)))?;
         each(key)?;
         rest = behind;
     }

@@ -12,10 +12,10 @@ use database::Database;
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
-use ollin_protocol::header::{PartialState, Snapshot, StateReference};
+use ollin_protocol::header::{PartialState, StateReference, TreeSnapshot};
 use ollin_protocol::tree::{Frontier, IndexedLeaf};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{ApplyError, BlockState, Fork, ReadError, SealError, Tree};
+use ollin_world_state::{ApplyEffectError, BlockSealError, BlockState, Fork, StateReadError, Tree};
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
@@ -93,7 +93,7 @@ impl Model {
     }
 }
 
-fn root(tree: Tree, leaves: &[Fr]) -> Snapshot {
+fn root(tree: Tree, leaves: &[Fr]) -> TreeSnapshot {
     let mut frontier = Frontier::new(tree.height());
     let mut subtrees = leaves.chunks_exact(64);
     subtrees.by_ref().for_each(|leaves| frontier.append_padded_subtree(6, leaves).unwrap());
@@ -202,7 +202,7 @@ impl History {
             let view = match state.at(number(height)) {
                 Ok(view) => view,
                 Err(error) => {
-                    assert!(height < self.oldest && matches!(error, ReadError::Outside { .. }), "{error}");
+                    assert!(height < self.oldest && matches!(error, StateReadError::NotKept { .. }), "{error}");
                     continue;
                 }
             };
@@ -219,7 +219,7 @@ impl History {
             let last = u64::from(expected.state.partial.note_hash.next_available_leaf_index);
             assert_eq!(view.leaf_node(Tree::NoteHash, last).unwrap(), Fr::ZERO);
         }
-        assert!(matches!(state.at(number(self.chain.len())), Err(ReadError::Outside { .. })));
+        assert!(matches!(state.at(number(self.chain.len())), Err(StateReadError::NotKept { .. })));
     }
 
     /// Finishes the forks that were started earlier. Each must either build correctly on its original parent, or report that the
@@ -237,8 +237,8 @@ impl History {
                 fill(&mut fork, &mut model, &effects);
                 assert_eq!(*fork.seal().unwrap().state(), model.state().state);
             } else {
-                assert!(matches!(fork.apply(&effects[0]), Err(ApplyError::Read(ReadError::Moved { .. }))));
-                assert!(matches!(fork.seal(), Err(SealError::Read(ReadError::Moved { .. }))));
+                assert!(matches!(fork.apply(&effects[0]), Err(ApplyEffectError::Read(StateReadError::BlockGone { .. }))));
+                assert!(matches!(fork.seal(), Err(BlockSealError::Read(StateReadError::BlockGone { .. }))));
             }
         }
     }
@@ -248,13 +248,13 @@ impl History {
 /// no trace.
 fn fill(fork: &mut Fork, model: &mut Model, effects: &[TxEffect]) {
     for effect in effects {
-        let mark = fork.mark();
+        let mark = fork.savepoint();
         let _ = fork.apply(effect);
         fork.write_public_data(Fr::from_u64(121), Fr::from_u64(99));
         fork.undo(mark);
         match (fork.apply(effect), model.apply(effect)) {
             (Ok(()), Ok(())) => {}
-            (Err(ApplyError::DuplicateNullifier(found)), Err(expected)) => assert_eq!(found, expected),
+            (Err(ApplyEffectError::DuplicateNullifier(found)), Err(expected)) => assert_eq!(found, expected),
             (found, expected) => panic!("{found:?}, expected {expected:?}"),
         }
     }

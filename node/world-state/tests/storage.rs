@@ -12,13 +12,13 @@ use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Closed, CommitError, OpenError, ReadError, Tree, WorldState};
+use ollin_world_state::{ClosedBlock, CommitError, StateOpenError, StateReadError, Tree, WorldState};
 use rocksdb::{DB, Options, WriteBatch};
 
 const GENESIS: BlockNumber = BlockNumber::new(0);
 
 /// Builds a block that writes to every tree, with leaves derived from `seed`.
-fn block(fork: ollin_world_state::Fork, seed: u64) -> Arc<Closed> {
+fn block(fork: ollin_world_state::Fork, seed: u64) -> Arc<ClosedBlock> {
     let mut fork = fork;
     let value = Fr::from_u64(seed);
     fork.begin_checkpoint(&[value]).unwrap();
@@ -36,7 +36,7 @@ fn begun() -> Database {
 
 /// Reads every stored row. This covers all leaves and their paths at the tip and before the last block, and the rows that
 /// unwinding and pruning need.
-fn read_all(database: &Database, genesis: &Genesis) -> Result<(), ReadError> {
+fn read_all(database: &Database, genesis: &Genesis) -> Result<(), StateReadError> {
     let state = database.state();
     for block in [GENESIS, BlockNumber::new(1)] {
         let view = state.at(block)?;
@@ -66,7 +66,7 @@ fn one_changed_byte_anywhere_is_found_and_named() {
         database.db().put_cf(family, &key, damaged).unwrap();
         let expected = key.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let Err(error) = read_all(&database, &genesis) else { panic!("a changed byte was believed at {expected} of {name}") };
-        assert!(matches!(&error, ReadError::Damaged { family, key, .. } if *family == name && *key == expected), "{error}");
+        assert!(matches!(&error, StateReadError::Damaged { family, key, .. } if *family == name && *key == expected), "{error}");
         database.db().put_cf(family, &key, value).unwrap();
     }
     read_all(&database, &genesis).unwrap();
@@ -90,15 +90,15 @@ fn another_format_another_genesis_and_a_plain_database_are_refused() {
     let db = open(directory.path());
     WorldState::open(Arc::clone(&db), &Genesis::default()).unwrap();
     let funded = Genesis::new(&GenesisSettings { test_accounts: true, ..GenesisSettings::default() }).unwrap();
-    assert!(matches!(WorldState::open(Arc::clone(&db), &funded), Err(OpenError::Genesis { .. })));
+    assert!(matches!(WorldState::open(Arc::clone(&db), &funded), Err(StateOpenError::Genesis { .. })));
     db.put_cf(db.cf_handle("state-blocks").unwrap(), "format", [9]).unwrap();
-    assert!(matches!(WorldState::open(db, &Genesis::default()), Err(OpenError::Format { found: 9, .. })));
+    assert!(matches!(WorldState::open(db, &Genesis::default()), Err(StateOpenError::Format { found: 9, .. })));
 
     let directory = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.create_if_missing(true);
     let plain = Arc::new(DB::open(&options, directory.path()).unwrap());
-    assert!(matches!(WorldState::open(plain, &Genesis::default()), Err(OpenError::Family(name)) if name == FAMILIES[0]));
+    assert!(matches!(WorldState::open(plain, &Genesis::default()), Err(StateOpenError::Family(name)) if name == FAMILIES[0]));
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn only_blocks_that_follow_the_tip_are_committed() {
     let database = begun();
     let first = block(database.state().fork().unwrap(), 2000);
     let second = block(first.fork(), 3000);
-    let refused = |blocks: &[Arc<Closed>]| {
+    let refused = |blocks: &[Arc<ClosedBlock>]| {
         let error = database.state().commit(blocks, &mut WriteBatch::default()).unwrap_err();
         assert!(matches!(error, CommitError::NotNext { .. }), "{error}");
     };
@@ -141,7 +141,7 @@ fn a_pruned_block_is_neither_read_nor_unwound_to() {
         database.state().unwind(GENESIS, &mut WriteBatch::default()).unwrap_err(),
         database.state().at(BlockNumber::new(2)).unwrap_err(),
     ] {
-        assert!(matches!(error, ReadError::Outside { .. }), "{error}");
+        assert!(matches!(error, StateReadError::NotKept { .. }), "{error}");
     }
     assert!(!database.rows().iter().any(|(name, ..)| *name == FAMILIES[1]), "an earlier value that nobody can ask for");
     database.state().at(BlockNumber::new(1)).unwrap();

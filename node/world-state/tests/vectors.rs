@@ -14,9 +14,9 @@ use fixture::*;
 use ollin_protocol::blob::{PublicDataWrite, TxEffect};
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
-use ollin_protocol::header::Snapshot;
+use ollin_protocol::header::TreeSnapshot;
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{ApplyError, BlockState, Fork, Tree};
+use ollin_world_state::{ApplyEffectError, BlockState, Fork, Tree};
 use serde_json::Value;
 
 /// The fee payment contract that the official node's `--local-network` mode funds, in addition to the accounts in the settings.
@@ -124,10 +124,10 @@ fn duplicates(vectors: &mut Fixture) {
             "prefilled" => assert!(fork.has_nullifier(refused).unwrap()),
             other => panic!("a duplicate that is {other}"),
         }
-        let before = fork.mark();
+        let before = fork.savepoint();
         let error = fork.apply(&effect(&nullifiers)).unwrap_err();
-        assert!(matches!(error, ApplyError::DuplicateNullifier(nullifier) if nullifier == refused), "{error}");
-        assert_eq!(fork.mark(), before, "a refused transaction left something");
+        assert!(matches!(error, ApplyEffectError::DuplicateNullifier(nullifier) if nullifier == refused), "{error}");
+        assert_eq!(fork.savepoint(), before, "a refused transaction left something");
     });
 }
 
@@ -236,7 +236,7 @@ impl Replay {
     }
 }
 
-fn leads_to_the_root(view: &ollin_world_state::View, tree: Tree, index: u32) {
+fn leads_to_the_root(view: &ollin_world_state::StateView, tree: Tree, index: u32) {
     let mut node = view.leaf_node(tree, index.into()).unwrap();
     for (level, sibling) in view.path(tree, index).unwrap().into_iter().enumerate() {
         let pair = if index.checked_shr(u32::try_from(level).unwrap()).unwrap_or(0) & 1 == 0 {
@@ -246,6 +246,6 @@ fn leads_to_the_root(view: &ollin_world_state::View, tree: Tree, index: u32) {
         };
         node = ollin_protocol::hash::poseidon2_hash(&pair);
     }
-    let Snapshot { root, .. } = *view.state().of(tree);
+    let TreeSnapshot { root, .. } = *view.state().of(tree);
     assert_eq!(node, root, "the path of leaf {index} of the {tree:?} tree");
 }

@@ -2,10 +2,10 @@
 
 use ollin_units::SigningRoot;
 
-use super::State;
-use crate::{AttesterState, Claim, CommandRejection, Duty, GuardReply, Phase, Refusal, Usage, Verdict, limit};
+use super::GuardState;
+use crate::{AttesterState, Claim, CommandRejection, Duty, GuardReply, Refusal, SetupPhase, Usage, Verdict, limit};
 
-impl State {
+impl GuardState {
     /// Decides every duty of every claim, in order. Refusing one duty does not affect the other duties.
     pub(super) fn claim(&mut self, claims: &[Claim]) -> GuardReply {
         if let Err(rejection) = self.check_size(claims) {
@@ -30,7 +30,7 @@ impl State {
     /// Returns the reason to refuse `root` for `duty`, or `None` to grant it. The order of the checks matters, because it
     /// determines which refusal is returned when several apply.
     pub(super) fn refusal(&self, duty: &Duty, usage: Usage, root: &SigningRoot) -> Option<Refusal> {
-        if self.phase != Phase::Open {
+        if self.phase != SetupPhase::Open {
             return Some(Refusal::Sealed);
         }
         let Some(attester) = self.attesters.get(&duty.attester) else {

@@ -3,12 +3,12 @@
 
 use ollin_units::Slot;
 
-use super::State;
-use crate::{CommandRejection, Phase, limit};
+use super::GuardState;
+use crate::{CommandRejection, SetupPhase, limit};
 
-impl State {
+impl GuardState {
     pub(super) fn raise_floor(&mut self, slot: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         self.floor = self.floor.max(Some(slot));
         Ok(())
     }
@@ -18,14 +18,14 @@ impl State {
     /// Raising the floor is not enough, because a floor still lets bound roots be granted again. The root that is bound now may
     /// come from an entry that was once superseded by a different claim, which was signed and then lost.
     pub(super) fn close(&mut self, slot: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         self.closed = self.closed.max(Some(slot));
         self.floor = self.floor.max(self.closed);
         Ok(())
     }
 
     pub(super) fn raise_watermark(&mut self, slot: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         let Some(slot) = self.at_most_below_highest(slot, limit::KEEP_SLOTS) else {
             return Ok(());
         };
@@ -38,7 +38,7 @@ impl State {
     }
 
     pub(super) fn drop_payloads(&mut self, slot: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         if let Some(slot) = self.at_most_below_highest(slot, limit::KEEP_PAYLOAD_SLOTS) {
             self.register.drop_payloads(slot);
         }

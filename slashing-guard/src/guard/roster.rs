@@ -3,12 +3,12 @@
 use alloy_primitives::Address;
 use ollin_units::Slot;
 
-use super::State;
-use crate::{AttesterState, CommandRejection, Evidence, Phase, Usage, limit};
+use super::GuardState;
+use crate::{AttesterState, CommandRejection, ForeignSignature, SetupPhase, Usage, limit};
 
-impl State {
+impl GuardState {
     pub(super) fn add_attester(&mut self, attester: Address, usage: Usage, floor: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         if let Some(known) = self.attesters.get(&attester) {
             return Err(match known.released {
                 Some(last_slot) => CommandRejection::Released { attester, last_slot },
@@ -26,7 +26,7 @@ impl State {
     /// Permanently stops new duties for `attester` after `last_slot`. The key's next signer relies on this slot, so it can never
     /// be changed in either direction.
     pub(super) fn release_attester(&mut self, attester: Address, last_slot: Slot) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         let highest = self.register.highest_slot_of(&attester);
         let state = self.attesters.get_mut(&attester).ok_or(CommandRejection::Unbound { attester })?;
         match state.released {
@@ -43,7 +43,7 @@ impl State {
 
     /// Freezes an attester, because a verified signature from outside this cluster proves that a second copy of its key is in
     /// use. If the attester is already frozen, the evidence with the later slot is kept.
-    pub(super) fn freeze(&mut self, evidence: Evidence) -> Result<(), CommandRejection> {
+    pub(super) fn freeze(&mut self, evidence: ForeignSignature) -> Result<(), CommandRejection> {
         if let Some(rejection) = self.no_evidence(&evidence) {
             return Err(rejection);
         }
@@ -57,10 +57,10 @@ impl State {
 
     /// Returns the reason that a signature does not prove use of the key outside this cluster, or `None` if it does. A signature
     /// at or below the floor is not proof, because it may predate this cluster or belong to a claim that the log has lost.
-    pub(super) fn no_evidence(&self, evidence: &Evidence) -> Option<CommandRejection> {
-        let Evidence { duty, root, seen: _ } = *evidence;
+    pub(super) fn no_evidence(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
+        let ForeignSignature { duty, root, seen: _ } = *evidence;
         let attester = duty.attester;
-        if let Err(rejection) = self.require_phase(&[Phase::Open]) {
+        if let Err(rejection) = self.require_phase(&[SetupPhase::Open]) {
             return Some(rejection);
         }
         let Some(known) = self.attesters.get(&attester) else {
@@ -89,7 +89,7 @@ impl State {
         last_seen: Slot,
         reason: &str,
     ) -> Result<(), CommandRejection> {
-        self.require_phase(&[Phase::Open])?;
+        self.require_phase(&[SetupPhase::Open])?;
         let bytes = reason.len();
         if reason.trim().is_empty() || bytes > limit::MAX_REASON_BYTES {
             return Err(CommandRejection::Reason { bytes, limit: limit::MAX_REASON_BYTES });

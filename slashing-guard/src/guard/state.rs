@@ -7,13 +7,13 @@ use ollin_units::Slot;
 use serde::{Deserialize, Serialize};
 
 use crate::register::Register;
-use crate::{AttesterState, Binding, CommandRejection, Phase, SnapshotError, limit};
+use crate::{AttesterState, Binding, CommandRejection, SetupPhase, SnapshotError, limit};
 
 /// The complete state of a guard. The order of the fields is part of the snapshot format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct State {
-    pub(crate) phase: Phase,
-    pub(super) chain: Option<Chain>,
+pub(crate) struct GuardState {
+    pub(crate) phase: SetupPhase,
+    pub(super) chain: Option<GuardedRollup>,
     pub(super) floor: Option<Slot>,
     pub(super) closed: Option<Slot>,
     pub(super) watermark: Option<Slot>,
@@ -23,15 +23,15 @@ pub(crate) struct State {
 
 /// The L1 chain and the rollup contract that the cluster signs for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Chain {
+pub(super) struct GuardedRollup {
     pub(super) chain_id: u64,
     pub(super) rollup: Address,
 }
 
-impl State {
+impl GuardState {
     pub(super) const fn new() -> Self {
         Self {
-            phase: Phase::Unbound,
+            phase: SetupPhase::Unbound,
             chain: None,
             floor: None,
             closed: None,
@@ -42,7 +42,7 @@ impl State {
     }
 
     pub(super) fn binding(&self) -> Option<Binding> {
-        let Chain { chain_id, rollup } = self.chain?;
+        let GuardedRollup { chain_id, rollup } = self.chain?;
         let attesters = self
             .attesters
             .iter()
@@ -57,7 +57,7 @@ impl State {
         self.floor.max(attester.floor)
     }
 
-    pub(super) fn require_phase(&self, allowed: &[Phase]) -> Result<(), CommandRejection> {
+    pub(super) fn require_phase(&self, allowed: &[SetupPhase]) -> Result<(), CommandRejection> {
         if allowed.contains(&self.phase) { Ok(()) } else { Err(CommandRejection::OutOfOrder { phase: self.phase }) }
     }
 
@@ -65,15 +65,21 @@ impl State {
     /// guard.
     pub(crate) fn check(&self) -> Result<(), SnapshotError> {
         let Self { phase, chain, floor, closed, watermark, attesters, register } = self;
-        let bound = *phase != Phase::Unbound;
+        let bound = *phase != SetupPhase::Unbound;
         let rules = [
             (bound == chain.is_some(), "a chain is bound in every phase but the first"),
             (bound != attesters.is_empty(), "attesters are bound in every phase but the first"),
-            (matches!(phase, Phase::Imported | Phase::Open) == floor.is_some(), "there is a floor exactly after import or open"),
+            (
+                matches!(phase, SetupPhase::Imported | SetupPhase::Open) == floor.is_some(),
+                "there is a floor exactly after import or open",
+            ),
             (watermark <= floor, "the watermark is not above the floor"),
             (closed <= floor, "the closed slot is not above the floor"),
             (attesters.len() <= limit::MAX_ATTESTERS, "the number of attesters is bounded"),
-            (matches!(phase, Phase::Imported | Phase::Open) || register.is_empty(), "nothing is bound before import or open"),
+            (
+                matches!(phase, SetupPhase::Imported | SetupPhase::Open) || register.is_empty(),
+                "nothing is bound before import or open",
+            ),
             (register.lowest_slot().is_none_or(|slot| Some(slot) > *watermark), "records are above the watermark"),
             (register.duties().all(|duty| self.may_hold(duty)), "every record is of a bound attester, not after its release"),
             (
@@ -94,7 +100,7 @@ impl State {
 
     fn is_sound(&self, address: &Address, state: &AttesterState) -> bool {
         let standing = state.released.is_some() || state.frozen.is_some() || state.floor.is_some();
-        (self.phase == Phase::Open || !standing)
+        (self.phase == SetupPhase::Open || !standing)
             && state.thawed <= state.floor
             && state.frozen.is_none_or(|evidence| evidence.duty.attester == *address)
     }

@@ -6,7 +6,7 @@ use alloy_primitives::{Address, keccak256};
 use ollin_units::{BlockIndex, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use super::{Interchange, InterchangeError, Standing};
+use super::{ExportedAttester, Interchange, InterchangeError};
 use crate::{Duty, DutyKind, Usage};
 
 /// The value of the file's `format` field.
@@ -20,7 +20,7 @@ pub const MAX_BYTES: usize = 64 << 20;
 
 /// The two fields that every version of the interchange file has. They are checked before the rest is parsed.
 #[derive(Deserialize)]
-struct Head {
+struct InterchangeHeader {
     format: String,
     version: u64,
 }
@@ -28,7 +28,7 @@ struct Head {
 /// The JSON layout of an interchange file. The fields are written in this order, and the checksum depends on the order.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Document {
+struct InterchangeDocument {
     format: String,
     version: u64,
     chain_id: u64,
@@ -55,7 +55,7 @@ struct AttesterLine {
 struct DutyLine {
     attester: Address,
     slot: Slot,
-    kind: KindWord,
+    kind: DutyKindName,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     index: Option<BlockIndex>,
     root: SigningRoot,
@@ -64,7 +64,7 @@ struct DutyLine {
 /// A duty kind as written in the file. The names are the same as in outlet records and status pages.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum KindWord {
+enum DutyKindName {
     BlockProposal,
     CheckpointProposal,
     Attestation,
@@ -76,14 +76,14 @@ enum KindWord {
 impl Interchange {
     /// Serializes the file as indented JSON with a final newline. Equal contents give identical files.
     pub fn to_json(&self) -> String {
-        let attester = |(address, standing): (&Address, &Standing)| AttesterLine {
+        let attester = |(address, standing): (&Address, &ExportedAttester)| AttesterLine {
             address: *address,
             usage: standing.usage,
             stop_line: standing.stop_line,
             released: standing.released,
             frozen: standing.frozen.map(|(duty, root)| DutyLine::of(&duty, &root)),
         };
-        let mut document = Document {
+        let mut document = InterchangeDocument {
             format: FORMAT.to_owned(),
             version: VERSION,
             chain_id: self.chain_id,
@@ -106,14 +106,14 @@ impl Interchange {
         if bytes.len() > MAX_BYTES {
             return Err(InterchangeError::TooLarge { bytes: bytes.len() });
         }
-        let Head { format, version } = serde_json::from_slice(bytes)?;
+        let InterchangeHeader { format, version } = serde_json::from_slice(bytes)?;
         if format != FORMAT {
             return Err(InterchangeError::Format { found: format });
         }
         if version != VERSION {
             return Err(InterchangeError::Version { found: version });
         }
-        let mut document: Document = serde_json::from_slice(bytes)?;
+        let mut document: InterchangeDocument = serde_json::from_slice(bytes)?;
         let found = std::mem::take(&mut document.checksum);
         let computed = document.computed();
         if found != computed {
@@ -123,7 +123,7 @@ impl Interchange {
     }
 }
 
-impl Document {
+impl InterchangeDocument {
     /// Computes the document's checksum. The `checksum` field must be empty when this is called.
     fn computed(&self) -> String {
         let bytes = serde_json::to_vec(self).expect("numbers, texts and lists are JSON");
@@ -134,7 +134,7 @@ impl Document {
         let mut attesters = BTreeMap::new();
         for AttesterLine { address, usage, stop_line, released, frozen } in self.attesters {
             let frozen = frozen.map(DutyLine::record).transpose()?;
-            if attesters.insert(address, Standing { usage, stop_line, released, frozen }).is_some() {
+            if attesters.insert(address, ExportedAttester { usage, stop_line, released, frozen }).is_some() {
                 return Err(InterchangeError::RepeatedAttester { attester: address });
             }
         }
@@ -158,31 +158,31 @@ impl Document {
 impl DutyLine {
     fn of(duty: &Duty, root: &SigningRoot) -> Self {
         let (kind, index) = match duty.kind {
-            DutyKind::BlockProposal { index } => (KindWord::BlockProposal, Some(index)),
-            DutyKind::CheckpointProposal => (KindWord::CheckpointProposal, None),
-            DutyKind::Attestation => (KindWord::Attestation, None),
-            DutyKind::AttestationsAndSigners => (KindWord::AttestationsAndSigners, None),
-            DutyKind::GovernanceVote => (KindWord::GovernanceVote, None),
-            DutyKind::SlashingVote => (KindWord::SlashingVote, None),
+            DutyKind::BlockProposal { index } => (DutyKindName::BlockProposal, Some(index)),
+            DutyKind::CheckpointProposal => (DutyKindName::CheckpointProposal, None),
+            DutyKind::Attestation => (DutyKindName::Attestation, None),
+            DutyKind::AttestationsAndSigners => (DutyKindName::AttestationsAndSigners, None),
+            DutyKind::GovernanceVote => (DutyKindName::GovernanceVote, None),
+            DutyKind::SlashingVote => (DutyKindName::SlashingVote, None),
         };
         Self { attester: duty.attester, slot: duty.slot, kind, index, root: *root }
     }
 
     fn record(self) -> Result<(Duty, SigningRoot), InterchangeError> {
         let kind = match (self.kind, self.index) {
-            (KindWord::BlockProposal, Some(index)) => DutyKind::BlockProposal { index },
-            (KindWord::CheckpointProposal, None) => DutyKind::CheckpointProposal,
-            (KindWord::Attestation, None) => DutyKind::Attestation,
-            (KindWord::AttestationsAndSigners, None) => DutyKind::AttestationsAndSigners,
-            (KindWord::GovernanceVote, None) => DutyKind::GovernanceVote,
-            (KindWord::SlashingVote, None) => DutyKind::SlashingVote,
+            (DutyKindName::BlockProposal, Some(index)) => DutyKind::BlockProposal { index },
+            (DutyKindName::CheckpointProposal, None) => DutyKind::CheckpointProposal,
+            (DutyKindName::Attestation, None) => DutyKind::Attestation,
+            (DutyKindName::AttestationsAndSigners, None) => DutyKind::AttestationsAndSigners,
+            (DutyKindName::GovernanceVote, None) => DutyKind::GovernanceVote,
+            (DutyKindName::SlashingVote, None) => DutyKind::SlashingVote,
             (kind, index) => return Err(InterchangeError::Index { kind: kind.word(), indexed: index.is_some() }),
         };
         Ok((Duty { slot: self.slot, kind, attester: self.attester }, self.root))
     }
 }
 
-impl KindWord {
+impl DutyKindName {
     const fn word(self) -> &'static str {
         match self {
             Self::BlockProposal => "block_proposal",

@@ -7,18 +7,18 @@ use alloy_primitives::Address;
 use ollin_units::Slot;
 
 use super::{FORMAT, MAX_BYTES, VERSION};
-use crate::{Duty, Phase, Usage};
+use crate::{Duty, SetupPhase, Usage};
 
 /// A risk that blocks an import unless the operator explicitly accepts it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
+pub enum ImportRisk {
     /// An attester was not released, so the exporting cluster may still be signing for it.
     Unreleased,
     /// An attester's key has signed outside of the exporting cluster.
     Frozen,
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for ImportRisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unreleased => "unreleased",
@@ -27,14 +27,14 @@ impl fmt::Display for Doubt {
     }
 }
 
-impl FromStr for Doubt {
-    type Err = UnknownDoubt;
+impl FromStr for ImportRisk {
+    type Err = UnknownImportRisk;
 
-    fn from_str(text: &str) -> Result<Self, UnknownDoubt> {
+    fn from_str(text: &str) -> Result<Self, UnknownImportRisk> {
         match text {
             "unreleased" => Ok(Self::Unreleased),
             "frozen" => Ok(Self::Frozen),
-            other => Err(UnknownDoubt { found: other.to_owned() }),
+            other => Err(UnknownImportRisk { found: other.to_owned() }),
         }
     }
 }
@@ -42,7 +42,7 @@ impl FromStr for Doubt {
 /// An error from parsing a string that is neither `unreleased` nor `frozen`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{found} cannot be accepted, expected unreleased or frozen")]
-pub struct UnknownDoubt {
+pub struct UnknownImportRisk {
     found: String,
 }
 
@@ -54,7 +54,7 @@ pub enum ExportRefusal {
     #[error("the signing log is {phase}, nothing was signed yet: export after the cluster was created")]
     NotOpen {
         /// The guard's current setup phase.
-        phase: Phase,
+        phase: SetupPhase,
     },
     /// The requested attester was never added to this cluster.
     #[error("attester {attester} is not bound to this cluster")]

@@ -127,7 +127,7 @@ fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
         assert_eq!(file.duties().keys().map(|duty| duty.attester).collect::<Vec<_>>(), [BOB]);
         let mut next = Guard::new();
         done(&mut next, &GuardCommand::Bind(binding()));
-        done(&mut next, &file.command(&binding(), &[Doubt::Frozen].into()).unwrap());
+        done(&mut next, &file.command(&binding(), &[ImportRisk::Frozen].into()).unwrap());
         done(&mut next, &GuardCommand::Open { floor: Slot::new(12) });
         let asked = claim(&mut next, stolen, root(3));
         assert!(matches!(asked, Verdict::Refused(Refusal::BelowFloor { .. })), "{asked:?}");
@@ -172,7 +172,7 @@ fn an_export_can_be_of_some_attesters_but_not_of_strangers_nor_of_a_sealed_clust
     let only = Interchange::of(&worked(), Some(&[BOB].into())).unwrap();
     assert_eq!((only.attesters().len(), only.duties().len()), (1, 1));
     assert_eq!(Interchange::of(&worked(), Some(&[CAROL].into())), Err(ExportRefusal::Unbound { attester: CAROL }));
-    assert_eq!(Interchange::of(&Guard::new(), None), Err(ExportRefusal::NotOpen { phase: Phase::Unbound }));
+    assert_eq!(Interchange::of(&Guard::new(), None), Err(ExportRefusal::NotOpen { phase: SetupPhase::Unbound }));
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn an_attester_that_was_not_released_needs_a_word_and_so_does_a_frozen_one() {
     let interchange = exported(&worked());
     let none = BTreeSet::new();
     assert_eq!(interchange.command(&binding(), &none), Err(ImportRefusal::Unreleased { attester: ALICE }));
-    assert!(interchange.command(&binding(), &[Doubt::Unreleased].into()).is_ok());
+    assert!(interchange.command(&binding(), &[ImportRisk::Unreleased].into()).is_ok());
     let mut guard = worked();
     done(&mut guard, &foreign_in(duty(BOB, 22, DutyKind::Attestation)));
     for attester in [ALICE, BOB] {
@@ -209,8 +209,8 @@ fn an_attester_that_was_not_released_needs_a_word_and_so_does_a_frozen_one() {
     let interchange = exported(&guard);
     assert_eq!(Interchange::parse(interchange.to_json().as_bytes()).unwrap(), interchange);
     assert_eq!(interchange.command(&binding(), &none), Err(ImportRefusal::Frozen { attester: BOB }));
-    assert_eq!(interchange.command(&binding(), &[Doubt::Unreleased].into()), Err(ImportRefusal::Frozen { attester: BOB }));
-    assert!(interchange.command(&binding(), &[Doubt::Frozen].into()).is_ok());
+    assert_eq!(interchange.command(&binding(), &[ImportRisk::Unreleased].into()), Err(ImportRefusal::Frozen { attester: BOB }));
+    assert!(interchange.command(&binding(), &[ImportRisk::Frozen].into()).is_ok());
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn an_attester_is_taken_over_to_be_used_by_another_way_only_after_its_release() 
     let refusal = ImportRefusal::OtherUsage { attester: BOB, exported: Usage::Native, bound: Usage::DropIn };
     assert!(file.command(&drop_in, &none).is_ok());
     file.attesters.get_mut(&BOB).unwrap().released = false;
-    assert_eq!(file.command(&drop_in, &[Doubt::Unreleased].into()), Err(refusal));
+    assert_eq!(file.command(&drop_in, &[ImportRisk::Unreleased].into()), Err(refusal));
     file = Interchange::handed_over(31_337, binding().rollup, &[(BOB, Slot::new(30))].into(), BTreeMap::new()).unwrap();
     assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
     assert!(file.command(&drop_in, &none).is_ok() && file.command(&binding(), &none).is_ok(), "no cluster has used it");
@@ -288,5 +288,5 @@ fn an_import_with_a_record_above_its_stop_line_is_refused_whole() {
     let command = GuardCommand::Import { records: vec![(above, root(1))], stop_line: Slot::new(30) };
     let rejection = CommandRejection::ImportBeyondStopLine { duty: above, stop_line: Slot::new(30) };
     assert_eq!(guard.apply(&command), GuardReply::Rejected(rejection));
-    assert_eq!((guard.phase(), guard.floor(), guard.live_duties()), (Phase::Bound, None, 0));
+    assert_eq!((guard.phase(), guard.floor(), guard.live_duties()), (SetupPhase::Bound, None, 0));
 }

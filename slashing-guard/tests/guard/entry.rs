@@ -1,8 +1,8 @@
-use ollin_guard::{Binding, CommandRejection, Guard, GuardCommand, GuardReply, Phase, Refusal, Verdict};
+use ollin_guard::{Binding, CommandRejection, Guard, GuardCommand, GuardReply, Refusal, SetupPhase, Verdict};
 
 use crate::fixture::*;
 
-fn out_of_order(phase: Phase) -> GuardReply {
+fn out_of_order(phase: SetupPhase) -> GuardReply {
     GuardReply::Rejected(CommandRejection::OutOfOrder { phase })
 }
 
@@ -24,9 +24,9 @@ fn bind_import_and_open_are_taken_once_and_in_this_order_only() {
     let commands = [GuardCommand::Bind(binding()), import(vec![], 10), GuardCommand::Open { floor: slot(10) }];
     let [bind, import, open] = &commands;
     let mut guard = Guard::new();
-    for (next, phase) in [(bind, Phase::Bound), (import, Phase::Imported), (open, Phase::Open)] {
+    for (next, phase) in [(bind, SetupPhase::Bound), (import, SetupPhase::Imported), (open, SetupPhase::Open)] {
         for early_or_late in commands.iter().filter(|command| *command != next) {
-            if (guard.phase(), early_or_late) != (Phase::Bound, open) {
+            if (guard.phase(), early_or_late) != (SetupPhase::Bound, open) {
                 assert_eq!(guard.apply(early_or_late), out_of_order(guard.phase()), "{early_or_late:?}");
             }
         }
@@ -34,7 +34,7 @@ fn bind_import_and_open_are_taken_once_and_in_this_order_only() {
         assert_eq!(guard.phase(), phase);
     }
     for late in &commands {
-        assert_eq!(guard.apply(late), out_of_order(Phase::Open), "{late:?}");
+        assert_eq!(guard.apply(late), out_of_order(SetupPhase::Open), "{late:?}");
     }
 }
 
@@ -42,7 +42,7 @@ fn bind_import_and_open_are_taken_once_and_in_this_order_only() {
 fn a_second_binding_cannot_move_the_cluster_to_another_chain_or_rollup() {
     let mut guard = open_guard();
     let other = Binding { chain_id: 1, rollup: CAROL, ..binding() };
-    assert_eq!(guard.apply(&GuardCommand::Bind(other)), out_of_order(Phase::Open));
+    assert_eq!(guard.apply(&GuardCommand::Bind(other)), out_of_order(SetupPhase::Open));
     assert_eq!(guard.binding(), Some(binding()));
 }
 
@@ -60,7 +60,7 @@ fn everything_else_waits_for_open() {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
     for command in &commands {
-        assert_eq!(guard.apply(command), out_of_order(Phase::Bound), "{command:?}");
+        assert_eq!(guard.apply(command), out_of_order(SetupPhase::Bound), "{command:?}");
     }
 }
 
@@ -86,7 +86,7 @@ fn an_import_in_conflict_with_itself_is_refused_whole() {
     let records = vec![(good, R1), (twice, R1), (twice, R2)];
     let rejection = CommandRejection::ImportConflict { duty: twice, first: R1, second: R2 };
     assert_eq!(guard.apply(&import(records, 40)), GuardReply::Rejected(rejection));
-    assert_eq!((guard.phase(), guard.live_duties()), (Phase::Bound, 0));
+    assert_eq!((guard.phase(), guard.live_duties()), (SetupPhase::Bound, 0));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn an_import_of_an_unknown_attester_is_refused_whole() {
     let records = vec![(block(ALICE, 40, 0), R1), (block(CAROL, 40, 0), R1)];
     let rejection = CommandRejection::Unbound { attester: CAROL };
     assert_eq!(guard.apply(&import(records, 40)), GuardReply::Rejected(rejection));
-    assert_eq!((guard.phase(), guard.live_duties()), (Phase::Bound, 0));
+    assert_eq!((guard.phase(), guard.live_duties()), (SetupPhase::Bound, 0));
 }
 
 #[test]

@@ -5,12 +5,12 @@
 
 use alloy_primitives::Address;
 use ollin_guard::limit::{KEEP_PAYLOAD_SLOTS, KEEP_SLOTS, MAX_REASON_BYTES};
-use ollin_guard::{Claim, CommandRejection, Duty, DutyKind, GuardCommand, GuardReply, Phase, Refusal, Usage, Verdict};
+use ollin_guard::{Claim, CommandRejection, Duty, DutyKind, GuardCommand, GuardReply, Refusal, SetupPhase, Usage, Verdict};
 use ollin_units::{SigningRoot, Slot};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
-    pub(crate) phase: Phase,
+    pub(crate) phase: SetupPhase,
     attesters: Vec<ModelAttester>,
     floors: Vec<Slot>,
     closings: Vec<Slot>,
@@ -33,8 +33,8 @@ impl Model {
     pub(crate) fn apply(&mut self, command: &GuardCommand) -> GuardReply {
         let outcome = match command {
             GuardCommand::Claim(claims) => return self.claim(claims),
-            GuardCommand::Bind(binding) => self.only_in(&[Phase::Unbound]).map(|()| {
-                self.phase = Phase::Bound;
+            GuardCommand::Bind(binding) => self.only_in(&[SetupPhase::Unbound]).map(|()| {
+                self.phase = SetupPhase::Bound;
                 for (address, usage) in &binding.attesters {
                     self.attesters.push(ModelAttester {
                         address: *address,
@@ -47,39 +47,39 @@ impl Model {
                 }
             }),
             GuardCommand::Import { records, stop_line } => {
-                self.only_in(&[Phase::Bound]).and_then(|()| self.import(records, *stop_line))
+                self.only_in(&[SetupPhase::Bound]).and_then(|()| self.import(records, *stop_line))
             }
-            GuardCommand::Open { floor } => self.only_in(&[Phase::Bound, Phase::Imported]).map(|()| {
-                self.phase = Phase::Open;
+            GuardCommand::Open { floor } => self.only_in(&[SetupPhase::Bound, SetupPhase::Imported]).map(|()| {
+                self.phase = SetupPhase::Open;
                 self.floors.push(*floor);
             }),
-            GuardCommand::RaiseFloor { slot } => self.only_in(&[Phase::Open]).map(|()| self.floors.push(*slot)),
-            GuardCommand::RaiseWatermark { slot } => self.only_in(&[Phase::Open]).map(|()| {
+            GuardCommand::RaiseFloor { slot } => self.only_in(&[SetupPhase::Open]).map(|()| self.floors.push(*slot)),
+            GuardCommand::RaiseWatermark { slot } => self.only_in(&[SetupPhase::Open]).map(|()| {
                 if let Some(highest) = self.highest(|_| true).filter(|highest| highest.get() >= KEEP_SLOTS) {
                     self.watermarks.push((*slot).min(Slot::new(highest.get() - KEEP_SLOTS)));
                     let watermark = self.watermark();
                     self.payloads.retain(|(slot, ..)| Some(*slot) > watermark);
                 }
             }),
-            GuardCommand::DropPayloads { slot } => self.only_in(&[Phase::Open]).map(|()| {
+            GuardCommand::DropPayloads { slot } => self.only_in(&[SetupPhase::Open]).map(|()| {
                 if let Some(highest) = self.highest(|_| true).filter(|highest| highest.get() >= KEEP_PAYLOAD_SLOTS) {
                     let last = (*slot).min(Slot::new(highest.get() - KEEP_PAYLOAD_SLOTS));
                     self.payloads.retain(|(slot, ..)| *slot > last);
                 }
             }),
             GuardCommand::AddAttester { attester, usage, floor } => {
-                self.only_in(&[Phase::Open]).and_then(|()| self.add(*attester, *usage, *floor))
+                self.only_in(&[SetupPhase::Open]).and_then(|()| self.add(*attester, *usage, *floor))
             }
             GuardCommand::ReleaseAttester { attester, last_slot } => {
-                self.only_in(&[Phase::Open]).and_then(|()| self.release(*attester, *last_slot))
+                self.only_in(&[SetupPhase::Open]).and_then(|()| self.release(*attester, *last_slot))
             }
             GuardCommand::Foreign { duty, root, seen: _ } => {
-                self.only_in(&[Phase::Open]).and_then(|()| self.freeze(*duty, *root))
+                self.only_in(&[SetupPhase::Open]).and_then(|()| self.freeze(*duty, *root))
             }
             GuardCommand::Unfreeze { attester, floor, last_seen, reason } => {
-                self.only_in(&[Phase::Open]).and_then(|()| self.unfreeze(*attester, *floor, *last_seen, reason))
+                self.only_in(&[SetupPhase::Open]).and_then(|()| self.unfreeze(*attester, *floor, *last_seen, reason))
             }
-            GuardCommand::Close { slot } => self.only_in(&[Phase::Open]).map(|()| self.closings.push(*slot)),
+            GuardCommand::Close { slot } => self.only_in(&[SetupPhase::Open]).map(|()| self.closings.push(*slot)),
         };
         outcome.map_or_else(GuardReply::Rejected, |()| GuardReply::Done)
     }
@@ -136,7 +136,7 @@ impl Model {
     }
 
     fn decide(&mut self, duty: Duty, claim: &Claim) -> Verdict {
-        if self.phase != Phase::Open {
+        if self.phase != SetupPhase::Open {
             return Verdict::Refused(Refusal::Sealed);
         }
         let attester = duty.attester;
@@ -197,7 +197,7 @@ impl Model {
         }
         self.bound.extend(taken);
         self.floors.push(stop_line);
-        self.phase = Phase::Imported;
+        self.phase = SetupPhase::Imported;
         Ok(())
     }
 
@@ -267,7 +267,7 @@ impl Model {
         Ok(())
     }
 
-    fn only_in(&self, phases: &[Phase]) -> Result<(), CommandRejection> {
+    fn only_in(&self, phases: &[SetupPhase]) -> Result<(), CommandRejection> {
         if phases.contains(&self.phase) { Ok(()) } else { Err(CommandRejection::OutOfOrder { phase: self.phase }) }
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Phase, Usage, Verdict};
+use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, SetupPhase, Usage, Verdict};
 use ollin_units::{BlockIndex, SigningRoot, Slot};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
@@ -190,7 +190,7 @@ proptest! {
     fn nothing_is_granted_while_sealed(history in vec(any_command(), 1..40)) {
         let mut guard = Guard::new();
         for command in &history {
-            let open = guard.phase() == Phase::Open;
+            let open = guard.phase() == SetupPhase::Open;
             let granted = granted(command, &guard.apply(command));
             prop_assert!(open || granted.is_empty(), "{command:?}");
         }

@@ -1,5 +1,5 @@
 use ollin_guard::limit::MAX_REASON_BYTES;
-use ollin_guard::{Binding, Claim, CommandRejection, Evidence, Guard, GuardCommand, GuardReply, Refusal, Usage, Verdict};
+use ollin_guard::{Binding, Claim, CommandRejection, ForeignSignature, Guard, GuardCommand, GuardReply, Refusal, Usage, Verdict};
 
 use crate::fixture::*;
 
@@ -120,7 +120,7 @@ fn the_latest_evidence_is_kept() {
         done(&mut guard, &foreign(duty, root));
     }
     let kept: Vec<_> = guard.attesters().filter_map(|(address, state)| Some((*address, state.frozen?))).collect();
-    assert_eq!(kept, [(ALICE, Evidence { duty: last, root: R1, seen: SEEN })]);
+    assert_eq!(kept, [(ALICE, ForeignSignature { duty: last, root: R1, seen: SEEN })]);
 }
 
 /// Checks that `Unfreeze` is rejected if the other copy of the key has signed again since the operator checked. The operator may

@@ -6,42 +6,42 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use ollin_chaos::Sample;
+use ollin_chaos::TestShard;
 use ollin_tests::companion_drill;
-use ollin_tests::drill::{Form, Name, PROFILE, Report, Request, close, kept, play};
+use ollin_tests::drill::{DrillName, DrillReport, DrillRequest, DrillSize, PROFILE, load_reports, print_summary, run_drills};
 use ollin_tests::network::which;
 
 /// The environment variable that marks a process as already running in its own network and mount namespaces.
-const APART: &str = "OLLIN_DRILL_APART";
+const IN_NAMESPACE_VARIABLE: &str = "OLLIN_DRILL_APART";
 
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
-struct Arguments {
+struct ScenarioCli {
     #[command(subcommand)]
-    command: Action,
+    command: DrillCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Action {
+enum DrillCommand {
     /// Runs drills with the binaries of this build. The exit code is 0 if there was no violation and every replica recovered, 1
     /// otherwise, and 2 if the drills cannot run on this machine.
     Drill {
         /// The drills to run. `chaos drills` lists them.
         #[arg(required = true)]
-        names: Vec<Name>,
+        names: Vec<DrillName>,
         /// The number of rounds of each drill.
         #[arg(long, default_value_t = 3)]
         times: u32,
         #[command(flatten)]
-        common: Common,
+        common: CommonDrillArgs,
     },
     /// Injects faults while official signers sign a steady stream of duties, with and without companions. OLLIN_OFFICIAL_NODE
     /// must be set to the path that deploy/setup/official-node prints. The exit codes are those of `drill`.
     Companion {
         #[command(flatten)]
-        plan: companion_drill::Plan,
+        plan: companion_drill::CompanionDrillPlan,
         #[command(flatten)]
-        common: Common,
+        common: CommonDrillArgs,
     },
     /// Lists the drills.
     Drills,
@@ -50,15 +50,15 @@ enum Action {
     Gate {
         /// The size of the run, which sets the number of rounds of each drill.
         #[arg(long, default_value = "release")]
-        form: Form,
+        form: DrillSize,
         /// Skips this drill. May be repeated.
         #[arg(long)]
-        without: Vec<Name>,
+        without: Vec<DrillName>,
         /// Runs only a tenth of the drills. The value, 0 to 9, selects which tenth.
         #[arg(long)]
-        sample: Option<Sample>,
+        sample: Option<TestShard>,
         #[command(flatten)]
-        common: Common,
+        common: CommonDrillArgs,
     },
     /// Prints the results table for the saved results of earlier runs, so that a long series of drills can be split over several
     /// runs.
@@ -69,7 +69,7 @@ enum Action {
 }
 
 #[derive(Debug, Args)]
-struct Common {
+struct CommonDrillArgs {
     /// The seed for all random choices. Chosen at random if absent.
     #[arg(long)]
     seed: Option<u64>,
@@ -83,17 +83,17 @@ struct Common {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
-    let result = match Arguments::parse().command {
-        Action::Drill { names, times, common } => drill(&names, |_| times, &common).await,
-        Action::Gate { form, without, sample, common } => {
-            let all = Name::value_variants().iter().copied();
-            let drawn: Vec<Name> = sample.map_or_else(|| all.clone().collect(), |sample| sample.of(all.clone()).collect());
-            let names: Vec<Name> = drawn.into_iter().filter(|name| !without.contains(name)).collect();
+    let result = match ScenarioCli::parse().command {
+        DrillCommand::Drill { names, times, common } => drill(&names, |_| times, &common).await,
+        DrillCommand::Gate { form, without, sample, common } => {
+            let all = DrillName::value_variants().iter().copied();
+            let drawn: Vec<DrillName> = sample.map_or_else(|| all.clone().collect(), |sample| sample.of(all.clone()).collect());
+            let names: Vec<DrillName> = drawn.into_iter().filter(|name| !without.contains(name)).collect();
             drill(&names, |name| name.rounds(form), &common).await
         }
-        Action::Companion { plan, common } => companion(&plan, &common).await,
-        Action::Tally { directory } => kept(&directory).map(|reports| verdict(&reports)),
-        Action::Drills => {
+        DrillCommand::Companion { plan, common } => companion(&plan, &common).await,
+        DrillCommand::Tally { directory } => load_reports(&directory).map(|reports| verdict(&reports)),
+        DrillCommand::Drills => {
             list();
             Ok(ExitCode::SUCCESS)
         }
@@ -105,39 +105,39 @@ async fn main() -> ExitCode {
 }
 
 fn list() {
-    for name in Name::value_variants() {
-        println!("{:<20} {}", name.word(), name.about());
+    for name in DrillName::value_variants() {
+        println!("{:<20} {}", name.cli_name(), name.description());
     }
 }
 
-async fn drill(names: &[Name], times: impl Fn(Name) -> u32, common: &Common) -> Result<ExitCode> {
-    apart().await?;
+async fn drill(names: &[DrillName], times: impl Fn(DrillName) -> u32, common: &CommonDrillArgs) -> Result<ExitCode> {
+    enter_namespaces().await?;
     let seed = common.seed.unwrap_or_else(rand::random);
     println!("seed {seed}");
-    let requests: Vec<Request> = names.iter().map(|name| Request { name: *name, times: times(*name), seed }).collect();
-    let reports = play(&requests, &common.place()?).await;
+    let requests: Vec<DrillRequest> = names.iter().map(|name| DrillRequest { name: *name, times: times(*name), seed }).collect();
+    let reports = run_drills(&requests, &common.run_directory()?).await;
     Ok(verdict(&reports))
 }
 
-async fn companion(plan: &companion_drill::Plan, common: &Common) -> Result<ExitCode> {
-    apart().await?;
-    let (seed, place) = (common.seed.unwrap_or_else(rand::random), common.place()?);
+async fn companion(plan: &companion_drill::CompanionDrillPlan, common: &CommonDrillArgs) -> Result<ExitCode> {
+    enter_namespaces().await?;
+    let (seed, place) = (common.seed.unwrap_or_else(rand::random), common.run_directory()?);
     println!("seed {seed}; logs are in {}, and are kept if the drill fails", place.display());
-    let outcome = companion_drill::play(plan, seed, &place).await?;
+    let outcome = companion_drill::run_drill(plan, seed, &place).await?;
     print!("{outcome}");
-    if !ollin_tests::report::close(&[outcome]) {
+    if !ollin_tests::report::print_summary(&[outcome]) {
         return Ok(ExitCode::FAILURE);
     }
     std::fs::remove_dir_all(&place)?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn verdict(reports: &[Report]) -> ExitCode {
-    if close(reports) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+fn verdict(reports: &[DrillReport]) -> ExitCode {
+    if print_summary(reports) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-impl Common {
-    fn place(&self) -> Result<PathBuf> {
+impl CommonDrillArgs {
+    fn run_directory(&self) -> Result<PathBuf> {
         let named = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let cache =
             || named("OLLIN_CACHE").or_else(|| Some(named("HOME")?.join(".cache/ollin"))).map(|cache| cache.join("drills"));
@@ -147,9 +147,9 @@ impl Common {
 }
 
 /// Re-executes this program under `unshare`, in new network and mount namespaces. Returns `Ok` only in the re-executed process.
-async fn apart() -> Result<()> {
+async fn enter_namespaces() -> Result<()> {
     rustls::crypto::ring::default_provider().install_default().ok().context("a TLS provider is already installed")?;
-    if std::env::var_os(APART).is_some() {
+    if std::env::var_os(IN_NAMESPACE_VARIABLE).is_some() {
         return Ok(());
     }
     // Prepare the development L1 now, because the new namespace has no access to the outside network.
@@ -160,6 +160,6 @@ async fn apart() -> Result<()> {
     }
     let program = std::env::current_exe()?;
     let words = std::env::args_os().skip(1);
-    let fault = unshare.args(["--net", "--mount", "--"]).arg(program).args(words).env(APART, "1").exec();
+    let fault = unshare.args(["--net", "--mount", "--"]).arg(program).args(words).env(IN_NAMESPACE_VARIABLE, "1").exec();
     Err(fault).context("unshare (util-linux)")
 }

@@ -8,55 +8,55 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::future::join;
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::drop_in::{Classes, Duty, Kind, Setup, Site, signer_of};
+use crate::drop_in::{OfficialSignerScript, SigningSetup, TestChain, TestDuty, TestDutyKind, signer_of};
 
 /// The pause between two duties. It only sets the rate of the load and does not wait for any event.
-const PAUSE: Duration = Duration::from_millis(30);
-/// The number of distinct error messages after which a `Tally` stops collecting them.
-const ERRORS: usize = 5;
+const STEP_INTERVAL: Duration = Duration::from_millis(30);
+/// The number of distinct error messages after which a `DutyTally` stops collecting them.
+const MAX_ERRORS_KEPT: usize = 5;
 
 /// Two official signer nodes that share one attester.
-pub(super) struct Pair<'a> {
-    site: &'a Site,
-    attester: Account,
-    nodes: Vec<Node>,
+pub(super) struct SignerPair<'a> {
+    site: &'a TestChain,
+    attester: DevAccount,
+    nodes: Vec<SignerNode>,
 }
 
-struct Node {
-    classes: Classes,
-    setup: Setup,
+struct SignerNode {
+    classes: OfficialSignerScript,
+    setup: SigningSetup,
     directory: PathBuf,
 }
 
 /// The results of all duties that a pair of nodes has attempted.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
-    duties: Vec<Attempted>,
+pub(super) struct DutyTally {
+    duties: Vec<DutyAttempt>,
     /// The number of duties for which the nodes got signatures of two roots.
     pub(super) equivocations: usize,
     /// The number of times that a node's process exited and had to be restarted.
-    pub(super) node_ends: usize,
+    pub(super) node_exits: usize,
     /// The first few error messages from duties that neither node could sign.
     pub(super) errors: BTreeSet<String>,
 }
 
 #[derive(Debug)]
-struct Attempted {
+struct DutyAttempt {
     began: Instant,
     took: Duration,
     is_signed: bool,
 }
 
-impl<'a> Pair<'a> {
-    pub(super) async fn start(site: &'a Site, name: &str, attester: &Account, setups: [Setup; 2]) -> Result<Self> {
+impl<'a> SignerPair<'a> {
+    pub(super) async fn start(site: &'a TestChain, name: &str, attester: &DevAccount, setups: [SigningSetup; 2]) -> Result<Self> {
         let mut nodes = Vec::new();
         for (number, setup) in (1..).zip(setups) {
-            nodes.push(Node::start(site, setup, site.directory.join(format!("{name}-{number}"))).await?);
+            nodes.push(SignerNode::start(site, setup, site.directory.join(format!("{name}-{number}"))).await?);
         }
         Ok(Self { site, attester: attester.clone(), nodes })
     }
@@ -66,31 +66,32 @@ impl<'a> Pair<'a> {
     /// In each step both nodes request the same duty, and they alternate in sending first. The first duty of a slot is an
     /// attestation, for which both nodes have the same payload. All other duties are blocks for which the nodes have different
     /// payloads, so a block is lost if the node that won the claim then fails.
-    pub(super) async fn run(mut self, is_over: &Cell<bool>, steps: &Cell<u64>) -> Result<Tally> {
-        let (mut tally, mut slot, mut index) = (Tally::default(), 0, 0);
+    pub(super) async fn run(mut self, is_over: &Cell<bool>, steps: &Cell<u64>) -> Result<DutyTally> {
+        let (mut tally, mut slot, mut index) = (DutyTally::default(), 0, 0);
         while !is_over.get() {
             let now = self.site.clock.slot_now();
-            let kind = if now == slot { Kind::Block(index) } else { Kind::Attestation };
+            let kind = if now == slot { TestDutyKind::Block(index) } else { TestDutyKind::Attestation };
             (slot, index) = (now, if now == slot { index + 1 } else { 0 });
-            let duty = Duty::new(&self.attester, slot, kind);
-            let rival = if kind == Kind::Attestation { duty.clone() } else { duty.rival() };
+            let duty = TestDuty::new(&self.attester, slot, kind);
+            let rival = if kind == TestDutyKind::Attestation { duty.clone() } else { duty.conflicting() };
             self.nodes.swap(0, 1);
             self.race([duty, rival], &mut tally).await?;
             steps.set(steps.get() + 1);
-            sleep(PAUSE).await;
+            sleep(STEP_INTERVAL).await;
         }
         Ok(tally)
     }
 
-    async fn race(&mut self, duties: [Duty; 2], tally: &mut Tally) -> Result<()> {
+    async fn race(&mut self, duties: [TestDuty; 2], tally: &mut DutyTally) -> Result<()> {
         let (began, rollup) = (Instant::now(), self.site.rollup);
-        let sign =
-            |node: usize| self.nodes[node].classes.order::<Value>("sign", json!([Classes::stated(&duties[node], &rollup)]));
+        let sign = |node: usize| {
+            self.nodes[node].classes.call::<Value>("sign", json!([OfficialSignerScript::duty_json(&duties[node], &rollup)]))
+        };
         let results: [Result<Value>; 2] = join(sign(0), sign(1)).await.into();
         let (took, mut roots, mut errors) = (began.elapsed(), BTreeSet::new(), Vec::new());
         for ((result, duty), node) in results.into_iter().zip(&duties).zip(&mut self.nodes) {
             let Ok(result) = result else {
-                tally.node_ends += 1;
+                tally.node_exits += 1;
                 node.restart(self.site).await?;
                 continue;
             };
@@ -101,29 +102,29 @@ impl<'a> Pair<'a> {
                 roots.insert(root);
             }
         }
-        if roots.is_empty() && tally.errors.len() < ERRORS {
+        if roots.is_empty() && tally.errors.len() < MAX_ERRORS_KEPT {
             tally.errors.extend(errors);
         }
         tally.equivocations += usize::from(roots.len() > 1);
-        tally.duties.push(Attempted { began, took, is_signed: !roots.is_empty() });
+        tally.duties.push(DutyAttempt { began, took, is_signed: !roots.is_empty() });
         Ok(())
     }
 }
 
-impl Node {
-    async fn start(site: &Site, setup: Setup, directory: PathBuf) -> Result<Self> {
-        let classes = Classes::start(setup.clone(), &directory).await?;
+impl SignerNode {
+    async fn start(site: &TestChain, setup: SigningSetup, directory: PathBuf) -> Result<Self> {
+        let classes = OfficialSignerScript::start(setup.clone(), &directory).await?;
         classes.start_node(&setup, &site.rollup).await?;
         Ok(Self { classes, setup, directory })
     }
 
-    async fn restart(&mut self, site: &Site) -> Result<()> {
+    async fn restart(&mut self, site: &TestChain) -> Result<()> {
         *self = Self::start(site, self.setup.clone(), self.directory.clone()).await?;
         Ok(())
     }
 }
 
-impl Tally {
+impl DutyTally {
     pub(super) fn duties(&self) -> usize {
         self.duties.len()
     }
@@ -133,20 +134,20 @@ impl Tally {
     }
 
     pub(super) fn lost_between(&self, from: Instant, until: Instant) -> usize {
-        self.under_way(from, until).filter(|duty| !duty.is_signed).count()
+        self.overlapping(from, until).filter(|duty| !duty.is_signed).count()
     }
 
     pub(super) fn slowest_between(&self, from: Instant, until: Instant) -> Duration {
-        self.under_way(from, until).map(|duty| duty.took).max().unwrap_or_default()
+        self.overlapping(from, until).map(|duty| duty.took).max().unwrap_or_default()
     }
 
-    fn under_way(&self, from: Instant, until: Instant) -> impl Iterator<Item = &Attempted> {
+    fn overlapping(&self, from: Instant, until: Instant) -> impl Iterator<Item = &DutyAttempt> {
         self.duties.iter().filter(move |duty| duty.began < until && duty.began + duty.took > from)
     }
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for DutyTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} duties are lost, and a node has ended {} times", self.lost(), self.duties(), self.node_ends)
+        write!(f, "{} of {} duties are lost, and a node has ended {} times", self.lost(), self.duties(), self.node_exits)
     }
 }

@@ -6,37 +6,37 @@ use ollin_chaos::Wake;
 use ollin_protocol::units::ReplicaId;
 use rand::Rng;
 
-use super::stage::{SLOTS_TO_LAND, Stage, WELL};
+use super::context::{DrillContext, RECOVERY_TIMEOUT, SLOTS_TO_LAND};
 use crate::clock::now_ms;
-use crate::failpoint::Point;
+use crate::failpoint::Failpoint;
 use crate::wait::until;
 use crate::world::World;
 
 /// The maximum number of retries when the leader misses the `AttemptSent` failpoint because its slot ended first.
-const TRIES: u32 = 3;
+const MAX_RETRIES: u32 = 3;
 
 /// Picks a random failpoint: one that the leader passes during a slot, or the one in the log's disk sync.
-pub(super) fn draw(stage: &mut Stage<'_>) -> Result<Point> {
-    stage.draw(&[Point::ALL.as_slice(), &[Point::LogSync]].concat())
+pub(super) fn pick_failpoint(stage: &mut DrillContext<'_>) -> Result<Failpoint> {
+    stage.pick(&[Failpoint::SLOT_POINTS.as_slice(), &[Failpoint::LogSync]].concat())
 }
 
 /// Waits until a leader is blocked at the failpoint `point`. Returns that replica's id and the slot that it is working on.
 ///
-/// Leadership may move during the wait, so the result is whichever leader gets there. For [`Point::AttemptSent`], L1 mining is
-/// paused from before the transaction is sent until [`release_l1`] is called.
-pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64, u64)> {
+/// Leadership may move during the wait, so the result is whichever leader gets there. For [`Failpoint::AttemptSent`], L1 mining is
+/// paused from before the transaction is sent until [`resume_l1_mining`] is called.
+pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoint) -> Result<(u64, u64)> {
     let world = &*stage.world;
     let brought = match point {
-        Point::AttemptSent => {
-            let mut tries = 1..=TRIES;
+        Failpoint::AttemptSent => {
+            let mut tries = 1..=MAX_RETRIES;
             loop {
-                let (victim, _) = first_at(world, Point::AttemptRecorded).await?;
+                let (victim, _) = wait_for_first_at(world, Failpoint::AttemptRecorded).await?;
                 world.l1().pause_mining().await?;
                 let points = world.replica(victim)?.failpoints();
                 points.arm(point)?;
-                points.release(Point::AttemptRecorded)?;
+                points.release(Failpoint::AttemptRecorded)?;
                 // The leader does not send the transaction if its slot has ended in the meantime, so a timeout is retried.
-                match points.reached(point, world.clock().slots(2)).await {
+                match points.wait_for_hit(point, world.clock().slots(2)).await {
                     Err(_) if tries.next().is_some() => {
                         points.disarm(point)?;
                         world.l1().resume_mining().await?;
@@ -45,45 +45,45 @@ pub(super) async fn bring_to(stage: &mut Stage<'_>, point: Point) -> Result<(u64
                 }
             }
         }
-        Point::LogSync => {
+        Failpoint::LogSync => {
             // Every replica syncs its log, so this failpoint is armed only on the leader.
-            let (leader, _) = world.acting(None, WELL).await?;
+            let (leader, _) = world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
             let points = world.replica(leader)?.failpoints();
             points.clear()?;
             points.arm(point)?;
             // A log sync belongs to no particular slot, so the current slot is returned.
-            points.reached(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()))
+            points.wait_for_hit(point, world.clock().slots(SLOTS_TO_LAND)).await.map(|_| (leader, world.clock().slot_now()))
         }
-        Point::BlockBuilt
-        | Point::BlockRehearsed
-        | Point::BeforeFirstClaim
-        | Point::ClaimCommitted
-        | Point::BlockSigned
-        | Point::CheckpointClaimed
-        | Point::BundleClaimed
-        | Point::AttemptRecorded => first_at(world, point).await,
-        Point::OrderTaken | Point::IdReserved | Point::JointApplied | Point::MembersChanged => {
+        Failpoint::BlockBuilt
+        | Failpoint::BlockRehearsed
+        | Failpoint::BeforeFirstClaim
+        | Failpoint::ClaimCommitted
+        | Failpoint::BlockSigned
+        | Failpoint::CheckpointClaimed
+        | Failpoint::BundleClaimed
+        | Failpoint::AttemptRecorded => wait_for_first_at(world, point).await,
+        Failpoint::OrderTaken | Failpoint::IdReserved | Failpoint::JointApplied | Failpoint::MembersChanged => {
             bail!("an order about the members leads to {point}, and no slot does")
         }
-        Point::SnapshotReceived => bail!("a replica that has lost its log comes to {point}, and no slot does"),
-        Point::BeforeAnnouncing
-        | Point::BeforeGossip
-        | Point::BlockSent
-        | Point::Collecting
-        | Point::AttestationClaimed
-        | Point::AttestationSigned => {
+        Failpoint::SnapshotReceived => bail!("a replica that has lost its log comes to {point}, and no slot does"),
+        Failpoint::BeforeAnnouncing
+        | Failpoint::BeforeGossip
+        | Failpoint::BlockSent
+        | Failpoint::Collecting
+        | Failpoint::AttestationClaimed
+        | Failpoint::AttestationSigned => {
             bail!("{point} is meant for a cluster with peers, which the scenario `peer` has and no drill")
         }
     };
     if brought.is_err() {
-        release_l1(stage, point).await?;
+        resume_l1_mining(stage, point).await?;
     }
     brought
 }
 
-/// Resumes L1 mining if [`bring_to`] paused it for this failpoint.
-pub(super) async fn release_l1(stage: &Stage<'_>, point: Point) -> Result<()> {
-    if point == Point::AttemptSent {
+/// Resumes L1 mining if [`hold_leader_at`] paused it for this failpoint.
+pub(super) async fn resume_l1_mining(stage: &DrillContext<'_>, point: Failpoint) -> Result<()> {
+    if point == Failpoint::AttemptSent {
         stage.world.l1().resume_mining().await?;
     }
     Ok(())
@@ -91,7 +91,7 @@ pub(super) async fn release_l1(stage: &Stage<'_>, point: Point) -> Result<()> {
 
 /// Arms `point` on all replicas, waits for the first to reach it, and disarms it on the others. Returns that replica's id and the
 /// slot. The replica is the leader, because only a leader reaches the failpoints of a slot.
-async fn first_at(world: &World, point: Point) -> Result<(u64, u64)> {
+async fn wait_for_first_at(world: &World, point: Failpoint) -> Result<(u64, u64)> {
     for replica in world.replicas() {
         replica.failpoints().clear()?;
         replica.failpoints().arm(point)?;
@@ -100,7 +100,7 @@ async fn first_at(world: &World, point: Point) -> Result<(u64, u64)> {
         let mut hits = world.replicas().iter().filter_map(|one| Some((one.id(), one.failpoints().hit(point)?.slot)));
         std::future::ready(hits.next())
     };
-    let patience = world.clock().slots(SLOTS_TO_LAND) + WELL;
+    let patience = world.clock().slots(SLOTS_TO_LAND) + RECOVERY_TIMEOUT;
     let found = until(format!("a leader at {point}"), patience, first).await.with_context(|| world.log_tails(8));
     for replica in world.replicas() {
         if found.as_ref().map_or(true, |(id, _)| *id != replica.id()) {
@@ -112,34 +112,34 @@ async fn first_at(world: &World, point: Point) -> Result<(u64, u64)> {
 
 /// Runs one round that pauses the leader (SIGSTOP) at a random failpoint. After another replica has taken over, the old leader is
 /// resumed (SIGCONT), either within a second or after the whole next slot.
-pub(super) async fn stop(stage: &mut Stage<'_>) -> Result<()> {
-    stage.well().await?;
-    let point = draw(stage)?;
+pub(super) async fn pause_leader(stage: &mut DrillContext<'_>) -> Result<()> {
+    stage.wait_until_healthy().await?;
+    let point = pick_failpoint(stage)?;
     let long = stage.random.random_bool(0.5);
-    let (victim, slot) = bring_to(stage, point).await?;
+    let (victim, slot) = hold_leader_at(stage, point).await?;
     stage.world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     stage.world.replica(victim)?.failpoints().release(point)?;
-    let stopped_ms = stage.note(victim, format!("stop at {point}, {}", if long { "for a slot" } else { "for a moment" }));
-    release_l1(stage, point).await?;
-    let next = stage.takeover(victim, stopped_ms).await?;
+    let stopped_ms = stage.record_fault(victim, format!("stop at {point}, {}", if long { "for a slot" } else { "for a moment" }));
+    resume_l1_mining(stage, point).await?;
+    let next = stage.wait_for_failover(victim, stopped_ms).await?;
     let term = stage.status(next).await?.term;
     if long {
-        stage.world.slot_over(slot + 1).await?;
+        stage.world.wait_for_slot_end(slot + 1).await?;
     } else {
-        stage.any_instant(1_000).await?;
+        stage.sleep_random(1_000).await?;
     }
     let woke_at_ms = now_ms();
     stage.world.signal(victim, Signal::SIGCONT)?;
-    stage.back(victim).await?;
-    stage.lands().await?;
+    stage.wait_until_caught_up(victim).await?;
+    stage.wait_for_checkpoint().await?;
     let until_ms = Some(now_ms());
-    let leader = stage.well().await?;
+    let leader = stage.wait_until_healthy().await?;
     // If the slot landed during the pause and the term has not changed since the takeover, the resumed replica must have emitted
     // nothing new. Record the resume so that the oracles check this.
     let is_finished = stage.landed().await?.contains_key(&slot);
     if long && is_finished && stage.status(leader).await?.term == term {
-        stage.world.woke(Wake { replica: ReplicaId::new(victim), woke_at_ms, until_ms });
+        stage.world.record_wake(Wake { replica: ReplicaId::new(victim), woke_at_ms, until_ms });
     }
     stage.world.replica(victim)?.failpoints().clear()
 }

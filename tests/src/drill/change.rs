@@ -5,42 +5,42 @@ use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 use rand::Rng;
 
-use super::stage::{Stage, WELL};
+use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::clock::now_ms;
-use crate::failpoint::Point;
+use crate::failpoint::Failpoint;
 use crate::wait::until;
-use crate::world::{Part, World};
+use crate::world::{TestReplicaKind, World};
 
 /// The maximum delay, in milliseconds, from starting a membership command to killing or pausing a replica at a random moment.
-const MIDST_MS: u64 = 400;
+const MAX_INTERRUPT_DELAY_MS: u64 = 400;
 /// The possible lengths of a SIGSTOP pause, in milliseconds. Some are long enough for another replica to take over, and some are
 /// not.
-const STOPPED_MS: [u64; 3] = [100, 1_000, 6_000];
+const PAUSE_DURATIONS_MS: [u64; 3] = [100, 1_000, 6_000];
 
 /// The way in which a replica is interrupted during a membership command.
 #[derive(Clone, Copy, Debug)]
-enum Blow {
+enum Interruption {
     Kill,
     StopFor { ms: u64 },
 }
 
 /// The failpoints that each membership command passes, in the order add, promote, demote, remove.
-const POINTS: [&[Point]; 4] = [
-    &[Point::OrderTaken, Point::IdReserved, Point::MembersChanged],
-    &[Point::OrderTaken, Point::JointApplied, Point::MembersChanged],
-    &[Point::OrderTaken, Point::JointApplied, Point::MembersChanged],
-    &[Point::OrderTaken, Point::MembersChanged],
+const FAILPOINTS_BY_STEP: [&[Failpoint]; 4] = [
+    &[Failpoint::OrderTaken, Failpoint::IdReserved, Failpoint::MembersChanged],
+    &[Failpoint::OrderTaken, Failpoint::JointApplied, Failpoint::MembersChanged],
+    &[Failpoint::OrderTaken, Failpoint::JointApplied, Failpoint::MembersChanged],
+    &[Failpoint::OrderTaken, Failpoint::MembersChanged],
 ];
 
 /// Runs one round that adds, promotes, demotes and removes a new replica. During one of these four steps, an existing replica is
 /// killed or paused.
-pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
-    stage.well().await?;
+pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
+    stage.wait_until_healthy().await?;
     let id = *stage.next_replica;
     *stage.next_replica += 1;
-    stage.world.lay_out_replica(id, Part::Full).await?;
+    stage.world.prepare_replica(id, TestReplicaKind::Full).await?;
     let (name, file) = (id.to_string(), stage.world.cluster_file().display().to_string());
-    let fatal = stage.random.random_range(0..POINTS.len());
+    let fatal = stage.random.random_range(0..FAILPOINTS_BY_STEP.len());
     let steps: [(&[&str], &str); 4] = [
         (&["add", &name, "--cluster-file", &file], "exists"),
         (&["promote", &name], "voter"),
@@ -49,17 +49,17 @@ pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
     ];
     for (number, (words, done)) in steps.into_iter().enumerate() {
         // The new replica cannot be demoted or removed while it leads, so move leadership to replica 1 first.
-        if number >= 2 && stage.world.acting(None, WELL).await?.0 == id {
-            stage.leads(1).await?;
+        if number >= 2 && stage.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?.0 == id {
+            stage.make_leader(1).await?;
         }
-        let points = (number == fatal).then_some(POINTS[number]);
-        ordered(stage, words, done, points, id).await?;
+        let points = (number == fatal).then_some(FAILPOINTS_BY_STEP[number]);
+        run_until_done(stage, words, done, points, id).await?;
         if number == 0 {
             stage.world.replica_mut(id)?.start()?;
-            stage.back(id).await?;
+            stage.wait_until_caught_up(id).await?;
         }
     }
-    stage.world.dismiss(id)
+    stage.world.remove_replica(id)
 }
 
 /// Runs `ollin cluster <words>`, and retries until it succeeds. The error code `done` also counts as success, because it means
@@ -67,28 +67,38 @@ pub(super) async fn members(stage: &mut Stage<'_>) -> Result<()> {
 ///
 /// If `points` is given, one replica other than `newcomer` is killed or paused during the command, either at one of those
 /// failpoints or at a random moment.
-async fn ordered(stage: &mut Stage<'_>, words: &[&str], done: &str, mut points: Option<&[Point]>, newcomer: u64) -> Result<()> {
+async fn run_until_done(
+    stage: &mut DrillContext<'_>,
+    words: &[&str],
+    done: &str,
+    mut points: Option<&[Failpoint]>,
+    newcomer: u64,
+) -> Result<()> {
     let old: Vec<u64> = stage.others(newcomer);
     for _ in 0..10 {
-        let (via, _) = stage.world.acting(None, WELL).await?;
+        let (via, _) = stage.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
         let answer = if let Some(passed) = points {
-            let blow = if stage.random.random_bool(0.5) { Blow::Kill } else { Blow::StopFor { ms: stage.draw(&STOPPED_MS)? } };
-            let (answer, struck) = in_the_midst(stage, via, words, (&old, passed), blow).await?;
+            let blow = if stage.random.random_bool(0.5) {
+                Interruption::Kill
+            } else {
+                Interruption::StopFor { ms: stage.pick(&PAUSE_DURATIONS_MS)? }
+            };
+            let (answer, struck) = run_and_interrupt(stage, via, words, (&old, passed), blow).await?;
             if let Some((victim, place)) = struck {
                 points = None;
                 let how = match blow {
-                    Blow::Kill => "killed".to_owned(),
-                    Blow::StopFor { ms } => format!("stopped for {ms} ms"),
+                    Interruption::Kill => "killed".to_owned(),
+                    Interruption::StopFor { ms } => format!("stopped for {ms} ms"),
                 };
-                stage.note(victim, format!("{how} {place} of `{}`", words.join(" ")));
+                stage.record_fault(victim, format!("{how} {place} of `{}`", words.join(" ")));
                 match blow {
-                    Blow::Kill => stage.restart(victim).await?,
-                    Blow::StopFor { .. } => stage.back(victim).await?,
+                    Interruption::Kill => stage.restart(victim).await?,
+                    Interruption::StopFor { .. } => stage.wait_until_caught_up(victim).await?,
                 }
             }
             answer
         } else {
-            stage.world.cluster_command(via, words, WELL * 2).await
+            stage.world.cluster_command(via, words, RECOVERY_TIMEOUT * 2).await
         };
         match answer {
             Ok((0, _)) => return Ok(()),
@@ -106,17 +116,17 @@ async fn ordered(stage: &mut Stage<'_>, words: &[&str], done: &str, mut points: 
 ///
 /// Returns the command's result, and which replica was interrupted where. The latter is `None` if the command was refused before
 /// it reached the failpoint.
-async fn in_the_midst(
-    stage: &mut Stage<'_>,
+async fn run_and_interrupt(
+    stage: &mut DrillContext<'_>,
     via: u64,
     words: &[&str],
-    (old, passed): (&[u64], &[Point]),
-    blow: Blow,
+    (old, passed): (&[u64], &[Failpoint]),
+    blow: Interruption,
 ) -> Result<(Result<(i32, serde_json::Value)>, Option<(u64, String)>)> {
-    let points: Vec<Option<Point>> = passed.iter().copied().map(Some).chain([None, None]).collect();
-    let point = stage.draw(&points)?;
-    let any = if stage.random.random_bool(0.5) { via } else { stage.draw(old)? };
-    let at = now_ms() + stage.random.random_range(0..=MIDST_MS);
+    let points: Vec<Option<Failpoint>> = passed.iter().copied().map(Some).chain([None, None]).collect();
+    let point = stage.pick(&points)?;
+    let any = if stage.random.random_bool(0.5) { via } else { stage.pick(old)? };
+    let at = now_ms() + stage.random.random_range(0..=MAX_INTERRUPT_DELAY_MS);
     let world = &*stage.world;
     let armed = world.replicas().iter().filter(|replica| old.contains(&replica.id()));
     if let Some(point) = point {
@@ -127,7 +137,7 @@ async fn in_the_midst(
     }
     let answered = std::cell::Cell::new(false);
     let command = async {
-        let answer = world.cluster_command(via, words, WELL * 2).await;
+        let answer = world.cluster_command(via, words, RECOVERY_TIMEOUT * 2).await;
         answered.set(true);
         answer
     };
@@ -140,14 +150,14 @@ async fn in_the_midst(
             let over = answered.get() && point.is_some();
             std::future::ready(there.map(Some).or_else(|| over.then_some(None)))
         };
-        let victim = until("the instant of a death", WELL * 2, due).await?;
+        let victim = until("the instant of a death", RECOVERY_TIMEOUT * 2, due).await?;
         if let Some(victim) = victim {
             // Disarm the failpoint on the other replicas. The next leader receives the same command and would block there
             // forever.
             for other in armed.clone().filter(|one| one.id() != victim) {
                 point.map_or(Ok(()), |point| other.failpoints().disarm(point))?;
             }
-            strike(world, victim, point, blow).await?;
+            interrupt(world, victim, point, blow).await?;
         }
         anyhow::Ok(victim)
     };
@@ -161,8 +171,8 @@ async fn in_the_midst(
     Ok((answer, victim?.map(|victim| (victim, how))))
 }
 
-async fn strike(world: &World, victim: u64, point: Option<Point>, blow: Blow) -> Result<()> {
-    let Blow::StopFor { ms } = blow else { return world.signal(victim, Signal::SIGKILL) };
+async fn interrupt(world: &World, victim: u64, point: Option<Failpoint>, blow: Interruption) -> Result<()> {
+    let Interruption::StopFor { ms } = blow else { return world.signal(victim, Signal::SIGKILL) };
     world.signal(victim, Signal::SIGSTOP)?;
     // Release the failpoint now, so that the replica continues at once on SIGCONT.
     if let Some(point) = point {
@@ -170,18 +180,18 @@ async fn strike(world: &World, victim: u64, point: Option<Point>, blow: Blow) ->
     }
     let end = now_ms() + ms;
     let over = || std::future::ready((now_ms() >= end).then_some(()));
-    until("the end of a stop", WELL, over).await?;
+    until("the end of a stop", RECOVERY_TIMEOUT, over).await?;
     world.signal(victim, Signal::SIGCONT)
 }
 
 /// Runs one round that transfers leadership. In two of three rounds, the old or the new leader is killed during the transfer.
-pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
+pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
     let others = stage.others(leader);
-    let to = stage.draw(&others)?;
-    let victim = stage.draw(&[Some(leader), Some(to), None])?;
+    let to = stage.pick(&others)?;
+    let victim = stage.pick(&[Some(leader), Some(to), None])?;
     let after_ms = stage.random.random_range(0..=150);
-    let at = stage.note(
+    let at = stage.record_fault(
         leader,
         format!(
             "transfer to replica {to}, {}",
@@ -190,11 +200,11 @@ pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
     );
     let target = to.to_string();
     let words = ["transfer", "--to", &target];
-    let command = stage.world.cluster_command(leader, &words, WELL);
+    let command = stage.world.cluster_command(leader, &words, RECOVERY_TIMEOUT);
     let death = async {
         let Some(victim) = victim else { return Ok(()) };
         let due = || std::future::ready((now_ms() >= at + after_ms).then_some(()));
-        until("the instant of a death", WELL, due).await?;
+        until("the instant of a death", RECOVERY_TIMEOUT, due).await?;
         stage.world.signal(victim, Signal::SIGKILL)
     };
     // If a replica is killed, any result of the transfer command is acceptable.
@@ -202,7 +212,7 @@ pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
     death?;
     match victim {
         Some(victim) => {
-            stage.world.acting(Some(victim), WELL).await.context("nobody leads after the death")?;
+            stage.world.wait_for_leader(Some(victim), RECOVERY_TIMEOUT).await.context("nobody leads after the death")?;
             stage.restart(victim).await
         }
         None => answer.map(|_| ()),
@@ -210,18 +220,18 @@ pub(super) async fn transfer(stage: &mut Stage<'_>) -> Result<()> {
 }
 
 /// Runs one round that restarts every replica, one at a time and in random order. Each is stopped with either SIGTERM or SIGKILL.
-pub(super) async fn rolling_restart(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
+pub(super) async fn rolling_restart(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
     let mut order: Vec<u64> = [leader].into_iter().chain(stage.others(leader)).collect();
     rand::seq::SliceRandom::shuffle(order.as_mut_slice(), &mut stage.random);
     for id in order {
-        let signal = stage.draw(&[Signal::SIGTERM, Signal::SIGKILL])?;
+        let signal = stage.pick(&[Signal::SIGTERM, Signal::SIGKILL])?;
         stage.world.signal(id, signal)?;
-        stage.note(id, format!("restart by {signal}"));
+        stage.record_fault(id, format!("restart by {signal}"));
         let replica = stage.world.replica_mut(id)?;
         let ended = || std::future::ready((!replica.alive()).then_some(()));
-        until(format!("the end of replica {id}"), WELL, ended).await?;
+        until(format!("the end of replica {id}"), RECOVERY_TIMEOUT, ended).await?;
         stage.restart(id).await?;
     }
-    stage.lands().await.map(|_| ())
+    stage.wait_for_checkpoint().await.map(|_| ())
 }

@@ -6,87 +6,87 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use rand::Rng;
 
-use super::directory::{log_of, victim};
-use super::stage::{Stage, WELL};
+use super::context::{DrillContext, RECOVERY_TIMEOUT};
+use super::directory::{choose_victim, log_directory};
 use crate::clock::now_ms;
-use crate::failpoint::Point;
+use crate::failpoint::Failpoint;
 use crate::network::which;
 use crate::wait::until;
 
 /// The possible times for which a disk sync hangs, in milliseconds. They are below, between and above the disk watchdog's two
 /// limits (1 s to hand over leadership, 10 s to exit).
-const FROZEN_MS: [u64; 3] = [600, 4_000, 14_000];
+const HANG_DURATIONS_MS: [u64; 3] = [600, 4_000, 14_000];
 /// The possible durations of each sync on a slow disk, in milliseconds.
-const SLOW_MS: [u64; 3] = [50, 300, 900];
+const SYNC_DELAYS_MS: [u64; 3] = [50, 300, 900];
 /// The mount option that sets the size of the small tmpfs disk. It fits the signing log and the archiver's database, with enough
 /// free space for the replica to be fit to lead.
 const SMALL_DISK: &str = "size=224m";
 
 /// Runs one round that blocks a disk sync of one replica's log for a while. If the replica exits because of that, it is
 /// restarted.
-pub(super) async fn frozen(stage: &mut Stage<'_>) -> Result<()> {
-    let victim = victim(stage).await?;
-    let for_ms = stage.draw(&FROZEN_MS)?;
+pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
+    let victim = choose_victim(stage).await?;
+    let for_ms = stage.pick(&HANG_DURATIONS_MS)?;
     let points = stage.world.replica(victim)?.failpoints().clone();
-    points.arm(Point::LogSync)?;
-    points.reached(Point::LogSync, WELL).await?;
-    let at = stage.note(victim, format!("disk frozen for {for_ms} ms"));
+    points.arm(Failpoint::LogSync)?;
+    points.wait_for_hit(Failpoint::LogSync, RECOVERY_TIMEOUT).await?;
+    let at = stage.record_fault(victim, format!("disk frozen for {for_ms} ms"));
     let over = || std::future::ready((now_ms() >= at + for_ms).then_some(()));
     until("the end of a frozen disk", Duration::from_millis(for_ms) * 2, over).await?;
-    points.release(Point::LogSync)?;
-    stage.lands().await?;
-    back(stage, victim).await
+    points.release(Failpoint::LogSync)?;
+    stage.wait_for_checkpoint().await?;
+    restart_if_exited(stage, victim).await
 }
 
 /// Runs one round that slows down every disk sync of one replica's log until a checkpoint has landed.
-pub(super) async fn slow(stage: &mut Stage<'_>) -> Result<()> {
-    let victim = victim(stage).await?;
-    let each_ms = stage.draw(&SLOW_MS)?;
+pub(super) async fn slow(stage: &mut DrillContext<'_>) -> Result<()> {
+    let victim = choose_victim(stage).await?;
+    let each_ms = stage.pick(&SYNC_DELAYS_MS)?;
     let points = stage.world.replica(victim)?.failpoints().clone();
-    points.slow(Point::LogSync, each_ms)?;
-    stage.note(victim, format!("every sync takes {each_ms} ms"));
-    let landed = stage.lands().await;
+    points.delay(Failpoint::LogSync, each_ms)?;
+    stage.record_fault(victim, format!("every sync takes {each_ms} ms"));
+    let landed = stage.wait_for_checkpoint().await;
     points.clear()?;
     landed?;
-    back(stage, victim).await
+    restart_if_exited(stage, victim).await
 }
 
 /// Runs one round that moves a replica to a small disk, fills the disk until a checkpoint has landed, and frees the space again.
-pub(super) async fn full(stage: &mut Stage<'_>) -> Result<()> {
-    let victim = victim(stage).await?;
+pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
+    let victim = choose_victim(stage).await?;
     let leading = stage.random.random_bool(0.5);
-    let data = on_small_disk(stage, victim).await?;
+    let data = move_to_small_disk(stage, victim).await?;
     if leading {
-        stage.leads(victim).await?;
+        stage.make_leader(victim).await?;
     }
     let ballast = data.join("ballast");
     fill(&ballast)?;
-    stage.note(victim, if leading { "disk full, leading" } else { "disk full, following" });
-    let landed = stage.lands().await;
+    stage.record_fault(victim, if leading { "disk full, leading" } else { "disk full, following" });
+    let landed = stage.wait_for_checkpoint().await;
     std::fs::remove_file(&ballast)?;
     landed.with_context(|| format!("while the disk of replica {victim} was full"))?;
     stage.restart(victim).await.context("with space on its disk again")
 }
 
 /// Restarts replica `victim` if it has exited, waits until it has caught up, and clears its failpoints.
-async fn back(stage: &mut Stage<'_>, victim: u64) -> Result<()> {
+async fn restart_if_exited(stage: &mut DrillContext<'_>, victim: u64) -> Result<()> {
     if !stage.world.replica_mut(victim)?.alive() {
         stage.world.replica_mut(victim)?.start()?;
     }
-    stage.back(victim).await?;
+    stage.wait_until_caught_up(victim).await?;
     stage.world.replica(victim)?.failpoints().clear()
 }
 
 /// Mounts a small empty tmpfs over a replica's data directory, and heals the replica on it. Returns the directory's path.
-async fn on_small_disk(stage: &mut Stage<'_>, victim: u64) -> Result<PathBuf> {
-    let data = log_of(stage, victim)?.parent().context("a log lies in a directory")?.to_owned();
+async fn move_to_small_disk(stage: &mut DrillContext<'_>, victim: u64) -> Result<PathBuf> {
+    let data = log_directory(stage, victim)?.parent().context("a log lies in a directory")?.to_owned();
     stage.world.kill(victim)?;
     unmount_below(&data)?;
     let mounted =
         std::process::Command::new(which("mount")?).args(["-t", "tmpfs", "-o", SMALL_DISK, "none"]).arg(&data).status()?;
     ensure!(mounted.success(), "mount {}: {mounted}", data.display());
     stage.world.replica_mut(victim)?.start()?;
-    super::directory::healed(stage, victim).await?;
+    super::directory::heal(stage, victim).await?;
     Ok(data)
 }
 

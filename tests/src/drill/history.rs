@@ -11,7 +11,7 @@ use crate::world::World;
 
 /// The record of one injected fault.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Fault {
+pub(super) struct InjectedFault {
     /// The time of the fault on the harness's clock, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     /// The id of the affected replica, or 0 if the fault was not aimed at a single replica.
@@ -22,7 +22,7 @@ pub(super) struct Fault {
 
 /// Writes a drill's history to `directory`: the outlet records, the checkpoints on L1, the resumes of paused replicas, and the
 /// injected faults.
-pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[Fault], directory: &Path) -> Result<()> {
+pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[InjectedFault], directory: &Path) -> Result<()> {
     let outlets = directory.join("outlets");
     std::fs::create_dir_all(&outlets).with_context(|| format!("making {}", outlets.display()))?;
     for (number, path) in world.outlet_paths().iter().enumerate() {

@@ -2,26 +2,26 @@
 
 use anyhow::Result;
 
-use super::at_point::{self, bring_to};
-use super::stage::Stage;
+use super::at_point::{self, hold_leader_at};
+use super::context::DrillContext;
 
 /// The maximum random delay, in milliseconds, for which the leader keeps working before it is killed.
-const INSTANT_MS: u64 = 1_000;
+const MAX_KILL_DELAY_MS: u64 = 1_000;
 
-pub(super) async fn leader(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
-    stage.any_instant(INSTANT_MS).await?;
+pub(super) async fn leader(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
+    stage.sleep_random(MAX_KILL_DELAY_MS).await?;
     let killed_ms = stage.kill(leader, "kill")?;
-    stage.takeover(leader, killed_ms).await?;
+    stage.wait_for_failover(leader, killed_ms).await?;
     stage.restart(leader).await
 }
 
-pub(super) async fn at_point(stage: &mut Stage<'_>) -> Result<()> {
-    stage.well().await?;
-    let point = at_point::draw(stage)?;
-    let (victim, _) = bring_to(stage, point).await?;
+pub(super) async fn at_point(stage: &mut DrillContext<'_>) -> Result<()> {
+    stage.wait_until_healthy().await?;
+    let point = at_point::pick_failpoint(stage)?;
+    let (victim, _) = hold_leader_at(stage, point).await?;
     let killed_ms = stage.kill(victim, format!("kill at {point}"))?;
-    at_point::release_l1(stage, point).await?;
-    stage.takeover(victim, killed_ms).await?;
+    at_point::resume_l1_mining(stage, point).await?;
+    stage.wait_for_failover(victim, killed_ms).await?;
     stage.restart(victim).await
 }

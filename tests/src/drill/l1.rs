@@ -4,13 +4,13 @@
 use anyhow::{Context, Result};
 use rand::Rng;
 
-use super::stage::{Stage, WELL};
-use crate::l1_proxy::{L1Proxy, Mode};
+use super::context::{DrillContext, RECOVERY_TIMEOUT};
+use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::network::L1;
 
 /// A category of L1 endpoint fault. Each round picks a concrete proxy mode from its category.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Harm {
+pub(super) enum EndpointFault {
     Down,
     Lag,
     Lie,
@@ -20,46 +20,48 @@ pub(super) enum Harm {
 
 /// Runs one round that makes the leader's L1 endpoint faulty for one to two slots. In a third of the rounds, the endpoints of all
 /// replicas are faulty.
-pub(super) async fn endpoint(stage: &mut Stage<'_>, harm: Harm) -> Result<()> {
-    behind_proxies(stage).await?;
-    let leader = stage.well().await?;
+pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) -> Result<()> {
+    start_proxies(stage).await?;
+    let leader = stage.wait_until_healthy().await?;
     let mode = match harm {
-        Harm::Down => Mode::Down,
-        Harm::Lag => Mode::Lag(stage.random.random_range(2..=12)),
-        Harm::Lie => stage.draw(&Mode::LIES)?,
-        Harm::Drop => stage.draw(&[Mode::DropSends, Mode::AlreadyKnown])?,
-        Harm::Underprice => Mode::Underpriced,
+        EndpointFault::Down => L1ProxyMode::Down,
+        EndpointFault::Lag => L1ProxyMode::Lag(stage.random.random_range(2..=12)),
+        EndpointFault::Lie => stage.pick(&L1ProxyMode::LIES)?,
+        EndpointFault::Drop => stage.pick(&[L1ProxyMode::DropSends, L1ProxyMode::AlreadyKnown])?,
+        EndpointFault::Underprice => L1ProxyMode::Underpriced,
     };
     let all = stage.random.random_bool(0.33);
-    stage.any_instant(3_000).await?;
+    stage.sleep_random(3_000).await?;
     for (id, proxy) in stage.proxies.iter() {
         if all || *id == leader {
             proxy.set(mode);
         }
     }
-    stage
-        .note(if all { 0 } else { leader }, format!("L1 endpoint: {mode:?}{}", if all { ", of all" } else { ", of the leader" }));
+    stage.record_fault(
+        if all { 0 } else { leader },
+        format!("L1 endpoint: {mode:?}{}", if all { ", of all" } else { ", of the leader" }),
+    );
     let slots = stage.random.random_range(1..=2);
     let now = stage.world.clock().slot_now();
-    stage.world.slot_over(now + slots).await?;
-    set_all(stage, Mode::Honest);
-    stage.lands().await.with_context(|| format!("after an L1 endpoint that was {mode:?}"))?;
-    stage.well().await.map(|_| ())
+    stage.world.wait_for_slot_end(now + slots).await?;
+    set_all_proxies(stage, L1ProxyMode::Honest);
+    stage.wait_for_checkpoint().await.with_context(|| format!("after an L1 endpoint that was {mode:?}"))?;
+    stage.wait_until_healthy().await.map(|_| ())
 }
 
 /// Runs one round in which an L1 reorg removes a checkpoint that has just landed. In half of the rounds the leader is killed at
 /// the same time. Independently, in half of the rounds the endpoints had reported the checkpoint as final.
-pub(super) async fn reorg(stage: &mut Stage<'_>) -> Result<()> {
+pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
     let is_final = stage.random.random_bool(0.5);
     if is_final {
-        behind_proxies(stage).await?;
-        set_all(stage, Mode::AllFinal);
+        start_proxies(stage).await?;
+        set_all_proxies(stage, L1ProxyMode::AllFinal);
     }
-    let leader = stage.well().await?;
-    let landed = stage.lands().await?;
+    let leader = stage.wait_until_healthy().await?;
+    let landed = stage.wait_for_checkpoint().await?;
     if is_final {
         // Wait for a second checkpoint. By then the signing log treats the first checkpoint's transaction as settled.
-        stage.lands().await?;
+        stage.wait_for_checkpoint().await?;
     }
     let dies = stage.random.random_bool(0.5);
     if dies {
@@ -67,36 +69,37 @@ pub(super) async fn reorg(stage: &mut Stage<'_>) -> Result<()> {
     }
     let depth = stage.world.chain().head_number().await?.saturating_sub(landed.l1_block()).saturating_add(1);
     stage.world.l1().reorg(depth).await?;
-    set_all(stage, Mode::Honest);
+    set_all_proxies(stage, L1ProxyMode::Honest);
     let finality = if is_final { ", called final" } else { "" };
-    let at = stage.note(leader, format!("reorg of {depth} blocks{finality}{}", if dies { ", leader killed" } else { "" }));
+    let at =
+        stage.record_fault(leader, format!("reorg of {depth} blocks{finality}{}", if dies { ", leader killed" } else { "" }));
     if dies {
-        stage.takeover(leader, at).await?;
+        stage.wait_for_failover(leader, at).await?;
         stage.restart(leader).await?;
     }
-    stage.lands().await.map(|_| ())
+    stage.wait_for_checkpoint().await.map(|_| ())
 }
 
 /// Sets the mode of every replica's L1 proxy. Does nothing if the proxies have not been started.
-fn set_all(stage: &Stage<'_>, mode: Mode) {
+fn set_all_proxies(stage: &DrillContext<'_>, mode: L1ProxyMode) {
     for proxy in stage.proxies.values() {
         proxy.set(mode);
     }
 }
 
 /// Gives each replica its own L1 proxy, and restarts the replica to use it. Replicas that already have a proxy are skipped.
-async fn behind_proxies(stage: &mut Stage<'_>) -> Result<()> {
-    let ids: Vec<u64> = stage.world.replicas().iter().map(crate::replica::Replica::id).collect();
+async fn start_proxies(stage: &mut DrillContext<'_>) -> Result<()> {
+    let ids: Vec<u64> = stage.world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     for id in ids {
         if stage.proxies.contains_key(&id) {
             continue;
         }
-        let proxy = L1Proxy::start(stage.world.facts().rpc_url.as_str()).await?;
+        let proxy = L1Proxy::start(stage.world.l1_info().rpc_url.as_str()).await?;
         let url = format!("http://{L1}:{}", proxy.port());
-        stage.world.replica_mut(id)?.set("ETHEREUM_HOSTS", url);
+        stage.world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", url);
         stage.proxies.insert(id, proxy);
         stage.world.kill(id)?;
-        stage.world.acting(Some(id), WELL).await?;
+        stage.world.wait_for_leader(Some(id), RECOVERY_TIMEOUT).await?;
         stage.restart(id).await?;
     }
     Ok(())

@@ -3,64 +3,64 @@
 use anyhow::{Context, Result};
 use rand::Rng;
 
-use super::stage::Stage;
+use super::context::DrillContext;
 
 /// Runs one round that cuts the leader off from both followers, and in half of the rounds from L1 too. A follower must take over,
 /// and the old leader must stop being active.
-pub(super) async fn whole(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
+pub(super) async fn whole(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
     let without_l1 = stage.random.random_bool(0.5);
-    stage.any_instant(1_000).await?;
+    stage.sleep_random(1_000).await?;
     let network = stage.world.network()?;
     for other in stage.others(leader) {
         network.cut(leader, other)?;
     }
     if without_l1 {
-        network.lose_l1(leader)?;
+        network.drop_packets_to_l1(leader)?;
     }
-    let at = stage.note(leader, if without_l1 { "cut off from replicas and L1" } else { "cut off from replicas" });
-    stage.takeover(leader, at).await?;
-    stage.stands_by(leader).await?;
-    stage.lands().await.context("while the old leader was cut off")?;
-    mended(stage).await
+    let at = stage.record_fault(leader, if without_l1 { "cut off from replicas and L1" } else { "cut off from replicas" });
+    stage.wait_for_failover(leader, at).await?;
+    stage.wait_until_inactive(leader).await?;
+    stage.wait_for_checkpoint().await.context("while the old leader was cut off")?;
+    repair_network(stage).await
 }
 
 /// Runs one round that drops packets in one direction between the leader and one or both followers.
-pub(super) async fn one_way(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
+pub(super) async fn one_way(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
     let mute = stage.random.random_bool(0.5);
     let mut others = stage.others(leader);
     if stage.random.random_bool(0.5) {
-        let kept = stage.draw(&others)?;
+        let kept = stage.pick(&others)?;
         others.retain(|other| *other != kept);
     }
-    stage.any_instant(1_000).await?;
+    stage.sleep_random(1_000).await?;
     let network = stage.world.network()?;
     for other in &others {
-        if mute { network.lose(leader, *other)? } else { network.lose(*other, leader)? }
+        if mute { network.drop_packets(leader, *other)? } else { network.drop_packets(*other, leader)? }
     }
-    stage.note(leader, format!("{} {others:?}", if mute { "not heard by" } else { "does not hear" }));
-    stage.lands().await.context("while the leader was half cut off")?;
-    mended(stage).await
+    stage.record_fault(leader, format!("{} {others:?}", if mute { "not heard by" } else { "does not hear" }));
+    stage.wait_for_checkpoint().await.context("while the leader was half cut off")?;
+    repair_network(stage).await
 }
 
 /// Runs one round that cuts the link between two replicas in both directions. Both can still reach the third replica.
-pub(super) async fn bridge(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
-    let bridge = stage.draw(&[leader].into_iter().chain(stage.others(leader)).collect::<Vec<_>>())?;
+pub(super) async fn bridge(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
+    let bridge = stage.pick(&[leader].into_iter().chain(stage.others(leader)).collect::<Vec<_>>())?;
     let ends = stage.others(bridge);
-    stage.any_instant(1_000).await?;
+    stage.sleep_random(1_000).await?;
     for (position, one) in ends.iter().enumerate() {
         for other in ends.iter().skip(position + 1) {
             stage.world.network()?.cut(*one, *other)?;
         }
     }
-    stage.note(bridge, format!("bridge between {ends:?}, replica {leader} leading"));
-    stage.lands().await.context("while two replicas did not see each other")?;
-    mended(stage).await
+    stage.record_fault(bridge, format!("bridge between {ends:?}, replica {leader} leading"));
+    stage.wait_for_checkpoint().await.context("while two replicas did not see each other")?;
+    repair_network(stage).await
 }
 
-async fn mended(stage: &mut Stage<'_>) -> Result<()> {
-    stage.world.network()?.mend()?;
-    stage.well().await.context("after the network was mended").map(|_| ())
+async fn repair_network(stage: &mut DrillContext<'_>) -> Result<()> {
+    stage.world.network()?.restore_links()?;
+    stage.wait_until_healthy().await.context("after the network was mended").map(|_| ())
 }

@@ -6,15 +6,15 @@ use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use super::Name;
-use crate::report::{Table, median};
+use super::DrillName;
+use crate::report::{TextTable, median};
 
 /// The name of the report file, which is stored next to each drill's history.
 const FILE: &str = "report.json";
 
 /// The result of running one drill on one test cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Report {
+pub struct DrillReport {
     /// The drill's name on the command line.
     pub name: String,
     /// The number of faults that were injected.
@@ -26,14 +26,14 @@ pub struct Report {
     /// The duration of each failover, in milliseconds from the leader's fault until another replica was the active leader.
     pub takeovers_ms: Vec<u64>,
     /// The counts of slots that ended, landed and were lost during the drill.
-    pub slots: Slots,
+    pub slots: SlotCounts,
     /// The duration of the drill, in seconds.
     pub seconds: u64,
 }
 
 /// The number of slots that ended during a drill, and how many of them landed on L1 or were lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Slots {
+pub struct SlotCounts {
     /// The number of slots that ended during the drill.
     pub over: u64,
     /// The number of ended slots whose checkpoint is on L1.
@@ -42,14 +42,14 @@ pub struct Slots {
     pub lost: u64,
 }
 
-impl Report {
+impl DrillReport {
     /// Returns true if at least one fault was injected, the cluster always recovered, and the oracles found no violation.
     pub fn passed(&self) -> bool {
         self.faults > 0 && self.violations.is_empty() && self.stuck.is_empty()
     }
 
-    /// Writes the report into the directory `place`, so that [`kept`] can later combine the reports of several runs.
-    pub(super) fn keep(&self, place: &Path) -> Result<()> {
+    /// Writes the report into the directory `place`, so that [`load_reports`] can later combine the reports of several runs.
+    pub(super) fn save(&self, place: &Path) -> Result<()> {
         std::fs::create_dir_all(place)?;
         let path = place.join(FILE);
         std::fs::write(&path, serde_json::to_vec(self)?).with_context(|| format!("writing {}", path.display()))
@@ -60,15 +60,15 @@ impl Report {
 ///
 /// # Errors
 /// Fails if there is no report, or if a report cannot be read.
-pub fn kept(directory: &Path) -> Result<Vec<Report>> {
+pub fn load_reports(directory: &Path) -> Result<Vec<DrillReport>> {
     let mut reports = Vec::new();
     gather(directory, &mut reports).with_context(|| format!("reading reports below {}", directory.display()))?;
     ensure!(!reports.is_empty(), "no drill has left a {FILE} below {}", directory.display());
-    reports.sort_by_key(|report| Name::value_variants().iter().position(|name| name.word() == report.name));
+    reports.sort_by_key(|report| DrillName::value_variants().iter().position(|name| name.cli_name() == report.name));
     Ok(reports)
 }
 
-fn gather(directory: &Path, reports: &mut Vec<Report>) -> Result<()> {
+fn gather(directory: &Path, reports: &mut Vec<DrillReport>) -> Result<()> {
     for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
@@ -83,10 +83,10 @@ fn gather(directory: &Path, reports: &mut Vec<Report>) -> Result<()> {
 
 /// Prints the summary: one table row for each drill, then every failure, then the totals alone on the last line. Returns true if
 /// there are reports and all of them passed.
-pub fn close(reports: &[Report]) -> bool {
+pub fn print_summary(reports: &[DrillReport]) -> bool {
     let heads =
         ["fault", "faults", "histories", "violations", "not back", "bound 3/N", "to next leader, ms", "slots", "lost", "s"];
-    let mut table = Table::new(&heads);
+    let mut table = TextTable::new(&heads);
     for of_one in reports.chunk_by(|one, next| one.name == next.name) {
         table.row(row(of_one));
     }
@@ -104,19 +104,19 @@ pub fn close(reports: &[Report]) -> bool {
     !reports.is_empty() && failed == 0
 }
 
-fn row(of_one: &[Report]) -> Vec<String> {
-    let sum = |count: fn(&Report) -> usize| of_one.iter().map(count).sum::<usize>();
+fn row(of_one: &[DrillReport]) -> Vec<String> {
+    let sum = |count: fn(&DrillReport) -> usize| of_one.iter().map(count).sum::<usize>();
     let (faults, violations) = (sum(|one| one.faults), sum(|one| one.violations.len()));
     let takeovers: Vec<u64> = of_one.iter().flat_map(|one| one.takeovers_ms.iter().copied()).collect();
     let worst = takeovers.iter().max();
-    let slots = |count: fn(&Slots) -> u64| of_one.iter().map(|one| count(&one.slots)).sum::<u64>();
+    let slots = |count: fn(&SlotCounts) -> u64| of_one.iter().map(|one| count(&one.slots)).sum::<u64>();
     vec![
         of_one.first().map_or_else(String::new, |one| one.name.clone()),
         faults.to_string(),
         of_one.len().to_string(),
         violations.to_string(),
         sum(|one| one.stuck.len()).to_string(),
-        bound(faults, violations),
+        format_violation_bound(faults, violations),
         median(&takeovers).zip(worst).map_or_else(|| "-".to_owned(), |(middle, worst)| format!("{middle}, worst {worst}")),
         format!("{} of {}", slots(|slots| slots.landed), slots(|slots| slots.over)),
         slots(|slots| slots.lost).to_string(),
@@ -127,7 +127,7 @@ fn row(of_one: &[Report]) -> Vec<String> {
 /// Formats the upper bound on the probability that a fault causes a violation, or "-" if there was a violation or no fault.
 ///
 /// By the statistical rule of three, N faults without a violation put that probability below 3/N with 95 % confidence.
-fn bound(faults: usize, violations: usize) -> String {
+fn format_violation_bound(faults: usize, violations: usize) -> String {
     match (u32::try_from(faults), violations) {
         (Ok(1..), 0) => format!("{:.3}", (3.0 / f64::from(u32::try_from(faults).unwrap_or(u32::MAX))).min(1.0)),
         _ => "-".to_owned(),
@@ -138,15 +138,15 @@ fn bound(faults: usize, violations: usize) -> String {
 mod tests {
     use super::*;
 
-    fn report(faults: usize) -> Report {
+    fn report(faults: usize) -> DrillReport {
         let name = "leader-kill".to_owned();
-        Report {
+        DrillReport {
             name,
             faults,
             violations: vec![],
             stuck: vec![],
             takeovers_ms: vec![90, 70],
-            slots: Slots { over: 3, landed: 2, lost: 1 },
+            slots: SlotCounts { over: 3, landed: 2, lost: 1 },
             seconds: 5,
         }
     }
@@ -160,25 +160,25 @@ mod tests {
     #[test]
     fn reports_of_several_runs_are_one_table_in_the_order_of_the_list() {
         let place = tempfile::tempdir().unwrap();
-        let of = |name: &str, faults| Report { name: name.to_owned(), ..report(faults) };
-        of("l1-down", 1).keep(&place.path().join("8/0-l1-down")).unwrap();
-        of("leader-kill", 2).keep(&place.path().join("9/0-leader-kill")).unwrap();
-        let reports = kept(place.path()).unwrap();
+        let of = |name: &str, faults| DrillReport { name: name.to_owned(), ..report(faults) };
+        of("l1-down", 1).save(&place.path().join("8/0-l1-down")).unwrap();
+        of("leader-kill", 2).save(&place.path().join("9/0-leader-kill")).unwrap();
+        let reports = load_reports(place.path()).unwrap();
         assert_eq!(
             reports.iter().map(|one| (one.name.as_str(), one.faults)).collect::<Vec<_>>(),
             [("leader-kill", 2), ("l1-down", 1)]
         );
         std::fs::write(place.path().join(FILE), "{}").unwrap();
-        assert!(kept(place.path()).unwrap_err().chain().any(|cause| cause.to_string().contains("is no report")));
-        assert!(kept(&place.path().join("8/0-l1-down/none")).is_err());
+        assert!(load_reports(place.path()).unwrap_err().chain().any(|cause| cause.to_string().contains("is no report")));
+        assert!(load_reports(&place.path().join("8/0-l1-down/none")).is_err());
     }
 
     #[test]
     fn a_violation_leaves_no_bound_and_a_drill_without_a_fault_has_not_passed() {
-        let broken = Report { violations: vec!["two roots".to_owned()], ..report(100) };
+        let broken = DrillReport { violations: vec!["two roots".to_owned()], ..report(100) };
         assert_eq!(row(std::slice::from_ref(&broken))[5], "-");
         assert!(!broken.passed() && !report(0).passed() && report(1).passed());
-        assert!(!Report { stuck: vec!["nobody took over".to_owned()], ..report(1) }.passed());
-        assert!(!close(&[]));
+        assert!(!DrillReport { stuck: vec!["nobody took over".to_owned()], ..report(1) }.passed());
+        assert!(!print_summary(&[]));
     }
 }

@@ -6,31 +6,31 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use ollin_chaos::{ChainFact, SignerKind, judge};
-use ollin_dev_l1::Profile;
+use ollin_dev_l1::RollupProfile;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::context::{DrillContext, landed};
 use super::history;
-use super::report::Slots;
-use super::stage::{Stage, landed};
-use super::{Name, Report};
-use crate::classify::{Gap, SlotVerdict, verdicts};
+use super::report::SlotCounts;
+use super::{DrillName, DrillReport};
+use crate::classify::{LeaderlessPeriod, SlotVerdict, verdicts};
 use crate::l1_proxy::L1Proxy;
 use crate::world::World;
 
 /// The profile of the development L1 that drills use. Its slots last 6 s.
-pub const PROFILE: Profile = Profile::Demo;
+pub const PROFILE: RollupProfile = RollupProfile::Demo;
 /// The number of rounds after which a test cluster is replaced. The limit exists because the cluster's whole L1 chain is read at
 /// the end of a drill.
-const ROUNDS_IN_WORLD: u32 = 100;
+const MAX_ROUNDS_PER_CLUSTER: u32 = 100;
 /// The failover duration, in milliseconds, above which the replicas' log files are kept for diagnosis.
 const SLOW_TAKEOVER_MS: u64 = 1_500;
 
 /// A request to run one drill for a number of rounds.
 #[derive(Clone, Copy, Debug)]
-pub struct Request {
+pub struct DrillRequest {
     /// The drill to run.
-    pub name: Name,
+    pub name: DrillName,
     /// The number of rounds to run.
     pub times: u32,
     /// The seed for all random choices in the drill.
@@ -40,97 +40,105 @@ pub struct Request {
 /// Runs the requested drills in order, saves their histories under `directory`, and returns their reports.
 ///
 /// Drills share a test cluster where possible. After a failed drill, the next drill gets a fresh cluster.
-pub async fn play(requests: &[Request], directory: &Path) -> Vec<Report> {
+pub async fn run_drills(requests: &[DrillRequest], directory: &Path) -> Vec<DrillReport> {
     let mut reports = Vec::new();
-    let mut scene: Option<Scene> = None;
-    for (number, request) in requests.iter().flat_map(parts).enumerate() {
-        let place = directory.join(format!("{number}-{}", request.name.word()));
+    let mut scene: Option<DrillCluster> = None;
+    for (number, request) in requests.iter().flat_map(split_request).enumerate() {
+        let place = directory.join(format!("{number}-{}", request.name.cli_name()));
         // Save a failing report first and overwrite it at the end, so that `chaos tally` shows an interrupted drill as failed.
-        if let Err(fault) = nothing(request, "broken off").keep(&place) {
+        if let Err(fault) = failed_report(request, "broken off").save(&place) {
             println!("{fault:#}");
         }
-        let report = match take(scene.take(), &place).await {
+        let report = match reuse_or_start_cluster(scene.take(), &place).await {
             Ok(mut ready) => {
                 let report = ready.drill(request, &place).await;
                 ready.rounds += request.times;
                 if report.passed() {
                     scene = Some(ready);
                 } else {
-                    ready.end(Keep::Yes).await;
+                    ready.end(KeepFiles::Yes).await;
                 }
                 report
             }
             Err(fault) => {
                 let reason = format!("the world did not start: {fault:#}");
                 println!("  FAILED {reason}");
-                nothing(request, &reason)
+                failed_report(request, &reason)
             }
         };
-        if let Err(fault) = report.keep(&place) {
+        if let Err(fault) = report.save(&place) {
             println!("{fault:#}");
         }
         reports.push(report);
     }
     if let Some(scene) = scene {
-        scene.end(Keep::No).await;
+        scene.end(KeepFiles::No).await;
     }
     reports
 }
 
-/// Splits a request into requests of at most `ROUNDS_IN_WORLD` rounds, each with its own seed.
-fn parts(request: &Request) -> impl Iterator<Item = Request> + use<> {
+/// Splits a request into requests of at most `MAX_ROUNDS_PER_CLUSTER` rounds, each with its own seed.
+fn split_request(request: &DrillRequest) -> impl Iterator<Item = DrillRequest> + use<> {
     let request = *request;
-    let worlds = request.times.div_ceil(ROUNDS_IN_WORLD);
-    (0..worlds).map(move |world| Request {
-        times: (request.times - world * ROUNDS_IN_WORLD).min(ROUNDS_IN_WORLD),
+    let worlds = request.times.div_ceil(MAX_ROUNDS_PER_CLUSTER);
+    (0..worlds).map(move |world| DrillRequest {
+        times: (request.times - world * MAX_ROUNDS_PER_CLUSTER).min(MAX_ROUNDS_PER_CLUSTER),
         seed: request.seed.wrapping_add(u64::from(world)),
         ..request
     })
 }
 
-/// Returns the previous test cluster if it has run fewer than `ROUNDS_IN_WORLD` rounds. Otherwise starts a fresh cluster.
-async fn take(former: Option<Scene>, place: &Path) -> Result<Scene> {
+/// Returns the previous test cluster if it has run fewer than `MAX_ROUNDS_PER_CLUSTER` rounds. Otherwise starts a fresh cluster.
+async fn reuse_or_start_cluster(former: Option<DrillCluster>, place: &Path) -> Result<DrillCluster> {
     match former {
-        Some(scene) if scene.rounds < ROUNDS_IN_WORLD => return Ok(scene),
-        Some(scene) => scene.end(Keep::No).await,
+        Some(scene) if scene.rounds < MAX_ROUNDS_PER_CLUSTER => return Ok(scene),
+        Some(scene) => scene.end(KeepFiles::No).await,
         None => {}
     }
-    Scene::start(place.join("world")).await
+    DrillCluster::start(place.join("world")).await
 }
 
 /// A test cluster that consecutive drills share. It remembers the violations found so far, so that each is reported only once.
-struct Scene {
+struct DrillCluster {
     world: World,
     place: PathBuf,
     anchors: PathBuf,
     rounds: u32,
-    known: BTreeSet<String>,
+    known_violations: BTreeSet<String>,
     next_replica: u64,
     proxies: BTreeMap<u64, L1Proxy>,
 }
 
 /// The choice to keep or delete a test cluster's data directories and log files when it is stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Keep {
+enum KeepFiles {
     Yes,
     No,
 }
 
-impl Scene {
+impl DrillCluster {
     async fn start(place: PathBuf) -> Result<Self> {
         let anchors = PathBuf::from(format!("/dev/shm/ollin-drill-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&anchors);
-        let world = World::start_apart(PROFILE, &place, &anchors).await?;
-        world.first_landed().await?;
-        Ok(Self { world, place, anchors, rounds: 0, known: BTreeSet::new(), next_replica: 4, proxies: BTreeMap::new() })
+        let world = World::start_in_namespaces(PROFILE, &place, &anchors).await?;
+        world.wait_for_first_checkpoint().await?;
+        Ok(Self {
+            world,
+            place,
+            anchors,
+            rounds: 0,
+            known_violations: BTreeSet::new(),
+            next_replica: 4,
+            proxies: BTreeMap::new(),
+        })
     }
 
-    async fn drill(&mut self, request: Request, place: &Path) -> Report {
-        println!("\n{} x {}, seed {}", request.name.word(), request.times, request.seed);
+    async fn drill(&mut self, request: DrillRequest, place: &Path) -> DrillReport {
+        println!("\n{} x {}, seed {}", request.name.cli_name(), request.times, request.seed);
         let start = Instant::now();
         let first_slot = self.world.clock().slot_now() + 1;
         let random = StdRng::seed_from_u64(request.seed);
-        let mut stage = Stage {
+        let mut stage = DrillContext {
             world: &mut self.world,
             random,
             faults: Vec::new(),
@@ -141,33 +149,33 @@ impl Scene {
         let mut stuck = Vec::new();
         for round in 1..=request.times {
             let started = Instant::now();
-            let ended = request.name.round(&mut stage).await;
+            let ended = request.name.run_round(&mut stage).await;
             let done = stage.faults.last().map_or_else(String::new, |fault| format!("replica {}: {}", fault.replica, fault.what));
             println!("  {round}/{} {:.1} s  {done}", request.times, started.elapsed().as_secs_f64());
             if let Err(fault) = ended {
                 println!("  FAILED {fault:#}");
                 stuck.push(format!("round {round}, {done}: {fault:#}"));
-                if let Err(fault) = stage.put_right().await {
+                if let Err(fault) = stage.undo_faults().await {
                     stuck.push(format!("putting the world right: {fault:#}"));
                     break;
                 }
             }
         }
-        if let Err(fault) = after(&mut stage).await {
+        if let Err(fault) = check_final_recovery(&mut stage).await {
             stuck.push(format!("after the last round: {fault:#}"));
         }
         let (faults, gaps) = (std::mem::take(&mut stage.faults), std::mem::take(&mut stage.gaps));
-        let mut report = Report {
-            name: request.name.word(),
+        let mut report = DrillReport {
+            name: request.name.cli_name(),
             faults: faults.len(),
             violations: Vec::new(),
             stuck,
             takeovers_ms: gaps.iter().map(|gap| gap.until_ms.saturating_sub(gap.from_ms)).collect(),
-            slots: Slots::default(),
+            slots: SlotCounts::default(),
             seconds: 0,
         };
         let last_slot = self.world.clock().slot_now().saturating_sub(1);
-        match self.judged(&faults, place, (first_slot, last_slot), &gaps).await {
+        match self.judge_history(&faults, place, (first_slot, last_slot), &gaps).await {
             Ok((violations, slots)) => (report.violations, report.slots) = (violations, slots),
             Err(fault) => report.stuck.push(format!("judging: {fault:#}")),
         }
@@ -177,13 +185,13 @@ impl Scene {
 
     /// Saves the drill's history and runs the oracles on it. Returns the violations that were not reported earlier for this test
     /// cluster, and the counts of landed and lost slots.
-    async fn judged(
+    async fn judge_history(
         &mut self,
-        faults: &[history::Fault],
+        faults: &[history::InjectedFault],
         place: &Path,
         slots: (u64, u64),
-        gaps: &[Gap],
-    ) -> Result<(Vec<String>, Slots)> {
+        gaps: &[LeaderlessPeriod],
+    ) -> Result<(Vec<String>, SlotCounts)> {
         let landed = landed(&self.world).await?;
         let facts: Vec<ChainFact> = landed.values().map(|one| one.fact).collect();
         history::write(&self.world, &facts, faults, &place.join("history"))?;
@@ -193,16 +201,16 @@ impl Scene {
         let evidence = judgement.counts.signatures > 0 && judgement.counts.checkpoints > 0;
         anyhow::ensure!(evidence, "nothing left the replicas: a verdict over nothing is worth nothing");
         let found = judgement.violations.iter().map(ToString::to_string);
-        let fresh: Vec<String> = found.filter(|one| self.known.insert(one.clone())).collect();
+        let fresh: Vec<String> = found.filter(|one| self.known_violations.insert(one.clone())).collect();
         for violation in &fresh {
             println!("  VIOLATION {violation}");
         }
-        let mut counts = Slots::default();
+        let mut counts = SlotCounts::default();
         for (slot, verdict) in verdicts(slots, &outlets, &landed, gaps, self.world.clock()) {
             counts.over += 1;
             match verdict {
                 SlotVerdict::Landed(_) => counts.landed += 1,
-                SlotVerdict::NotOursToKeep => {}
+                SlotVerdict::Excused => {}
                 SlotVerdict::Lost => {
                     counts.lost += 1;
                     println!("  slot {slot} {verdict}");
@@ -218,15 +226,15 @@ impl Scene {
         Ok((fresh, counts))
     }
 
-    async fn end(self, keep: Keep) {
+    async fn end(self, keep: KeepFiles) {
         if let Err(fault) = self.world.stop().await {
             println!("ending the world: {fault:#}");
         }
         // Always delete the anchors, because a later test cluster cannot use them.
         let _ = std::fs::remove_dir_all(&self.anchors);
         match keep {
-            Keep::Yes => println!("logs and data directories are kept in {}", self.place.display()),
-            Keep::No => {
+            KeepFiles::Yes => println!("logs and data directories are kept in {}", self.place.display()),
+            KeepFiles::No => {
                 let unmounted = super::disk::unmount_below(&self.place);
                 let removed = unmounted.and_then(|()| Ok(std::fs::remove_dir_all(&self.place)?));
                 if let Err(fault) = removed {
@@ -238,19 +246,19 @@ impl Scene {
 }
 
 /// Checks the cluster after the last round. All replicas must catch up, and a new checkpoint must land on L1.
-async fn after(stage: &mut Stage<'_>) -> Result<()> {
-    stage.well().await.context("a replica does not come back")?;
-    stage.lands().await.map(|_| ())
+async fn check_final_recovery(stage: &mut DrillContext<'_>) -> Result<()> {
+    stage.wait_until_healthy().await.context("a replica does not come back")?;
+    stage.wait_for_checkpoint().await.map(|_| ())
 }
 
-fn nothing(request: Request, reason: &str) -> Report {
-    Report {
-        name: request.name.word(),
+fn failed_report(request: DrillRequest, reason: &str) -> DrillReport {
+    DrillReport {
+        name: request.name.cli_name(),
         faults: 0,
         violations: Vec::new(),
         stuck: vec![reason.to_owned()],
         takeovers_ms: Vec::new(),
-        slots: Slots::default(),
+        slots: SlotCounts::default(),
         seconds: 0,
     }
 }
@@ -261,8 +269,8 @@ mod tests {
 
     #[test]
     fn a_thousand_rounds_are_ten_worlds_with_seeds_of_their_own() {
-        let request = Request { name: Name::LeaderKill, times: 950, seed: 7 };
-        let parts: Vec<(u32, u64)> = parts(&request).map(|part| (part.times, part.seed)).collect();
+        let request = DrillRequest { name: DrillName::LeaderKill, times: 950, seed: 7 };
+        let parts: Vec<(u32, u64)> = split_request(&request).map(|part| (part.times, part.seed)).collect();
         assert_eq!(parts.len(), 10);
         assert_eq!(parts.iter().map(|(times, _)| times).sum::<u32>(), 950);
         assert_eq!(parts[9], (50, 16));

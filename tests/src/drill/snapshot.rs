@@ -7,37 +7,37 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use rand::Rng;
 
-use super::directory::log_of;
-use super::history::Fault;
-use super::stage::{Stage, WELL};
+use super::context::{DrillContext, RECOVERY_TIMEOUT};
+use super::directory::log_directory;
+use super::history::InjectedFault;
 use crate::clock::now_ms;
-use crate::failpoint::Point;
+use crate::failpoint::Failpoint;
 use crate::network::SNAPSHOT_EVERY;
 use crate::wait::until;
 
 /// The log index beyond which every replica has purged the start of its log. A replica keeps two snapshot intervals of entries
 /// before its latest snapshot.
-const PURGED: u64 = SNAPSHOT_EVERY * 3 + 10;
-/// The timeout for the log to grow beyond `PURGED` entries. It is long because a slot adds only about six entries.
-const GROWS: Duration = Duration::from_secs(900);
+const PURGED_LOG_INDEX: u64 = SNAPSHOT_EVERY * 3 + 10;
+/// The timeout for the log to grow beyond `PURGED_LOG_INDEX` entries. It is long because a slot adds only about six entries.
+const LOG_GROWTH_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Runs one round that wipes a follower's log and heals the follower, after the log has grown so long that healing needs a
 /// snapshot. While the snapshot is installed, the leader is killed or paused, or the follower is killed.
-pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
-    let leader = stage.well().await?;
-    let grown = || async { stage.status(leader).await.ok()?.log.applied.filter(|applied| *applied > PURGED) };
-    until("a log whose beginning is gone", GROWS, grown).await?;
-    let leader = stage.well().await?;
+pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
+    let leader = stage.wait_until_healthy().await?;
+    let grown = || async { stage.status(leader).await.ok()?.log.applied.filter(|applied| *applied > PURGED_LOG_INDEX) };
+    until("a log whose beginning is gone", LOG_GROWTH_TIMEOUT, grown).await?;
+    let leader = stage.wait_until_healthy().await?;
     let others = stage.others(leader);
-    let victim = stage.draw(&others)?;
+    let victim = stage.pick(&others)?;
     stage.world.kill(victim)?;
-    std::fs::remove_dir_all(log_of(stage, victim)?)?;
+    std::fs::remove_dir_all(log_directory(stage, victim)?)?;
     stage.world.replica_mut(victim)?.start()?;
-    stage.halts(victim, &format!("ollin cluster heal {victim}")).await?;
+    stage.wait_until_halted(victim, &format!("ollin cluster heal {victim}")).await?;
     let points = stage.world.replica(victim)?.failpoints().clone();
-    let (struck, blow) = stage.draw(&[(leader, Signal::SIGKILL), (leader, Signal::SIGSTOP), (victim, Signal::SIGKILL)])?;
+    let (struck, blow) = stage.pick(&[(leader, Signal::SIGKILL), (leader, Signal::SIGSTOP), (victim, Signal::SIGKILL)])?;
     let pause_ms = stage.random.random_range(500..=5_000);
-    points.arm(Point::SnapshotReceived)?;
+    points.arm(Failpoint::SnapshotReceived)?;
     let name = victim.to_string();
     let words = ["heal", name.as_str()];
     // Use a short timeout, because the follower may be killed during the command and is restarted only after the command returns.
@@ -45,7 +45,7 @@ pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
     let is_over = AtomicBool::new(false);
     let order = async {
         loop {
-            let healed = stage.world.cluster_command(leader, &first, WELL * 2).await;
+            let healed = stage.world.cluster_command(leader, &first, RECOVERY_TIMEOUT * 2).await;
             // Retry on failure, because the leader may not have noticed yet that the follower lost its log.
             if matches!(healed, Ok((0, _))) || is_over.load(Ordering::Relaxed) {
                 return healed;
@@ -53,34 +53,38 @@ pub(super) async fn failover(stage: &mut Stage<'_>) -> Result<()> {
         }
     };
     let strike = async {
-        let received = points.reached(Point::SnapshotReceived, WELL).await;
+        let received = points.wait_for_hit(Failpoint::SnapshotReceived, RECOVERY_TIMEOUT).await;
         is_over.store(true, Ordering::Relaxed);
         received?;
         let struck_ms = now_ms();
         stage.world.signal(struck, blow)?;
-        points.release(Point::SnapshotReceived)?;
+        points.release(Failpoint::SnapshotReceived)?;
         if blow == Signal::SIGSTOP {
             // Resume the leader after a fixed pause. No replica can take over, because the follower being healed has no vote yet.
             let end = now_ms() + pause_ms;
-            until("the end of a stop", WELL, || std::future::ready((now_ms() >= end).then_some(()))).await?;
+            until("the end of a stop", RECOVERY_TIMEOUT, || std::future::ready((now_ms() >= end).then_some(()))).await?;
             stage.world.signal(struck, Signal::SIGCONT)?;
         }
         anyhow::Ok(struck_ms)
     };
     let (healed, strike) = tokio::join!(order, strike);
     let time_ms = strike.with_context(|| format!("the order to heal replica {victim} ended as {healed:?}"))?;
-    stage.faults.push(Fault { time_ms, replica: struck, what: format!("{blow} while replica {victim} installs its snapshot") });
+    stage.faults.push(InjectedFault {
+        time_ms,
+        replica: struck,
+        what: format!("{blow} while replica {victim} installs its snapshot"),
+    });
     if blow == Signal::SIGKILL {
         // Restart the killed replica at once. The quorum may need the old leader until the healed follower has caught up.
         stage.world.replica_mut(struck)?.kill()?;
         stage.world.replica_mut(struck)?.start()?;
-        stage.back(struck).await?;
+        stage.wait_until_caught_up(struck).await?;
     }
-    stage.back(leader).await?;
+    stage.wait_until_caught_up(leader).await?;
     if !matches!(healed, Ok((0, _))) {
         // The failed command may have taken effect fully, partly or not at all, so repeat it.
-        stage.order_again(&words).await?;
+        stage.repeat_command(&words).await?;
     }
-    stage.back(victim).await?;
+    stage.wait_until_caught_up(victim).await?;
     points.clear()
 }

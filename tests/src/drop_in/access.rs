@@ -13,7 +13,7 @@ pub const HOST_NAME: &str = "ollin.example";
 
 /// The addresses and credentials with which one official node connects to its database and its signer.
 #[derive(Clone, Debug)]
-pub struct Access {
+pub struct NodeAccess {
     /// The addresses of [`HOST_NAME`], in the order in which they are tried.
     pub hosts: Vec<Ipv4Addr>,
     /// The database port, which is the same on every host.
@@ -32,7 +32,7 @@ pub struct Access {
     pub client_name: &'static str,
 }
 
-impl Access {
+impl NodeAccess {
     /// Returns the PostgreSQL connection URL for the first host.
     pub fn url(&self) -> String {
         let Self { user, secret, database_port, database, .. } = self;

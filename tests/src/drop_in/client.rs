@@ -10,37 +10,37 @@ use anyhow::{Context, Result, bail, ensure};
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
-use super::access::{Access, HOST_NAME};
-use super::duty::{Duty, Kind, Rollup, signer_of};
-use super::site::PATIENCE;
+use super::access::{HOST_NAME, NodeAccess};
+use super::duty::{TestDuty, TestDutyKind, TypedDataContracts, signer_of};
+use super::site::STEP_TIMEOUT;
 use super::statement;
-use super::wire::{Answer, Connection, Row};
+use super::wire::{PgResult, PgRow, PgTestClient};
 
 /// The delays before each retry of a failed insert, in milliseconds, as the official signer uses them.
 const BACKOFF_MS: [u64; 3] = [10, 20, 30];
 /// The interval at which the client repeats its insert while another node is signing the duty.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time after which the client stops waiting for another node to finish signing a duty.
-const GIVE_UP: Duration = Duration::from_secs(3);
+const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A test client that imitates one official node's signer. Like the official connection pool, it connects on demand and drops a
 /// connection after an error.
 ///
 /// All methods fail with either the server's error ([`super::wire::SqlError`] from a database) or a connection error.
 #[derive(Debug)]
-pub struct Client {
+pub struct SignerClient {
     /// The family of official nodes whose SQL statements the client sends.
     pub family: Family,
     /// The rollup for which the client signs.
-    pub rollup: Rollup,
-    access: Access,
-    connection: Option<Connection>,
+    pub rollup: TypedDataContracts,
+    access: NodeAccess,
+    connection: Option<PgTestClient>,
     http: reqwest::Client,
 }
 
 /// The result of an official node's attempt to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SigningOutcome {
     /// The node has the attester's signature and may send it.
     Signed,
     /// The duty's row is already `signed` with the same hash, by the node with this id. An id of the form `ollin: <reason>` means
@@ -54,11 +54,12 @@ pub enum Verdict {
     Discarded,
 }
 
-impl Client {
+impl SignerClient {
     /// Creates a client whose node id is the database user in `access`.
-    pub fn new(access: Access, family: Family, rollup: Rollup) -> Result<Self> {
+    pub fn new(access: NodeAccess, family: Family, rollup: TypedDataContracts) -> Result<Self> {
         let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, 0).into()).collect();
-        let http = reqwest::Client::builder().no_proxy().http1_only().timeout(PATIENCE).resolve_to_addrs(HOST_NAME, &addresses);
+        let http =
+            reqwest::Client::builder().no_proxy().http1_only().timeout(STEP_TIMEOUT).resolve_to_addrs(HOST_NAME, &addresses);
         let http = http
             .user_agent(access.client_name)
             .pool_idle_timeout(Duration::from_secs(4))
@@ -84,38 +85,38 @@ impl Client {
 
     /// Signs a duty as the official signer does, including its retries. Inserts the duty's row, obtains the signature, and
     /// updates the row with it.
-    pub async fn sign(&mut self, duty: &Duty) -> Result<Verdict> {
+    pub async fn sign(&mut self, duty: &TestDuty) -> Result<SigningOutcome> {
         let started = Instant::now();
         loop {
-            let token = token();
-            let row = self.insist(duty, &token).await?;
+            let token = new_lock_token();
+            let row = self.insert_with_retries(duty, &token).await?;
             if row["is_new"] == "t" {
                 return self.finish(duty, &token).await;
             }
             if row["status"] == "signed" {
                 let same = row["message_hash"] == duty.hash(self.family, &self.rollup).to_string();
-                return Ok(if same { Verdict::AlreadySigned(row["node_id"].clone()) } else { Verdict::OtherData });
+                return Ok(if same { SigningOutcome::AlreadySigned(row["node_id"].clone()) } else { SigningOutcome::OtherData });
             }
-            if started.elapsed() > GIVE_UP {
-                return Ok(Verdict::GaveUp);
+            if started.elapsed() > SIGNING_TIMEOUT {
+                return Ok(SigningOutcome::GaveUp);
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Completes a duty whose row this client has just inserted, by obtaining the signature and storing it. Deletes the row if
     /// signing fails.
-    pub async fn finish(&mut self, duty: &Duty, token: &str) -> Result<Verdict> {
+    pub async fn finish(&mut self, duty: &TestDuty, token: &str) -> Result<SigningOutcome> {
         let signature = self.signature(duty).await;
         if signature.is_err() {
             self.delete(duty, token).await?;
         }
         let recorded = self.update(duty, &signature?, token).await? == "UPDATE 1";
-        Ok(if recorded || self.family == Family::V4 { Verdict::Signed } else { Verdict::Discarded })
+        Ok(if recorded || self.family == Family::V4 { SigningOutcome::Signed } else { SigningOutcome::Discarded })
     }
 
     /// Inserts the duty's row, retrying up to three times on an error.
-    pub async fn insist(&mut self, duty: &Duty, token: &str) -> Result<Row> {
+    pub async fn insert_with_retries(&mut self, duty: &TestDuty, token: &str) -> Result<PgRow> {
         for pause_ms in BACKOFF_MS {
             if let Ok(row) = self.insert(duty, token).await {
                 return Ok(row);
@@ -126,7 +127,7 @@ impl Client {
     }
 
     /// Sends the insert statement for a duty once, and returns the new or existing row.
-    pub async fn insert(&mut self, duty: &Duty, token: &str) -> Result<Row> {
+    pub async fn insert(&mut self, duty: &TestDuty, token: &str) -> Result<PgRow> {
         let parameters: Vec<String> = self.columns(duty, token).into_iter().map(|(_, value)| value).collect();
         let mut rows = self.query(statement::insert(self.family), &parameters).await?.rows;
         ensure!(rows.len() == 1, "an insert gave {} rows", rows.len());
@@ -134,13 +135,13 @@ impl Client {
     }
 
     /// Returns the parameters of a duty's insert statement, each with its column name.
-    pub fn columns(&self, duty: &Duty, token: &str) -> Vec<(&'static str, String)> {
+    pub fn columns(&self, duty: &TestDuty, token: &str) -> Vec<(&'static str, String)> {
         let [rollup, attester, slot, kind, index, token] = self.key(duty, token);
-        let block = if matches!(duty.kind, Kind::Block(_)) { "7" } else { "0" };
+        let block = if matches!(duty.kind, TestDutyKind::Block(_)) { "7" } else { "0" };
         let mut columns =
             vec![("rollup_address", rollup), ("validator_address", attester), ("slot", slot), ("block_number", block.into())];
         if self.family == Family::V5 {
-            let is_vote = matches!(duty.kind, Kind::SlashingVote | Kind::GovernanceVote);
+            let is_vote = matches!(duty.kind, TestDutyKind::SlashingVote | TestDutyKind::GovernanceVote);
             columns.push(("checkpoint_number", if is_vote { "0" } else { "5" }.into()));
         }
         columns.extend([
@@ -154,21 +155,21 @@ impl Client {
     }
 
     /// Stores `signature` in the duty's row. Returns the command tag, `UPDATE 1` or `UPDATE 0`.
-    pub async fn update(&mut self, duty: &Duty, signature: &str, token: &str) -> Result<String> {
+    pub async fn update(&mut self, duty: &TestDuty, signature: &str, token: &str) -> Result<String> {
         let parameters = [&[signature.to_owned()][..], &self.key(duty, token)].concat();
         Ok(self.query(statement::UPDATE, &parameters).await?.tag)
     }
 
     /// Deletes the duty's row, which releases the duty to other nodes. Returns the command tag, `DELETE 1` or `DELETE 0`.
-    pub async fn delete(&mut self, duty: &Duty, token: &str) -> Result<String> {
+    pub async fn delete(&mut self, duty: &TestDuty, token: &str) -> Result<String> {
         Ok(self.query(statement::DELETE, &self.key(duty, token)).await?.tag)
     }
 
     /// Runs an arbitrary SQL statement, connecting first if needed.
-    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
+    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<PgResult> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => Connection::open(&self.access).await?,
+            None => PgTestClient::open(&self.access).await?,
         };
         let answer = connection.query(text, parameters).await?;
         self.connection = Some(connection);
@@ -177,7 +178,7 @@ impl Client {
 
     /// Requests the duty's signature from the signer port and verifies it. Without a signer port, signs locally with the
     /// attester's key.
-    pub async fn signature(&self, duty: &Duty) -> Result<String> {
+    pub async fn signature(&self, duty: &TestDuty) -> Result<String> {
         if self.access.signer_port.is_none() {
             return self.own_signature(duty);
         }
@@ -191,20 +192,20 @@ impl Client {
     }
 
     /// Signs the duty locally with the attester's key, as a node that holds the key would.
-    pub fn own_signature(&self, duty: &Duty) -> Result<String> {
+    pub fn own_signature(&self, duty: &TestDuty) -> Result<String> {
         let signature = PrivateKeySigner::from_bytes(&duty.attester.private_key)?.sign_hash_sync(&self.root(duty))?;
         Ok(alloy::hex::encode_prefixed(signature.as_bytes()))
     }
 
-    /// Makes one JSON-RPC call to the signer port. An error response becomes a [`CallError`].
+    /// Makes one JSON-RPC call to the signer port. An error response becomes a [`SignerRpcError`].
     pub async fn call(&self, method: &str, params: Value) -> Result<Value> {
-        let id = &token()[..8];
+        let id = &new_lock_token()[..8];
         let body = json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
         let mut answer: Value = self.post(body.to_string()).await?.error_for_status()?.json().await?;
         ensure!(answer["id"] == id, "the answer to call {id} is {answer}");
         if let Some(error) = answer.get("error") {
             ensure!(answer.get("result").is_none(), "an error with a result: {answer}");
-            bail!(serde_json::from_value::<CallError>(error.clone())?);
+            bail!(serde_json::from_value::<SignerRpcError>(error.clone())?);
         }
         Ok(answer["result"].take())
     }
@@ -227,17 +228,17 @@ impl Client {
     }
 
     /// Returns the duty's signing root, as this client's family of nodes computes it.
-    pub fn root(&self, duty: &Duty) -> B256 {
+    pub fn root(&self, duty: &TestDuty) -> B256 {
         duty.root(self.family, &self.rollup)
     }
 
-    fn key(&self, duty: &Duty, token: &str) -> [String; 6] {
+    fn key(&self, duty: &TestDuty, token: &str) -> [String; 6] {
         let [rollup, attester] = [self.rollup.address, duty.attester.address].map(|address| format!("{address:#x}"));
         [rollup, attester, duty.slot.to_string(), duty.kind.name().into(), duty.kind.index().to_string(), token.into()]
     }
 }
 
-impl Verdict {
+impl SigningOutcome {
     /// Returns the reason if the signing log refused the duty.
     pub fn refusal(&self) -> Option<&str> {
         if let Self::AlreadySigned(node) = self { node.strip_prefix("ollin: ") } else { None }
@@ -247,14 +248,14 @@ impl Verdict {
 /// A JSON-RPC error of the signer port.
 #[derive(Debug, serde::Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
-pub struct CallError {
+pub struct SignerRpcError {
     /// The JSON-RPC error code.
     pub code: i64,
     /// The error message.
     pub message: String,
 }
 
-impl CallError {
+impl SignerRpcError {
     /// Returns the signer's error if `result` failed with one.
     pub fn of<T>(result: &Result<T>) -> Option<&Self> {
         result.as_ref().err()?.downcast_ref()
@@ -262,6 +263,6 @@ impl CallError {
 }
 
 /// Returns a random value for the `lock_token` column.
-pub fn token() -> String {
+pub fn new_lock_token() -> String {
     alloy::hex::encode(rand::random::<[u8; 16]>())
 }

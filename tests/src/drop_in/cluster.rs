@@ -10,28 +10,28 @@ use alloy::primitives::keccak256;
 use alloy::signers::local::PrivateKeySigner;
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::access::{Access, HOST_NAME};
-use super::site::{PATIENCE, Site};
+use super::access::{HOST_NAME, NodeAccess};
+use super::site::{STEP_TIMEOUT, TestChain};
 use crate::child::run;
-use crate::network::Network;
-use crate::replica::{Ports, Replica};
+use crate::network::VirtualNetwork;
+use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::wait::until;
-use crate::world::{ADMIN_KEY, command, last_json, member, shared_environment};
+use crate::world::{ADMIN_KEY, command, last_json, prepare_member, shared_environment};
 use crate::{backup, port};
 
 /// The names of the official nodes listed in the cluster's secrets file.
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
-/// A test cluster of drop-in replicas with ids 1, 2 and 3. Methods that wait for a process fail after [`PATIENCE`].
+/// A test cluster of drop-in replicas with ids 1, 2 and 3. Methods that wait for a process fail after [`STEP_TIMEOUT`].
 #[derive(Debug)]
-pub struct Cluster {
+pub struct DropInCluster {
     /// The replicas, ordered by id.
-    pub replicas: Vec<Replica>,
+    pub replicas: Vec<ReplicaProcess>,
     /// The directory that holds the certificates (in `cluster/`), `secrets`, `keystore.json` and each replica's own directory.
     pub directory: PathBuf,
     /// The address on which each replica serves its database and signer ports, ordered by replica id.
@@ -45,7 +45,7 @@ pub struct Cluster {
 
 /// The exit code and output of an `ollin` command.
 #[derive(Debug)]
-pub struct Said {
+pub struct CommandOutput {
     /// The exit code, or `None` if a signal ended the command.
     pub code: Option<i32>,
     /// The command's standard output and standard error.
@@ -54,24 +54,29 @@ pub struct Said {
     pub json: Value,
 }
 
-impl Cluster {
+impl DropInCluster {
     /// Writes the cluster's certificates, secrets and a keystore with `keys`, but starts nothing. If `keys` is empty, the
     /// replicas get no signer port.
-    pub async fn lay_out(site: &Site, name: &str, keys: &[Account]) -> Result<Self> {
-        Self::lay_out_on(site, name, keys, None).await
+    pub async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<Self> {
+        Self::prepare_on(site, name, keys, None).await
     }
 
-    /// Writes the cluster's files like `lay_out`, and gives each replica its own network namespace.
-    pub async fn lay_out_apart(site: &Site, name: &str, keys: &[Account], network: &mut Network) -> Result<Self> {
+    /// Writes the cluster's files like `prepare`, and gives each replica its own network namespace.
+    pub async fn prepare_in_namespaces(
+        site: &TestChain,
+        name: &str,
+        keys: &[DevAccount],
+        network: &mut VirtualNetwork,
+    ) -> Result<Self> {
         for id in 1..=3 {
-            network.host(id).await?;
+            network.add_host(id).await?;
         }
-        Self::lay_out_on(site, name, keys, Some(network)).await
+        Self::prepare_on(site, name, keys, Some(network)).await
     }
 
-    async fn lay_out_on(site: &Site, name: &str, keys: &[Account], network: Option<&Network>) -> Result<Self> {
+    async fn prepare_on(site: &TestChain, name: &str, keys: &[DevAccount], network: Option<&VirtualNetwork>) -> Result<Self> {
         let hosts: Vec<Ipv4Addr> = match network {
-            Some(_) => (1..=3).map(Network::address).collect::<Result<_>>()?,
+            Some(_) => (1..=3).map(VirtualNetwork::address).collect::<Result<_>>()?,
             None => (11..=13).map(|last| Ipv4Addr::new(127, 0, 0, last)).collect(),
         };
         let directory = site.directory.join(name);
@@ -81,7 +86,7 @@ impl Cluster {
         let (database_port, signer_port) = (free[12], (!keys.is_empty()).then_some(free[13]));
         write_private(&directory.join("admin-key"), ADMIN_KEY)?;
         write_private(&directory.join("secrets"), &NODES.map(|node| format!("{node} {}\n", secret(node))).concat())?;
-        let mut environment = shared_environment(site.facts(), &directory.join("keystore.json"), network);
+        let mut environment = shared_environment(site.l1_info(), &directory.join("keystore.json"), network);
         environment.retain(|name, _| !["SEQ_", "P2P_", "BLOB_", "TEST_"].iter().any(|of_builders| name.starts_with(of_builders)));
         environment.insert("OLLIN_DATABASE_PORT".into(), database_port.to_string());
         environment.insert("OLLIN_PORTS_SECRET_FILE".into(), path("secrets"));
@@ -100,7 +105,7 @@ impl Cluster {
                 // addresses. Add each of these to the certificates' names.
                 words.extend(["--port-name".into(), host.to_string()]);
             }
-            let ports = Ports {
+            let ports = ReplicaPorts {
                 host: network.map_or(Ipv4Addr::LOCALHOST, |_| *host),
                 public: free[0],
                 admin: free[1],
@@ -108,16 +113,16 @@ impl Cluster {
                 cluster: free[3],
             };
             words.extend(["--replica".into(), format!("{id}={}:{}", ports.host, ports.cluster)]);
-            let mut replica = member(id, &directory, ports, &environment)?;
+            let mut replica = prepare_member(id, &directory, ports, &environment)?;
             replica.set_arguments(&["start", "--node"]);
-            replica.set("OLLIN_PORTS_LISTEN_ADDRESS", host.to_string());
-            replica.set("OLLIN_PORTS_CERTIFICATE", path(&format!("cluster/replica-{id}/ports-cert.pem")));
-            replica.set("OLLIN_PORTS_KEY", path(&format!("cluster/replica-{id}/ports-key.pem")));
-            replica.set("OLLIN_ANCHOR_DIRECTORY", anchors.path().join(id.to_string()).display().to_string());
+            replica.set_env("OLLIN_PORTS_LISTEN_ADDRESS", host.to_string());
+            replica.set_env("OLLIN_PORTS_CERTIFICATE", path(&format!("cluster/replica-{id}/ports-cert.pem")));
+            replica.set_env("OLLIN_PORTS_KEY", path(&format!("cluster/replica-{id}/ports-key.pem")));
+            replica.set_env("OLLIN_ANCHOR_DIRECTORY", anchors.path().join(id.to_string()).display().to_string());
             replicas.push(replica.with_prefix(network.map(|network| network.prefix(id)).transpose()?.unwrap_or_default()));
         }
         let (status, output) =
-            run(command("cluster certificates", &words, directory.join("certificates.log"))?, PATIENCE).await?;
+            run(command("cluster certificates", &words, directory.join("certificates.log"))?, STEP_TIMEOUT).await?;
         ensure!(status.success(), "ollin cluster certificates: {status}\n{output}");
         let file: Value = serde_json::from_slice(&std::fs::read(path("cluster/cluster.json"))?)?;
         let database = format!("ollin-{:.8}", file["cluster_id"].as_str().context("a cluster file without an id")?);
@@ -132,7 +137,7 @@ impl Cluster {
             }
         }
         for id in 1..=3 {
-            self.supervised(id, "its status", |_| true).await?;
+            self.wait_for_status_with_restarts(id, "its status", |_| true).await?;
         }
         Ok(())
     }
@@ -141,10 +146,10 @@ impl Cluster {
     pub async fn restart(&mut self, id: u64) -> Result<()> {
         self.signal(id, Signal::SIGTERM)?;
         let replica = self.replica_mut(id);
-        let code = until(format!("the end of replica {id}"), PATIENCE, || std::future::ready(replica.exit_code())).await?;
+        let code = until(format!("the end of replica {id}"), STEP_TIMEOUT, || std::future::ready(replica.exit_code())).await?;
         ensure!(code == 0, "replica {id} ended with {code}:\n{}", replica.log_tail(10));
         self.start().await?;
-        self.serving().await.map(drop)
+        self.wait_until_serving().await.map(drop)
     }
 
     /// Simulates a power loss by killing a replica and deleting its in-memory anchor.
@@ -160,22 +165,22 @@ impl Cluster {
 
     /// Upgrades the rules version, creates the cluster with `attesters` as drop-in attesters, and waits for the ports to open.
     /// Returns the cluster's floor.
-    pub async fn create(&mut self, family: Family, attesters: &[Account]) -> Result<u64> {
+    pub async fn create(&mut self, family: Family, attesters: &[DevAccount]) -> Result<u64> {
         let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
-        self.ollin(1, &["cluster", "upgrade"]).await?.done()?;
+        self.ollin(1, &["cluster", "upgrade"]).await?.ensure_success()?;
         let words =
             ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
         // Retry on the error code `witness`, which a newly started replica returns until it has had a response from L1.
         let create = || async { self.ollin(1, &words).await.ok().filter(|said| said.json["error"]["code"] != "witness") };
-        let created = until("an answer to `cluster create`", PATIENCE, create).await?.done()?;
-        self.serving().await?;
+        let created = until("an answer to `cluster create`", STEP_TIMEOUT, create).await?.ensure_success()?;
+        self.wait_until_serving().await?;
         created.json["floor"].as_u64().context("`cluster create` names no floor")
     }
 
     /// Waits until all replicas have opened their ports for official nodes, and returns the leader's id.
-    pub async fn serving(&mut self) -> Result<u64> {
+    pub async fn wait_until_serving(&mut self) -> Result<u64> {
         for id in 1..=3 {
-            self.supervised(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+            self.wait_for_status_with_restarts(id, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
         }
         self.leader().await
     }
@@ -190,7 +195,7 @@ impl Cluster {
             }
             None
         };
-        Ok(until("a leader", PATIENCE, look).await?)
+        Ok(until("a leader", STEP_TIMEOUT, look).await?)
     }
 
     /// Returns a replica's `/cluster/status`, or null if the replica does not respond.
@@ -200,24 +205,25 @@ impl Cluster {
 
     /// Waits until a replica's status satisfies `holds`, and returns that status. `what` describes the condition in the timeout
     /// error.
-    pub async fn shows(&self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
-        let shown = until(format!("{what} at replica {id}"), PATIENCE, || async { Some(self.status(id).await).filter(&holds) });
+    pub async fn wait_for_status(&self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+        let shown =
+            until(format!("{what} at replica {id}"), STEP_TIMEOUT, || async { Some(self.status(id).await).filter(&holds) });
         shown.await.with_context(|| self.replica(id).log_tail(8))
     }
 
     /// Runs `ollin` with the arguments `words` against the admin port of replica `via`.
-    pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<Said> {
+    pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<CommandOutput> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file];
         let arguments: Vec<String> = words.iter().chain(&at).map(|word| (*word).to_owned()).collect();
         let log = self.directory.join(format!("command-{:08x}.log", rand::random::<u32>()));
-        let (status, text) = run(command(&words.join(" "), &arguments, log)?, PATIENCE).await?;
-        Ok(Said { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
+        let (status, text) = run(command(&words.join(" "), &arguments, log)?, STEP_TIMEOUT).await?;
+        Ok(CommandOutput { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
     }
 
     /// Returns the connection settings for `node` (`node-1`, `node-2` or `node-3`), which tries the given replicas in order.
-    pub fn access(&self, node: &str, replicas: &[u64]) -> Access {
-        Access {
+    pub fn access(&self, node: &str, replicas: &[u64]) -> NodeAccess {
+        NodeAccess {
             hosts: replicas.iter().map(|id| self.host(*id)).collect(),
             database_port: self.database_port,
             signer_port: self.signer_port,
@@ -230,17 +236,17 @@ impl Cluster {
     }
 
     /// Returns the replica with this id.
-    pub fn replica(&self, id: u64) -> &Replica {
+    pub fn replica(&self, id: u64) -> &ReplicaProcess {
         self.replicas.iter().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
     /// Returns the replica with this id, mutably.
-    pub fn replica_mut(&mut self, id: u64) -> &mut Replica {
+    pub fn replica_mut(&mut self, id: u64) -> &mut ReplicaProcess {
         self.replicas.iter_mut().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
     /// Returns the three replica ids in rotation, starting with `first`.
-    pub const fn order(first: u64) -> [u64; 3] {
+    pub const fn ids_starting_with(first: u64) -> [u64; 3] {
         [first, first % 3 + 1, (first + 1) % 3 + 1]
     }
 
@@ -252,29 +258,29 @@ impl Cluster {
     /// Makes the replicas use the named timer profile instead of the tests' own Raft timers, from their next start on.
     pub fn use_timer_profile(&mut self, profile: &str) {
         for replica in &mut self.replicas {
-            ["OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"].into_iter().for_each(|name| replica.unset(name));
-            replica.set("OLLIN_TIMER_PROFILE", profile);
+            ["OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"].into_iter().for_each(|name| replica.unset_env(name));
+            replica.set_env("OLLIN_TIMER_PROFILE", profile);
         }
     }
 
-    /// Waits like [`Self::shows`], but restarts a replica that exited because the machine was too slow for its timers, as a
+    /// Waits like [`Self::wait_for_status`], but restarts a replica that exited because the machine was too slow for its timers, as a
     /// supervisor would.
-    async fn supervised(&mut self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
+    async fn wait_for_status_with_restarts(&mut self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
         let (replica, holds) = (self.replica_mut(id), &holds);
         let admin = &replica.admin().clone();
         let look = || {
             let runs = replica.alive() || (replica.log_tail(15).contains("timers do not fit") && replica.start().is_ok());
             async move { if runs { admin.get("/cluster/status").await.ok().filter(holds).map(|_| true) } else { Some(false) } }
         };
-        let shown = until(what, PATIENCE, look).await;
+        let shown = until(what, STEP_TIMEOUT, look).await;
         ensure!(matches!(shown, Ok(true)), "replica {id} does not show {what}:\n{}", replica.log_tail(10));
         Ok(())
     }
 }
 
-impl Said {
+impl CommandOutput {
     /// Returns `self` if the command succeeded, and otherwise an error with its output.
-    pub fn done(self) -> Result<Self> {
+    pub fn ensure_success(self) -> Result<Self> {
         ensure!(self.code == Some(0), "a command ended with {:?}: {}", self.code, self.text);
         Ok(self)
     }
@@ -282,14 +288,14 @@ impl Said {
 
 /// Derives a test attester from `number`. It is not registered on L1. Test cases with different attesters can use the same slot
 /// without conflict.
-pub fn attester(number: usize) -> Account {
+pub fn attester(number: usize) -> DevAccount {
     let private_key = keccak256(format!("attester {number}"));
     let key = PrivateKeySigner::from_bytes(&private_key).expect("a hash is below the curve's order but for one in 2^128");
-    Account { address: key.address(), private_key }
+    DevAccount { address: key.address(), private_key }
 }
 
 /// Returns a keystore in the official JSON format with these attesters' keys.
-pub fn keystore(keys: &[Account]) -> Value {
+pub fn keystore(keys: &[DevAccount]) -> Value {
     let keys: Vec<_> = keys.iter().map(|account| account.private_key).collect();
     json!({"schemaVersion": 1, "validators": [{"attester": keys, "feeRecipient": format!("{:#066x}", 0)}]})
 }

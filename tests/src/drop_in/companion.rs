@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::access::Access;
-use super::page::Section;
-use super::site::PATIENCE;
-use crate::child::{Child, Recipe};
+use super::access::NodeAccess;
+use super::manual::ManualSection;
+use super::site::STEP_TIMEOUT;
+use crate::child::{Child, ProcessSpec};
 use crate::network::which;
 use crate::port;
 use crate::wait::until;
@@ -18,25 +18,25 @@ use crate::world::program;
 
 /// A running companion process, which is killed on drop.
 #[derive(Debug)]
-pub struct Companion {
+pub struct CompanionProcess {
     /// The companion's process.
     pub child: Child,
     /// The ports and credentials with which an official node connects to this companion.
-    pub access: Access,
+    pub access: NodeAccess,
     /// The working directory, with `ca.pem`, `secret` and `log`.
     pub directory: PathBuf,
     status_port: u16,
     http: reqwest::Client,
 }
 
-impl Companion {
+impl CompanionProcess {
     /// Starts a companion with the credentials and replica addresses in `replicas`, and waits until it reaches every replica.
     ///
     /// # Errors
-    /// When the companion does not reach them all within [`PATIENCE`].
-    pub async fn start(replicas: &Access, directory: &Path) -> Result<Self> {
+    /// When the companion does not reach them all within [`STEP_TIMEOUT`].
+    pub async fn start(replicas: &NodeAccess, directory: &Path) -> Result<Self> {
         let companion = Self::launch(replicas, directory, Self::prepare(replicas, directory)?)?;
-        companion.reaches_all().await?;
+        companion.wait_for_replicas().await?;
         Ok(companion)
     }
 
@@ -45,12 +45,12 @@ impl Companion {
     ///
     /// # Errors
     /// When a file cannot be written, or the manual has no such settings.
-    pub fn prepare(replicas: &Access, directory: &Path) -> Result<BTreeMap<String, String>> {
+    pub fn prepare(replicas: &NodeAccess, directory: &Path) -> Result<BTreeMap<String, String>> {
         std::fs::create_dir_all(directory)?;
         std::fs::copy(replicas.authority.as_ref().context("the manual's replicas have TLS")?, directory.join("ca.pem"))?;
         std::fs::write(directory.join("secret"), format!("{} {}\n", replicas.user, replicas.secret))?;
         let hosts: Vec<String> = replicas.hosts.iter().map(ToString::to_string).collect();
-        Section::read("Set up the companions")?.settings(&[
+        ManualSection::read("Set up the companions")?.settings(&[
             ("one.example,two.example,three.example", hosts.join(",")),
             ("5432", replicas.database_port.to_string()),
             ("9000", replicas.signer_port.map(|port| port.to_string()).unwrap_or_default()),
@@ -63,26 +63,26 @@ impl Companion {
     ///
     /// # Errors
     /// When the program cannot be started.
-    pub fn launch(replicas: &Access, directory: &Path, mut settings: BTreeMap<String, String>) -> Result<Self> {
+    pub fn launch(replicas: &NodeAccess, directory: &Path, mut settings: BTreeMap<String, String>) -> Result<Self> {
         let mut ports = port::free(3)?;
         for (name, port) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "AZTEC_PORT"].into_iter().zip(&mut ports) {
             *port = settings.entry(name.to_owned()).or_insert_with(|| port.to_string()).parse()?;
         }
-        let child = Child::start(Recipe {
+        let child = Child::start(ProcessSpec {
             name: format!("companion of {}", replicas.user),
             program: which("env")?,
             arguments: vec!["--chdir".into(), directory.into(), program("ollin")?.into(), "companion".into()],
             environment: settings,
             log: directory.join("log"),
         })?;
-        let access = Access {
+        let access = NodeAccess {
             hosts: vec![Ipv4Addr::LOCALHOST],
             database_port: ports[0],
             signer_port: replicas.signer_port.and(Some(ports[1])),
             authority: None,
             ..replicas.clone()
         };
-        let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build()?;
+        let http = reqwest::Client::builder().no_proxy().timeout(STEP_TIMEOUT).build()?;
         Ok(Self { child, access, directory: directory.to_owned(), status_port: ports[2], http })
     }
 
@@ -99,28 +99,28 @@ impl Companion {
     /// error.
     ///
     /// # Errors
-    /// When the condition is not met within [`PATIENCE`].
-    pub async fn shows(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
+    /// When the condition is not met within [`STEP_TIMEOUT`].
+    pub async fn wait_for_status(&self, what: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         let look = || async { serde_json::from_str(&self.get("/status").await.ok()?.1).ok().filter(&holds) };
-        until(format!("{what} at the companion"), PATIENCE, look).await.with_context(|| self.child.tail(8))
+        until(format!("{what} at the companion"), STEP_TIMEOUT, look).await.with_context(|| self.child.tail(8))
     }
 
     /// Waits until the companion reports that every replica answered its latest health probe.
     ///
     /// # Errors
-    /// When [`Self::shows`] times out.
-    pub async fn reaches_all(&self) -> Result<()> {
+    /// When [`Self::wait_for_status`] times out.
+    pub async fn wait_for_replicas(&self) -> Result<()> {
         let all_serve =
             |status: &Value| status["replicas"].as_array().is_some_and(|all| all.iter().all(|one| one["serves"] == true));
-        self.shows("replicas that all serve", all_serve).await.map(drop)
+        self.wait_for_status("replicas that all serve", all_serve).await.map(drop)
     }
 
     /// Returns the address of the replica that the companion currently tries first.
     ///
     /// # Errors
-    /// When [`Self::shows`] times out.
+    /// When [`Self::wait_for_status`] times out.
     pub async fn preferred(&self) -> Result<Ipv4Addr> {
-        let status = self.shows("its status", Value::is_object).await?;
+        let status = self.wait_for_status("its status", Value::is_object).await?;
         Ok(status["preferred"].as_str().context("a status without a preferred replica")?.parse()?)
     }
 }

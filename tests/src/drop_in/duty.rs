@@ -6,7 +6,7 @@
 use alloy::dyn_abi::TypedData;
 use alloy::primitives::{Address, B256, Bytes, Signature, eip191_hash_message, keccak256};
 use anyhow::Result;
-use ollin_dev_l1::{Account, Description};
+use ollin_dev_l1::{DevAccount, DevL1Info};
 use ollin_guard::DutyKind;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::{BlockIndex, Slot};
@@ -16,20 +16,20 @@ use crate::rpc::Rpc;
 
 /// A duty together with the payload that a test signs for it.
 #[derive(Clone, Debug)]
-pub struct Duty {
+pub struct TestDuty {
     /// The attester that signs the duty.
-    pub attester: Account,
+    pub attester: DevAccount,
     /// The slot of the duty.
     pub slot: u64,
     /// The kind of duty.
-    pub kind: Kind,
+    pub kind: TestDutyKind,
     /// A hash that stands in for the block, checkpoint or vote being signed.
     pub payload: B256,
 }
 
 /// The six kinds of duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum TestDutyKind {
     /// The duty is a block proposal, with the block's index in its checkpoint.
     Block(u16),
     /// The duty is a checkpoint proposal.
@@ -46,7 +46,7 @@ pub enum Kind {
 
 /// The L1 chain id and the contract addresses that appear in EIP-712 typed data.
 #[derive(Clone, Copy, Debug)]
-pub struct Rollup {
+pub struct TypedDataContracts {
     /// The chain id of L1.
     pub chain_id: u64,
     /// The address of the rollup contract.
@@ -57,45 +57,45 @@ pub struct Rollup {
     pub governance_proposer: Address,
 }
 
-impl Duty {
+impl TestDuty {
     /// Creates a duty whose payload is derived from the slot and kind, so it is the same for all attesters.
-    pub fn new(attester: &Account, slot: u64, kind: Kind) -> Self {
+    pub fn new(attester: &DevAccount, slot: u64, kind: TestDutyKind) -> Self {
         Self { attester: attester.clone(), slot, kind, payload: keccak256(format!("{kind:?} of slot {slot}")) }
     }
 
     /// Returns the same duty with a different, conflicting payload.
-    pub fn rival(&self) -> Self {
+    pub fn conflicting(&self) -> Self {
         Self { payload: keccak256(self.payload), ..self.clone() }
     }
 
     /// Converts the duty to the type by which the signing log and the oracles identify it.
     pub fn key(&self) -> ollin_guard::Duty {
         let kind = match self.kind {
-            Kind::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
-            Kind::Checkpoint => DutyKind::CheckpointProposal,
-            Kind::Attestation => DutyKind::Attestation,
-            Kind::Bundle => DutyKind::AttestationsAndSigners,
-            Kind::SlashingVote => DutyKind::SlashingVote,
-            Kind::GovernanceVote => DutyKind::GovernanceVote,
+            TestDutyKind::Block(index) => DutyKind::BlockProposal { index: BlockIndex::new(index.into()) },
+            TestDutyKind::Checkpoint => DutyKind::CheckpointProposal,
+            TestDutyKind::Attestation => DutyKind::Attestation,
+            TestDutyKind::Bundle => DutyKind::AttestationsAndSigners,
+            TestDutyKind::SlashingVote => DutyKind::SlashingVote,
+            TestDutyKind::GovernanceVote => DutyKind::GovernanceVote,
         };
         ollin_guard::Duty { slot: Slot::new(self.slot), kind, attester: self.attester.address }
     }
 
     /// Returns the typed data to pass to `eth_signTypedData`, or `None` if `family` signs this duty with `eth_sign`.
-    pub fn typed_data(&self, family: Family, rollup: &Rollup) -> Option<Value> {
+    pub fn typed_data(&self, family: Family, rollup: &TypedDataContracts) -> Option<Value> {
         let slot = self.slot.to_string();
         let of_rollup = |name| (family == Family::V5).then(|| rollup.typed_hash(name, self.payload));
         match self.kind {
-            Kind::Block(_) => of_rollup("BlockProposal"),
-            Kind::Checkpoint => of_rollup("CheckpointProposal"),
-            Kind::Attestation => of_rollup("CheckpointAttestation"),
-            Kind::Bundle => of_rollup("AttestationsAndSigners"),
-            Kind::SlashingVote => {
+            TestDutyKind::Block(_) => of_rollup("BlockProposal"),
+            TestDutyKind::Checkpoint => of_rollup("CheckpointProposal"),
+            TestDutyKind::Attestation => of_rollup("CheckpointAttestation"),
+            TestDutyKind::Bundle => of_rollup("AttestationsAndSigners"),
+            TestDutyKind::SlashingVote => {
                 let name = if family == Family::V4 { "TallySlashingProposer" } else { "SlashingProposer" };
                 let message = json!({"votes": self.payload, "slot": slot});
                 Some(rollup.typed((name, rollup.slashing_proposer), "Vote(bytes votes,uint256 slot)", message))
             }
-            Kind::GovernanceVote => {
+            TestDutyKind::GovernanceVote => {
                 let message = json!({"payload": Address::from_word(self.payload), "slot": slot, "instance": rollup.address});
                 let signal = "Signal(address payload,uint256 slot,address instance)";
                 Some(rollup.typed(("EmpireBase", rollup.governance_proposer), signal, message))
@@ -104,19 +104,19 @@ impl Duty {
     }
 
     /// Returns the value of the `message_hash` column in the duty's database row.
-    pub fn hash(&self, family: Family, rollup: &Rollup) -> B256 {
+    pub fn hash(&self, family: Family, rollup: &TypedDataContracts) -> B256 {
         self.typed_data(family, rollup).map_or(self.payload, |typed| digest(&typed))
     }
 
     /// Returns the signing root, the 32 bytes that ECDSA signs.
-    pub fn root(&self, family: Family, rollup: &Rollup) -> B256 {
+    pub fn root(&self, family: Family, rollup: &TypedDataContracts) -> B256 {
         self.typed_data(family, rollup).map_or_else(|| eip191_hash_message(self.payload), |typed| digest(&typed))
     }
 }
 
-impl Kind {
+impl TestDutyKind {
     /// The duties of a proposer in a slot with two blocks, in the order in which they are signed.
-    pub const OF_A_SLOT: [Self; 7] = [
+    pub const PROPOSER_DUTIES: [Self; 7] = [
         Self::SlashingVote,
         Self::GovernanceVote,
         Self::Block(0),
@@ -144,13 +144,13 @@ impl Kind {
     }
 }
 
-impl Rollup {
+impl TypedDataContracts {
     /// Reads the addresses of the slashing and governance contracts from L1.
     ///
     /// # Errors
     /// When L1 does not answer.
-    pub async fn read(facts: &Description) -> Result<Self> {
-        let l1 = Rpc::new(facts.rpc_url.as_str())?.patient();
+    pub async fn read(facts: &DevL1Info) -> Result<Self> {
+        let l1 = Rpc::new(facts.rpc_url.as_str())?.with_long_timeout();
         let ask = async |to: Address, function: &str| {
             let call = json!([{"to": to, "data": Bytes::copy_from_slice(&keccak256(function)[..4])}, "latest"]);
             l1.call("eth_call", call).await.map(Address::from_word)
@@ -193,7 +193,7 @@ impl Rollup {
     }
 }
 
-/// Computes the EIP-712 digest of typed data built by [`Rollup::typed`].
+/// Computes the EIP-712 digest of typed data built by [`TypedDataContracts::typed`].
 pub fn digest(typed: &Value) -> B256 {
     let typed: TypedData = serde_json::from_value(typed.clone()).expect("it has the four parts of typed data");
     typed.eip712_signing_hash().expect("its message fits its type")
@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn typed_data_of_the_live_rollup_has_the_digests_that_viem_computes() {
         let address = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
-        let rollup = Rollup { chain_id: 1, address, slashing_proposer: Address::ZERO, governance_proposer: Address::ZERO };
+        let rollup =
+            TypedDataContracts { chain_id: 1, address, slashing_proposer: Address::ZERO, governance_proposer: Address::ZERO };
         for (primary, expected) in [
             ("BlockProposal", "0xb91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"),
             ("CheckpointProposal", "0x0181bf0a7c869d2afbddb5f57c5fd45a0751fb152b425b6ad62ff7e5ba868e67"),

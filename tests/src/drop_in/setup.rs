@@ -4,27 +4,27 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use serde_json::{Value, json};
 
-use super::access::Access;
+use super::access::NodeAccess;
 use super::cluster::keystore;
-use super::page;
-use super::site::Site;
-use crate::official::{Official, Peers};
+use super::manual;
+use super::site::TestChain;
+use crate::official::{OfficialNodeProcess, PeerDiscovery};
 
 /// The signing configuration of one official node.
 #[derive(Clone, Debug, serde::Serialize)]
-pub struct Setup {
+pub struct SigningSetup {
     /// The node's environment variables.
     pub environment: BTreeMap<String, String>,
     /// The node's keystore, in the official JSON format.
     pub keystore: Value,
 }
 
-impl Setup {
+impl SigningSetup {
     /// Returns the configuration of a standalone node, which holds its own keys and has high-availability signing off.
-    pub fn alone(attesters: &[Account], publisher: &Account) -> Self {
+    pub fn standalone(attesters: &[DevAccount], publisher: &DevAccount) -> Self {
         let mut keystore = keystore(attesters);
         keystore["validators"][0]["publisher"] = json!([publisher.private_key]);
         Self { environment: BTreeMap::new(), keystore }
@@ -32,8 +32,8 @@ impl Setup {
 
     /// Returns the configuration of one node in a high-availability pair that shares a PostgreSQL database, as Aztec's guide
     /// describes it.
-    pub fn on_postgres(id: &str, database: &Access, attesters: &[Account], publisher: &Account) -> Self {
-        let setup = Self::alone(attesters, publisher).with("VALIDATOR_HA_SIGNING_ENABLED", "true");
+    pub fn on_postgres(id: &str, database: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Self {
+        let setup = Self::standalone(attesters, publisher).with("VALIDATOR_HA_SIGNING_ENABLED", "true");
         setup.with("VALIDATOR_HA_NODE_ID", id).with("VALIDATOR_HA_DATABASE_URL", &database.url())
     }
 
@@ -41,16 +41,16 @@ impl Setup {
     ///
     /// # Errors
     /// When the manual's section or its settings are missing.
-    pub fn on_companion(companion: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
-        page::node_setup("Set up the nodes", companion, attesters, publisher)
+    pub fn on_companion(companion: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Result<Self> {
+        manual::node_setup("Set up the nodes", companion, attesters, publisher)
     }
 
     /// Returns the manual's configuration for a node that holds no attester keys and connects to the replicas directly.
     ///
     /// # Errors
     /// When the manual's section or its settings are missing.
-    pub fn on_ollin(access: &Access, attesters: &[Account], publisher: &Account) -> Result<Self> {
-        let setup = page::node_setup("Connect without a companion", access, attesters, publisher)?;
+    pub fn on_ollin(access: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Result<Self> {
+        let setup = manual::node_setup("Connect without a companion", access, attesters, publisher)?;
         Ok(setup.with("REPLICA_ADDRESSES", &access.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
     }
 
@@ -64,9 +64,9 @@ impl Setup {
     ///
     /// # Errors
     /// When the node fails to start.
-    pub async fn start(self, site: &Site, name: &str, peers: Peers<'_>) -> Result<Official> {
+    pub async fn start(self, site: &TestChain, name: &str, peers: PeerDiscovery<'_>) -> Result<OfficialNodeProcess> {
         let directory = site.directory.join(name);
-        Official::validator(site.facts(), &directory, self.install(&directory)?, peers).await
+        OfficialNodeProcess::validator(site.l1_info(), &directory, self.install(&directory)?, peers).await
     }
 
     /// Writes the keystore and a host name resolution script into `directory`, and returns the environment variables for the

@@ -6,36 +6,36 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_dev_l1::{Description, DevL1, Funded, Options, Profile};
+use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, Options, RollupProfile};
 
-use super::duty::Rollup;
-use crate::chain::{Chain, Landed};
+use super::duty::TypedDataContracts;
+use crate::chain::{L1RollupReader, LandedCheckpoint};
 use crate::clock::{SlotClock, now_ms};
 use crate::wait::until;
 
 /// The timeout for any step of a drop-in test. An idle machine needs only seconds for each.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A development L1 and a working directory, for a scenario that creates its own clusters.
 #[derive(Debug)]
-pub struct Site {
+pub struct TestChain {
     /// The running development L1.
     pub l1: DevL1,
     /// The rollup's slot schedule.
     pub clock: SlotClock,
     /// The rollup's contract addresses.
-    pub rollup: Rollup,
+    pub rollup: TypedDataContracts,
     /// The directory that holds all of the scenario's files.
     pub directory: PathBuf,
 }
 
-impl Site {
+impl TestChain {
     /// Starts a development L1 with funded test accounts.
     ///
     /// # Errors
     /// When L1 fails to start.
-    pub async fn start(profile: Profile, directory: &Path) -> Result<Self> {
-        Self::start_with(Options { funded: Funded::TestAccounts, ..Options::new(profile) }, directory).await
+    pub async fn start(profile: RollupProfile, directory: &Path) -> Result<Self> {
+        Self::start_with(Options { funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
     /// Starts a development L1 with these options.
@@ -45,12 +45,12 @@ impl Site {
     pub async fn start_with(options: Options, directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let l1 = ollin_dev_l1::start(options).await.context("the development L1")?;
-        let (clock, rollup) = (SlotClock::of(l1.info()), Rollup::read(l1.info()).await?);
+        let (clock, rollup) = (SlotClock::of(l1.info()), TypedDataContracts::read(l1.info()).await?);
         Ok(Self { l1, clock, rollup, directory: directory.to_owned() })
     }
 
     /// Returns the development L1's contract addresses, account keys and timing parameters.
-    pub fn facts(&self) -> &Description {
+    pub fn l1_info(&self) -> &DevL1Info {
         self.l1.info()
     }
 
@@ -58,34 +58,34 @@ impl Site {
     ///
     /// # Errors
     /// When L1 does not answer.
-    pub async fn landed(&self) -> Result<BTreeMap<u64, Landed>> {
-        let chain = Chain::new(self.facts(), self.clock)?;
-        Ok(until("L1's checkpoints", PATIENCE, || async { chain.landed().await.ok() }).await?)
+    pub async fn landed(&self) -> Result<BTreeMap<u64, LandedCheckpoint>> {
+        let chain = L1RollupReader::new(self.l1_info(), self.clock)?;
+        Ok(until("L1's checkpoints", STEP_TIMEOUT, || async { chain.landed().await.ok() }).await?)
     }
 
     /// Waits until L1 has a checkpoint for `slot` or a later slot, and returns the first. Later slots count because official
     /// nodes miss slots on a busy machine.
     ///
     /// # Errors
-    /// When no such checkpoint is published within [`PATIENCE`].
-    pub async fn checkpoint_from(&self, slot: u64) -> Result<Landed> {
-        self.reach(slot).await?;
-        let chain = Chain::new(self.facts(), self.clock)?;
+    /// When no such checkpoint is published within [`STEP_TIMEOUT`].
+    pub async fn wait_for_checkpoint(&self, slot: u64) -> Result<LandedCheckpoint> {
+        self.wait_for_slot(slot).await?;
+        let chain = L1RollupReader::new(self.l1_info(), self.clock)?;
         // Read the checkpoints only once for each L1 block, to leave the CPU to the nodes under test.
         let seen = Cell::new(0);
         let look = || async {
             chain.head_number().await.ok().filter(|head| seen.replace(*head) != *head)?;
             chain.landed().await.ok()?.split_off(&slot).into_values().next()
         };
-        Ok(until(format!("a checkpoint from slot {slot} on"), PATIENCE, look).await?)
+        Ok(until(format!("a checkpoint from slot {slot} on"), STEP_TIMEOUT, look).await?)
     }
 
     /// Waits until `slot` has begun.
     ///
     /// # Errors
-    /// When the slot does not begin within [`PATIENCE`].
-    pub async fn reach(&self, slot: u64) -> Result<()> {
+    /// When the slot does not begin within [`STEP_TIMEOUT`].
+    pub async fn wait_for_slot(&self, slot: u64) -> Result<()> {
         let begun = || async { (now_ms() / 1000 >= self.clock.slot_start(slot)).then_some(()) };
-        Ok(until(format!("slot {slot}"), PATIENCE, begun).await?)
+        Ok(until(format!("slot {slot}"), STEP_TIMEOUT, begun).await?)
     }
 }

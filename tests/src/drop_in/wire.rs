@@ -13,30 +13,30 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::access::{Access, HOST_NAME};
-use super::site::PATIENCE;
+use super::access::{HOST_NAME, NodeAccess};
+use super::site::STEP_TIMEOUT;
 
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 const PROTOCOL_3: [u8; 4] = [0, 3, 0, 0];
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
+trait PgStream: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> Stream for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> PgStream for S {}
 
 /// One connection to a database.
 #[derive(Debug)]
-pub struct Connection(Box<dyn Stream>);
+pub struct PgTestClient(Box<dyn PgStream>);
 
 /// One result row, as a map from column name to text value. NULL columns are omitted.
-pub type Row = BTreeMap<String, String>;
+pub type PgRow = BTreeMap<String, String>;
 
 /// The result of one SQL statement.
 #[derive(Debug, Default)]
-pub struct Answer {
+pub struct PgResult {
     /// The name and type OID of each column.
     pub columns: Vec<(String, u32)>,
     /// The returned rows.
-    pub rows: Vec<Row>,
+    pub rows: Vec<PgRow>,
     /// The command tag, such as `UPDATE 1`.
     pub tag: String,
 }
@@ -44,7 +44,7 @@ pub struct Answer {
 /// An error that the server sent.
 #[derive(Debug, thiserror::Error)]
 #[error("{code}: {message}")]
-pub struct SqlError {
+pub struct PgServerError {
     /// The SQLSTATE error code.
     pub code: String,
     /// The error message, followed by the server's hint if it sent any.
@@ -53,21 +53,21 @@ pub struct SqlError {
 
 /// The format code that a `Bind` frame declares for a statement's parameters.
 #[derive(Clone, Copy, Debug)]
-pub enum Format {
+pub enum ParameterFormat {
     /// Parameters are declared as text, as the official signer does.
     Text = 0,
     /// Parameters are declared as binary, as most other clients do.
     Binary = 1,
 }
 
-impl Connection {
+impl PgTestClient {
     /// Connects to the first address that accepts, and logs in.
     ///
     /// # Errors
-    /// An [`SqlError`] from the server, or a connection error.
-    pub async fn open(access: &Access) -> Result<Self> {
+    /// An [`PgServerError`] from the server, or a connection error.
+    pub async fn open(access: &NodeAccess) -> Result<Self> {
         let mut connection = Self::connect(access).await?;
-        connection.greet(access).await?;
+        connection.send_startup(access).await?;
         let mut scram = ScramSha256::new(access.secret.as_bytes(), ChannelBinding::unsupported());
         loop {
             let (kind, body) = connection.receive().await?;
@@ -81,7 +81,7 @@ impl Connection {
                     connection.send(&frame(b'p', scram.message())).await?;
                 }
                 (b'R', [0, 0, 0, 12, proof @ ..]) => scram.finish(proof)?,
-                (b'E', fields) => bail!(SqlError::read(fields)),
+                (b'E', fields) => bail!(PgServerError::read(fields)),
                 (b'Z', _) => return Ok(connection),
                 _ => {}
             }
@@ -92,7 +92,7 @@ impl Connection {
     ///
     /// # Errors
     /// The same errors as [`Self::open`].
-    pub async fn connect(access: &Access) -> Result<Self> {
+    pub async fn connect(access: &NodeAccess) -> Result<Self> {
         let addresses: Vec<SocketAddr> = access.hosts.iter().map(|host| (*host, access.database_port).into()).collect();
         let mut stream = TcpStream::connect(&addresses[..]).await?;
         stream.set_nodelay(true)?;
@@ -100,9 +100,9 @@ impl Connection {
             return Ok(Self(Box::new(stream)));
         }
         stream.write_all(&TLS_REQUEST).await?;
-        match tokio::time::timeout(PATIENCE, stream.read_u8()).await?? {
+        match tokio::time::timeout(STEP_TIMEOUT, stream.read_u8()).await?? {
             b'S' => Ok(Self(Box::new(TlsConnector::from(Arc::new(access.tls()?)).connect(HOST_NAME.try_into()?, stream).await?))),
-            b'E' => bail!(SqlError::read(&Self(Box::new(stream)).body().await?)),
+            b'E' => bail!(PgServerError::read(&Self(Box::new(stream)).body().await?)),
             _ => bail!("the server offers no TLS"),
         }
     }
@@ -111,8 +111,8 @@ impl Connection {
     ///
     /// # Errors
     /// When the connection fails.
-    pub async fn greet(&mut self, access: &Access) -> Result<()> {
-        let Access { user, database, client_name, .. } = access;
+    pub async fn send_startup(&mut self, access: &NodeAccess) -> Result<()> {
+        let NodeAccess { user, database, client_name, .. } = access;
         let pairs = format!("user\0{user}\0database\0{database}\0application_name\0{client_name}\0client_encoding\0UTF8\0\0");
         self.send(&[&length(pairs.len() + 8), &PROTOCOL_3, pairs.as_bytes()].concat()).await
     }
@@ -121,9 +121,9 @@ impl Connection {
     ///
     /// # Errors
     /// The same errors as [`Self::open`].
-    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<Answer> {
-        self.send(&request(text, parameters, Format::Text)).await?;
-        self.answer().await
+    pub async fn query(&mut self, text: &str, parameters: &[String]) -> Result<PgResult> {
+        self.send(&request(text, parameters, ParameterFormat::Text)).await?;
+        self.read_result().await
     }
 
     /// Writes raw bytes to the connection.
@@ -139,14 +139,14 @@ impl Connection {
     ///
     /// # Errors
     /// The same errors as [`Self::open`].
-    pub async fn answer(&mut self) -> Result<Answer> {
-        let (mut answer, mut refusal) = (Answer::default(), None);
+    pub async fn read_result(&mut self) -> Result<PgResult> {
+        let (mut answer, mut refusal) = (PgResult::default(), None);
         loop {
             match self.receive().await {
                 Ok((b'T', body)) => answer.columns = columns(&body).context("a malformed row description")?,
                 Ok((b'D', body)) => answer.rows.push(row(&body, &answer.columns).context("a malformed row")?),
                 Ok((b'C', body)) => answer.tag = String::from_utf8(body)?.replace('\0', ""),
-                Ok((b'E', body)) => refusal = Some(SqlError::read(&body).into()),
+                Ok((b'E', body)) => refusal = Some(PgServerError::read(&body).into()),
                 Ok((b'Z', _)) => return refusal.map_or(Ok(answer), Err),
                 Ok(_) => {}
                 Err(fault) => return Err(refusal.unwrap_or(fault)),
@@ -155,7 +155,7 @@ impl Connection {
     }
 
     async fn receive(&mut self) -> Result<(u8, Vec<u8>)> {
-        let kind = tokio::time::timeout(PATIENCE, self.0.read_u8()).await.context("the server is silent")??;
+        let kind = tokio::time::timeout(STEP_TIMEOUT, self.0.read_u8()).await.context("the server is silent")??;
         Ok((kind, self.body().await?))
     }
 
@@ -166,7 +166,7 @@ impl Connection {
     }
 }
 
-impl SqlError {
+impl PgServerError {
     /// Returns the server's error if `result` failed with one.
     pub fn of<T>(result: &Result<T>) -> Option<&Self> {
         result.as_ref().err()?.downcast_ref()
@@ -182,7 +182,7 @@ impl SqlError {
 
 /// Encodes one statement. Without parameters it is a single `Query` frame, and otherwise `Parse`, `Bind`, `Describe`, `Execute`
 /// and `Sync`.
-pub fn request(text: &str, parameters: &[String], format: Format) -> Vec<u8> {
+pub fn request(text: &str, parameters: &[String], format: ParameterFormat) -> Vec<u8> {
     if parameters.is_empty() {
         return frame(b'Q', format!("{text}\0").as_bytes());
     }
@@ -215,8 +215,8 @@ fn columns(body: &[u8]) -> Option<Vec<(String, u32)>> {
     Some(columns)
 }
 
-fn row(body: &[u8], columns: &[(String, u32)]) -> Option<Row> {
-    let (mut rest, mut row) = (body.get(2..)?, Row::new());
+fn row(body: &[u8], columns: &[(String, u32)]) -> Option<PgRow> {
+    let (mut rest, mut row) = (body.get(2..)?, PgRow::new());
     for (name, _) in columns {
         // A NULL has the length -1.
         if let Ok(length) = usize::try_from(i32::from_be_bytes(*rest.split_off(..4)?.first_chunk()?)) {

@@ -3,44 +3,44 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use ollin_dev_l1::Description;
-use ollin_p2p::{Handle, Inbound, Network, NetworkConfig, NodeRecord, PeerKey, PublishError};
-use ollin_protocol::gossip::Topic;
+use ollin_dev_l1::DevL1Info;
+use ollin_p2p::{Inbound, NetworkConfig, NetworkHandle, NodeRecord, P2pNetwork, PeerKey, PublishError};
+use ollin_protocol::gossip::GossipTopic;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{CONNECTED, version};
+use super::{CONNECT_TIMEOUT, version};
 use crate::port;
 use crate::wait::until;
 
 /// A p2p peer that runs inside the test harness. It forwards no messages, and stops when it is dropped.
 #[derive(Debug)]
-pub struct Listener {
+pub struct HarnessPeer {
     /// The handle for publishing messages and inspecting the connected peers.
-    pub handle: Handle,
+    pub handle: NetworkHandle,
     /// The messages received from peers.
     pub inbound: Inbound,
     _running: DropGuard,
 }
 
-impl Listener {
+impl HarnessPeer {
     /// Connects to `nodes` with a new peer key, and waits until all of them are in this peer's gossipsub mesh.
     ///
     /// # Errors
     /// When they do not all join the mesh in time.
-    pub async fn join(facts: &Description, nodes: Vec<NodeRecord>) -> Result<Self> {
+    pub async fn join(facts: &DevL1Info, nodes: Vec<NodeRecord>) -> Result<Self> {
         let (count, config) = (nodes.len(), NetworkConfig::on_loopback(port::free(1)?[0], nodes));
         let rollup = (version(facts), Duration::from_secs(facts.slot_duration));
-        let (network, handle, inbound) = Network::open(&config, &PeerKey::generate(), rollup, &Topic::ALL)?;
+        let (network, handle, inbound) = P2pNetwork::open(&config, &PeerKey::generate(), rollup, &GossipTopic::ALL)?;
         let stop = CancellationToken::new();
         tokio::spawn(network.run(stop.clone()));
         let listener = Self { handle, inbound, _running: stop.drop_guard() };
-        let is_meshed = || listener.handle.view().borrow().mesh.get(&Topic::CheckpointAttestation) == Some(&count);
-        until("the harness's peer in the mesh", CONNECTED, || std::future::ready(is_meshed().then_some(()))).await?;
+        let is_meshed = || listener.handle.view().borrow().mesh.get(&GossipTopic::CheckpointAttestation) == Some(&count);
+        until("the harness's peer in the mesh", CONNECT_TIMEOUT, || std::future::ready(is_meshed().then_some(()))).await?;
         Ok(listener)
     }
 
     /// Publishes a message. Returns false if there was no peer to send it to.
-    pub async fn publish(&self, topic: Topic, message: &[u8]) -> bool {
+    pub async fn publish(&self, topic: GossipTopic, message: &[u8]) -> bool {
         self.handle.publish(topic, message).await != Err(PublishError::NoPeers)
     }
 }

@@ -6,28 +6,28 @@
 
 mod clock;
 mod contract;
-mod engines;
+mod fixture;
 mod migration;
+mod native;
 mod next_rollup;
-mod stage;
 
 use anyhow::Result;
 
-use crate::drop_in::Site;
-use crate::report::Outcome;
-use stage::Stage;
+use crate::drop_in::TestChain;
+use crate::report::ScenarioOutcome;
+use fixture::AdoptionFixture;
 
-pub(super) async fn play(site: &Site) -> Result<Outcome> {
-    let mut stage = Stage::new(site).await?;
-    let native = engines::take_over(&mut stage).await?;
-    stage.go_public().await?;
-    engines::stay_off_public_networks(&mut stage, native).await?;
-    let mut cluster = migration::of_4(&mut stage).await?;
-    migration::add(&mut stage, &cluster).await?;
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let mut stage = AdoptionFixture::new(site).await?;
+    let native = native::take_over(&mut stage).await?;
+    stage.switch_to_sepolia().await?;
+    native::stay_off_public_networks(&mut stage, native).await?;
+    let mut cluster = migration::migrate_family_4(&mut stage).await?;
+    migration::add_second_attester(&mut stage, &cluster).await?;
     next_rollup::becomes_canonical(&mut stage, &mut cluster).await?;
     drop(cluster);
-    migration::of_5(&mut stage).await?;
-    clock::play(&mut stage).await?;
-    migration::of_long_ago(&mut stage).await?;
+    migration::migrate_family_5(&mut stage).await?;
+    clock::run_scenario(&mut stage).await?;
+    migration::migrate_stale_table(&mut stage).await?;
     Ok(stage.outcome)
 }

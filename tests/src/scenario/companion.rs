@@ -6,39 +6,42 @@ mod failures;
 mod settings;
 
 use anyhow::{Result, ensure};
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 
 use super::metrics::series;
-use crate::drop_in::page::Section;
-use crate::drop_in::{Client, Cluster, Companion, Duty, Kind, Site, Verdict, attester};
-use crate::report::Outcome;
+use crate::drop_in::manual::ManualSection;
+use crate::drop_in::{
+    CompanionProcess, DropInCluster, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind, attester,
+};
+use crate::report::ScenarioOutcome;
 
 /// The number of test attesters. Each duty uses a different attester, so that many duties can be tested in one slot.
 const ATTESTERS: usize = 48;
 
 /// The state that the parts of the `companion` scenario share: the test cluster and the results of the checks so far.
-struct Setup<'a> {
-    site: &'a Site,
-    cluster: Cluster,
-    attesters: Vec<Account>,
+struct CompanionScenario<'a> {
+    site: &'a TestChain,
+    cluster: DropInCluster,
+    attesters: Vec<DevAccount>,
     /// The number of companions that were started. Each has a directory of its own.
     companions: usize,
-    outcome: Outcome,
+    outcome: ScenarioOutcome,
 }
 
-pub(super) async fn play(site: &Site) -> Result<Outcome> {
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let attesters: Vec<_> = (0..ATTESTERS).map(attester).collect();
-    let mut cluster = Cluster::lay_out(site, "cluster", &attesters).await?;
+    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
     cluster.start().await?;
-    site.reach(cluster.create(Family::V5, &attesters).await?).await?;
-    let mut setup = Setup { site, cluster, attesters, companions: 0, outcome: Outcome::new("companion", &[]) };
+    site.wait_for_slot(cluster.create(Family::V5, &attesters).await?).await?;
+    let mut setup =
+        CompanionScenario { site, cluster, attesters, companions: 0, outcome: ScenarioOutcome::new("companion", &[]) };
     whole_slot(&mut setup).await?;
-    settings::play(&mut setup).await?;
-    bad_input::play(&mut setup).await?;
-    failures::play(&mut setup).await?;
+    settings::run_scenario(&mut setup).await?;
+    bad_input::run_scenario(&mut setup).await?;
+    failures::run_scenario(&mut setup).await?;
     setup.no_line_shows_a_secret()?;
-    for row in Section::read_of("companion.md", "Errors")?.rows() {
+    for row in ManualSection::read_from("companion.md", "Errors")?.rows() {
         let error = row[0].trim_matches('`');
         let was_seen = setup.outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
         setup.outcome.check(format!("the manual's error '{error}' was seen"), was_seen);
@@ -46,19 +49,19 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     Ok(setup.outcome)
 }
 
-async fn whole_slot(setup: &mut Setup<'_>) -> Result<()> {
+async fn whole_slot(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (companion, mut node) = setup.node_at(2).await?;
-    let first = setup.duty(Kind::Block(0));
+    let first = setup.duty(TestDutyKind::Block(0));
     let mut verdicts = Vec::new();
-    for kind in Kind::OF_A_SLOT {
-        verdicts.push(node.sign(&Duty::new(&first.attester, first.slot, kind)).await?);
+    for kind in TestDutyKind::PROPOSER_DUTIES {
+        verdicts.push(node.sign(&TestDuty::new(&first.attester, first.slot, kind)).await?);
     }
     setup
         .outcome
-        .check(format!("all duties of a slot: {verdicts:?}"), verdicts.iter().all(|verdict| *verdict == Verdict::Signed));
-    let rival = node.sign(&first.rival()).await?;
-    setup.outcome.check(format!("another block: {rival:?}"), rival == Verdict::OtherData);
-    setup.refused("a signer's call without a claim", &node.signature(&first.rival()).await, &["-32000", "no duty"]);
+        .check(format!("all duties of a slot: {verdicts:?}"), verdicts.iter().all(|verdict| *verdict == SigningOutcome::Signed));
+    let rival = node.sign(&first.conflicting()).await?;
+    setup.outcome.check(format!("another block: {rival:?}"), rival == SigningOutcome::OtherData);
+    setup.refused("a signer's call without a claim", &node.signature(&first.conflicting()).await, &["-32000", "no duty"]);
 
     let (code, metrics) = companion.get("/metrics").await?;
     let signer_calls: f64 = series(&metrics, "ollin_companion_requests_total")
@@ -75,20 +78,24 @@ async fn whole_slot(setup: &mut Setup<'_>) -> Result<()> {
     Ok(())
 }
 
-impl Setup<'_> {
+impl CompanionScenario<'_> {
     /// Waits until all replicas are serving, and starts a companion that prefers the replica `first`. Returns the companion and a
     /// test node that is connected to it.
-    async fn node_at(&mut self, first: u64) -> Result<(Companion, Client)> {
+    async fn node_at(&mut self, first: u64) -> Result<(CompanionProcess, SignerClient)> {
         self.cluster.start().await?;
-        self.cluster.serving().await?;
-        let companion = Companion::start(&self.cluster.access("node-1", &Cluster::order(first)), &self.next_directory()).await?;
+        self.cluster.wait_until_serving().await?;
+        let companion = CompanionProcess::start(
+            &self.cluster.access("node-1", &DropInCluster::ids_starting_with(first)),
+            &self.next_directory(),
+        )
+        .await?;
         let mut node = self.node(&companion)?;
         node.start().await?;
         Ok((companion, node))
     }
 
-    fn node(&self, companion: &Companion) -> Result<Client> {
-        Client::new(companion.access.clone(), Family::V5, self.site.rollup)
+    fn node(&self, companion: &CompanionProcess) -> Result<SignerClient> {
+        SignerClient::new(companion.access.clone(), Family::V5, self.site.rollup)
     }
 
     fn next_directory(&mut self) -> std::path::PathBuf {
@@ -97,15 +104,15 @@ impl Setup<'_> {
     }
 
     /// Returns a duty that nobody has claimed.
-    fn duty(&mut self, kind: Kind) -> Duty {
+    fn duty(&mut self, kind: TestDutyKind) -> TestDuty {
         self.attesters.rotate_left(1);
-        Duty::new(&self.attesters[0], self.site.clock.slot_now() + 1, kind)
+        TestDuty::new(&self.attesters[0], self.site.clock.slot_now() + 1, kind)
     }
 
     /// Has a node sign a new block, and checks that it gets the signature.
-    async fn signs(&mut self, node: &mut Client, what: &str) {
-        let verdict = node.sign(&self.duty(Kind::Block(0))).await;
-        self.outcome.check(format!("{what}: {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
+    async fn signs(&mut self, node: &mut SignerClient, what: &str) {
+        let verdict = node.sign(&self.duty(TestDutyKind::Block(0))).await;
+        self.outcome.check(format!("{what}: {verdict:?}"), matches!(verdict, Ok(SigningOutcome::Signed)));
     }
 
     /// Checks that `result` is an error whose message contains all of `words`.

@@ -11,13 +11,13 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{Tx, TxHash};
 use serde_json::{Value, json};
 
-use super::SETTLED;
-use super::strike::between_slots;
+use super::SETTLE_TIMEOUT;
+use super::leader_kill::wait_between_slots;
 use crate::agreement;
-use crate::contract::{self, Contract};
-use crate::peering::{Peering, SUB_SLOTS, Side, proposer};
-use crate::report::Outcome;
-use crate::traffic::{self, everywhere};
+use crate::contract::{self, TestContract};
+use crate::peering::{KeyOwner, MixedCommittee, SUB_SLOTS, proposer};
+use crate::report::ScenarioOutcome;
+use crate::traffic::{self, wait_for_receipts};
 use crate::workload::made::{Call, call, returning};
 use crate::world::World;
 
@@ -27,32 +27,33 @@ const DELAY_SLOTS: u64 = 3;
 /// validator.
 const MAX_SLOTS_PER_WAIT: usize = 24;
 /// An address without a contract: a call to it reverts.
-const NOBODY: Fr = Fr::from_u64(99);
+const MISSING_CONTRACT: Fr = Fr::from_u64(99);
 
-struct Stage<'a> {
+struct ContractsFixture<'a> {
     world: &'a World,
-    peering: Peering,
-    outcome: Outcome,
+    peering: MixedCommittee,
+    outcome: ScenarioOutcome,
 }
 
 /// A transaction whose checkpoint has landed on L1, with its slot, proposer and block number.
-struct Mined {
+struct LandedTx {
     slot: u64,
-    side: Side,
+    side: KeyOwner,
     block: Value,
     /// The first field of each public log that the transaction emitted.
     logged: Vec<u64>,
 }
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let peering = Peering::start(world, 1, &SUB_SLOTS, &[]).await?;
-    world.settled(SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let peering = MixedCommittee::start(world, 1, &SUB_SLOTS, &[]).await?;
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
     peering.join_mesh(world).await?;
-    world.first_landed().await?;
-    let mut stage = Stage { world, peering, outcome: Outcome::new("contracts", &["call", "slot", "proposer", "logged"]) };
+    world.wait_for_first_checkpoint().await?;
+    let mut stage =
+        ContractsFixture { world, peering, outcome: ScenarioOutcome::new("contracts", &["call", "slot", "proposer", "logged"]) };
 
-    let upgraded = stage.publish_and_call(1, Side::Ollin).await?;
-    let reverted = stage.publish_and_call(2, Side::Official).await?;
+    let upgraded = stage.publish_and_call(1, KeyOwner::Ollin).await?;
+    let reverted = stage.publish_and_call(2, KeyOwner::Official).await?;
     let (mut others, mut hashes) = (Vec::new(), Vec::new());
     for number in 3..=5 {
         let (tx, contract) = contract::publication(stage.world, &logging(number))?;
@@ -68,30 +69,32 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     stage.upgrade_in_time([upgraded, reverted], new).await?;
     stage.upgrade_with_wrapped_time(wrapped, new).await?;
 
-    let Stage { world, peering, mut outcome } = stage;
+    let ContractsFixture { world, peering, mut outcome } = stage;
     let mut questions = Vec::new();
     for contract in [upgraded, reverted, wrapped, twice] {
-        let tx = traffic::made_public(world, &[], &[call(contract.address, &[])]);
+        let tx = traffic::build_public_tx(world, &[], &[call(contract.address, &[])]);
         questions.push(("node_getContract".to_owned(), json!([contract.address])));
         questions.push(("node_simulatePublicCalls".to_owned(), json!([tx, false])));
     }
-    agreement::all(world, peering.official(), "questions about upgraded contracts", &questions, &mut outcome).await?;
-    agreement::chain(world, peering.official(), agreement::height(world).await?, &mut outcome).await?;
+    agreement::compare_all(world, peering.official(), "questions about upgraded contracts", &questions, &mut outcome).await?;
+    agreement::compare_chain(world, peering.official(), agreement::height(world).await?, &mut outcome).await?;
     Ok(outcome)
 }
 
-impl Stage<'_> {
+impl ContractsFixture<'_> {
     /// Publishes a contract that logs `number`, and calls it. Both transactions are timed to land in the same block, proposed by
     /// `side`.
-    async fn publish_and_call(&mut self, number: u64, side: Side) -> Result<Contract> {
+    async fn publish_and_call(&mut self, number: u64, side: KeyOwner) -> Result<TestContract> {
         let (publication, contract) = contract::publication(self.world, &logging(number))?;
         let (publication, calling) = (traffic::with_priority_fee(publication, 1), self.calling(&[contract]));
         self.before_slot_of(side).await?;
         let hashes = [self.send(&publication).await?, self.send(&calling).await?];
-        let (published, called) = (self.mined(hashes[0]).await?, self.shown("after its publication", hashes[1]).await?);
+        let (published, called) = (self.mined(hashes[0]).await?, self.report_mined("after its publication", hashes[1]).await?);
         self.outcome.check(format!("contract {number} runs after its publication"), called.logged == [number]);
-        self.outcome
-            .goal(format!("in the same block, which {side:?} has built"), called.block == published.block && called.side == side);
+        self.outcome.optional_check(
+            format!("in the same block, which {side:?} has built"),
+            called.block == published.block && called.side == side,
+        );
         Ok(contract)
     }
 
@@ -99,30 +102,34 @@ impl Stage<'_> {
     ///
     /// The announcement in the earlier block has the higher position within its block. Official nodes order announcements with
     /// equal timestamps by that position, so the earlier announcement wins.
-    async fn upgrade_twice_in_a_checkpoint(&mut self, contract: Contract, [first, second]: [Contract; 2]) -> Result<()> {
+    async fn upgrade_twice_in_a_checkpoint(&mut self, contract: TestContract, [first, second]: [TestContract; 2]) -> Result<()> {
         let delay = self.short_delay();
-        let earlier =
-            traffic::made_public(self.world, &[], &[contract.upgrade(delay, second), contract.upgrade(delay, first)].concat());
-        let later = traffic::made_public(self.world, &[], &contract.upgrade(delay, second)[1..]);
-        self.before_slot_of(Side::Ollin).await?;
-        everywhere(self.world, self.send(&earlier).await?, &["proposed", "checkpointed"]).await?;
+        let earlier = traffic::build_public_tx(
+            self.world,
+            &[],
+            &[contract.upgrade(delay, second), contract.upgrade(delay, first)].concat(),
+        );
+        let later = traffic::build_public_tx(self.world, &[], &contract.upgrade(delay, second)[1..]);
+        self.before_slot_of(KeyOwner::Ollin).await?;
+        wait_for_receipts(self.world, self.send(&earlier).await?, &["proposed", "checkpointed"]).await?;
         self.send(&later).await?;
         let (earlier, later) = (self.mined(earlier.hash).await?, self.mined(later.hash).await?);
-        self.outcome.goal("two upgrades of a contract are announced in one checkpoint", earlier.slot == later.slot);
+        self.outcome.optional_check("two upgrades of a contract are announced in one checkpoint", earlier.slot == later.slot);
         Ok(())
     }
 
     /// Announces an upgrade for both contracts, but for `reverted` in a transaction phase that reverts. Then calls both in every
     /// slot until the upgrade has taken effect, and checks which class runs.
-    async fn upgrade_in_time(&mut self, [upgraded, reverted]: [Contract; 2], new: Contract) -> Result<()> {
-        let announcing = traffic::made_public(self.world, &[], &upgraded.upgrade(self.short_delay(), new));
-        let failing: Vec<Call> = reverted.upgrade(self.short_delay(), new).into_iter().chain([call(NOBODY, &[])]).collect();
-        self.send(&traffic::made_public(self.world, &[], &failing)).await?;
+    async fn upgrade_in_time(&mut self, [upgraded, reverted]: [TestContract; 2], new: TestContract) -> Result<()> {
+        let announcing = traffic::build_public_tx(self.world, &[], &upgraded.upgrade(self.short_delay(), new));
+        let failing: Vec<Call> =
+            reverted.upgrade(self.short_delay(), new).into_iter().chain([call(MISSING_CONTRACT, &[])]).collect();
+        self.send(&traffic::build_public_tx(self.world, &[], &failing)).await?;
         let changes_in = self.mined(self.send(&announcing).await?).await?.slot + DELAY_SLOTS;
         let (mut times, mut sides) = (BTreeSet::new(), BTreeSet::new());
         for _ in 0..MAX_SLOTS_PER_WAIT {
             let hash = self.send(&self.calling(&[upgraded, reverted])).await?;
-            let called = self.shown("upgraded and reverted", hash).await?;
+            let called = self.report_mined("upgraded and reverted", hash).await?;
             let expected = [if called.slot < changes_in { 1 } else { 5 }, 2];
             self.outcome.check(
                 format!("in slot {}, with the change in {changes_in}, {expected:?} run", called.slot),
@@ -135,24 +142,24 @@ impl Stage<'_> {
             }
         }
         self.outcome.check("both sides have built a block with the new class", sides.len() == 2);
-        self.outcome.goal("there was a call before, at and after the time of change", times.len() == 3);
+        self.outcome.optional_check("there was a call before, at and after the time of change", times.len() == 3);
         Ok(())
     }
 
     /// Announces an upgrade with such a long delay that its effective time overflows in the registry's storage, and appears to be
     /// in the past.
-    async fn upgrade_with_wrapped_time(&mut self, contract: Contract, new: Contract) -> Result<()> {
-        self.mined(self.send(&traffic::made_public(self.world, &[], &contract.upgrade(u32::MAX.into(), new))).await?).await?;
+    async fn upgrade_with_wrapped_time(&mut self, contract: TestContract, new: TestContract) -> Result<()> {
+        self.mined(self.send(&traffic::build_public_tx(self.world, &[], &contract.upgrade(u32::MAX.into(), new))).await?).await?;
         let calling = self.calling(&[contract]);
-        self.before_slot_of(Side::Ollin).await?;
-        let receipt = everywhere(self.world, self.send(&calling).await?, &["dropped"]).await?;
+        self.before_slot_of(KeyOwner::Ollin).await?;
+        let receipt = wait_for_receipts(self.world, self.send(&calling).await?, &["dropped"]).await?;
         self.outcome
             .check("our proposer leaves out a call that no prover accepts", receipt["error"].to_string().contains("no proof"));
-        self.before_slot_of(Side::Official).await?;
-        let called = self.shown("wrapped time of change", calling.hash).await?;
+        self.before_slot_of(KeyOwner::Official).await?;
+        let called = self.report_mined("wrapped time of change", calling.hash).await?;
         self.outcome.check(
             "an official proposer runs the old class, and we attest that",
-            called.logged == [3] && called.side == Side::Official,
+            called.logged == [3] && called.side == KeyOwner::Official,
         );
         Ok(())
     }
@@ -163,19 +170,23 @@ impl Stage<'_> {
         (1 << 32) + DELAY_SLOTS * self.world.clock().slot_duration
     }
 
-    fn calling(&self, contracts: &[Contract]) -> Tx {
-        traffic::made_public(self.world, &[], &contracts.iter().map(|contract| call(contract.address, &[])).collect::<Vec<_>>())
+    fn calling(&self, contracts: &[TestContract]) -> Tx {
+        traffic::build_public_tx(
+            self.world,
+            &[],
+            &contracts.iter().map(|contract| call(contract.address, &[])).collect::<Vec<_>>(),
+        )
     }
 
     /// Waits until the current slot's checkpoint has landed and `side` is the proposer of the next slot.
-    async fn before_slot_of(&self, side: Side) -> Result<()> {
+    async fn before_slot_of(&self, side: KeyOwner) -> Result<()> {
         for _ in 0..MAX_SLOTS_PER_WAIT {
-            between_slots(self.world).await?;
+            wait_between_slots(self.world).await?;
             let slot = self.world.clock().slot_now();
             if proposer(self.world, slot + 1).await?.0 == side {
                 return Ok(());
             }
-            self.world.slot_over(slot).await?;
+            self.world.wait_for_slot_end(slot).await?;
         }
         bail!("no slot of {side:?} came")
     }
@@ -185,16 +196,17 @@ impl Stage<'_> {
         traffic::send(self.world.replicas()[0].public(), tx).await
     }
 
-    async fn mined(&self, hash: TxHash) -> Result<Mined> {
+    async fn mined(&self, hash: TxHash) -> Result<LandedTx> {
         let slot = traffic::slot_of(self.world, hash).await.with_context(|| self.world.log_tails(8))?;
-        let mut effect: Value = self.world.replicas()[0].public().patient().call("node_getTxEffect", json!([hash])).await?;
+        let mut effect: Value =
+            self.world.replicas()[0].public().with_long_timeout().call("node_getTxEffect", json!([hash])).await?;
         let first_field = |log: &Value| serde_json::from_value::<Fr>(log["fields"][0].clone()).ok()?.to_u64();
         let logged = effect["data"]["publicLogs"].as_array().into_iter().flatten().filter_map(first_field).collect();
-        Ok(Mined { slot, side: proposer(self.world, slot).await?.0, block: effect["l2BlockNumber"].take(), logged })
+        Ok(LandedTx { slot, side: proposer(self.world, slot).await?.0, block: effect["l2BlockNumber"].take(), logged })
     }
 
     /// Waits for the transaction like [`Self::mined`], and adds a row for it to the scenario's result table.
-    async fn shown(&mut self, what: &str, hash: TxHash) -> Result<Mined> {
+    async fn report_mined(&mut self, what: &str, hash: TxHash) -> Result<LandedTx> {
         let mined = self.mined(hash).await?;
         self.outcome.table.row([
             what.to_owned(),

@@ -6,14 +6,14 @@
 use anyhow::{Context, Result};
 
 use crate::port;
-use crate::proxy::Proxy;
-use crate::report::Outcome;
+use crate::proxy::TcpProxy;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("dead-endpoint", &["slot", "L1 block"]);
-    let good = world.facts().rpc_url.to_string();
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("dead-endpoint", &["slot", "L1 block"]);
+    let good = world.l1_info().rpc_url.to_string();
     // Nothing listens on this port, because it was free a moment ago.
     let dead = format!("http://127.0.0.1:{}", port::free(1)?[0]);
     set_hosts(world, &format!("{dead},{good}")).await?;
@@ -25,12 +25,12 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
                 .any(|one| !one.healthy && one.url.as_deref().is_some_and(|url| url.contains(&dead[7..])))
                 .then_some(())
         };
-        let seen = until("the dead endpoint in status", super::SETTLED, shown).await;
+        let seen = until("the dead endpoint in status", super::SETTLE_TIMEOUT, shown).await;
         outcome.check(format!("replica {} shows the dead endpoint", replica.id()), seen.is_ok());
     }
     let slot = world.clock().slot_now() + 1;
     for slot in [slot, slot + 1] {
-        let landed = world.landed_or_over(slot).await?;
+        let landed = world.wait_for_slot_result(slot).await?;
         outcome
             .table
             .row([slot.to_string(), landed.as_ref().map_or_else(|| "LOST".to_owned(), |one| one.l1_block().to_string())]);
@@ -43,50 +43,50 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
 /// Checks that a replica that starts without a working L1 endpoint still votes. The cluster must keep its quorum when the other
 /// follower is killed.
-async fn votes_without_l1(world: &mut World, outcome: &mut Outcome, dead: &str) -> Result<()> {
-    let leader = world.settled(super::SETTLED).await?;
-    let others: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect();
+async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead: &str) -> Result<()> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let others: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect();
     let [blind, gone] = others.try_into().ok().context("three replicas")?;
     world.kill(blind)?;
-    heard(world, leader, blind, false).await?;
+    wait_for_reachability(world, leader, blind, false).await?;
     let replica = world.replica_mut(blind)?;
-    replica.set("ETHEREUM_HOSTS", dead);
+    replica.set_env("ETHEREUM_HOSTS", dead);
     replica.start()?;
-    heard(world, leader, blind, true).await?;
+    wait_for_reachability(world, leader, blind, true).await?;
     let says = || async { world.replica(blind).ok()?.status().await?.warnings.into_iter().find(|one| one.code == "l1_missing") };
-    outcome.check("it says what it lacks", until("its warning", super::SETTLED, says).await.is_ok());
+    outcome.check("it says what it lacks", until("its warning", super::SETTLE_TIMEOUT, says).await.is_ok());
     world.kill(gone)?;
     let slot = world.clock().slot_now() + 1;
-    let landed = world.landed_or_over(slot).await?.is_some();
+    let landed = world.wait_for_slot_result(slot).await?.is_some();
     outcome.check(format!("slot {slot} is on L1 by replica {leader} and the vote of {blind}, which has no L1"), landed);
     world.restart(gone).await?;
     // Start a proxy to L1 on the dead port, so that the replica's endpoint begins to work.
     let port = dead.rsplit(':').next().and_then(|port| port.parse().ok()).context("a port")?;
-    let rpc = &world.facts().rpc_url;
+    let rpc = &world.l1_info().rpc_url;
     let target = format!("{}:{}", rpc.host_str().context("a host")?, rpc.port().context("a port")?);
-    let _l1 = Proxy::start_at(port, target).await?;
+    let _l1 = TcpProxy::start_at(port, target).await?;
     let reads = || async { world.replica(blind).ok()?.status().await?.l1.head.map(|_| ()) };
-    let read = until("L1 in its status", super::SETTLED, reads).await;
+    let read = until("L1 in its status", super::SETTLE_TIMEOUT, reads).await;
     outcome.check(format!("replica {blind} reads L1 when that answers, without a restart by hand"), read.is_ok());
     Ok(())
 }
 
 /// Waits until the leader's status shows replica `id` as reachable, or as unreachable if `is_heard` is false.
-async fn heard(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()> {
+async fn wait_for_reachability(world: &World, leader: u64, id: u64, is_heard: bool) -> Result<()> {
     let look = || async {
         let members = world.replica(leader).ok()?.status().await?.members;
         members.iter().any(|member| member.id.get() == id && member.reachable == Some(is_heard)).then_some(())
     };
-    Ok(until(format!("replica {id} heard by replica {leader}: {is_heard}"), super::SETTLED, look).await?)
+    Ok(until(format!("replica {id} heard by replica {leader}: {is_heard}"), super::SETTLE_TIMEOUT, look).await?)
 }
 
 /// Restarts the replicas one at a time, with `hosts` as their L1 endpoints.
 pub(super) async fn set_hosts(world: &mut World, hosts: &str) -> Result<()> {
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
+    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     for id in ids {
         world.kill(id)?;
-        world.replica_mut(id)?.set("ETHEREUM_HOSTS", hosts);
-        world.acting(Some(id), super::SETTLED).await?;
+        world.replica_mut(id)?.set_env("ETHEREUM_HOSTS", hosts);
+        world.wait_for_leader(Some(id), super::SETTLE_TIMEOUT).await?;
         world.restart(id).await.with_context(|| format!("replica {id} with ETHEREUM_HOSTS={hosts}"))?;
     }
     Ok(())

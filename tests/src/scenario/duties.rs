@@ -6,28 +6,28 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_chaos::{Emitted, History};
+use ollin_chaos::{Emitted, OutletHistory};
 use ollin_guard::interchange::Interchange;
-use ollin_schema::view::{DutyWord, MissReason, MissedDuty};
+use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
-use super::missed::{self, recorded};
+use super::missed::{self, wait_for_missed_duty};
 use crate::child::run;
 use crate::classify::slot_of;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
 /// The timeout for the replicas of the new cluster to start responding.
-const UP: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for one run of `ollin duties verify`.
-const CHECKED: Duration = Duration::from_secs(20);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The number of slots within which the new cluster must land a checkpoint on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("duties", &["step", "exit", "says"]);
-    let leader = world.settled(super::SETTLED).await?;
-    let attesters: Vec<String> = world.facts().validators.iter().map(|one| one.address.to_string()).collect();
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("duties", &["step", "exit", "says"]);
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let attesters: Vec<String> = world.l1_info().validators.iter().map(|one| one.address.to_string()).collect();
     let file = world.directory().join("duties.json").display().to_string();
     let early = world.directory().join("unreleased.json").display().to_string();
 
@@ -57,17 +57,17 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let late_line = Interchange::parse(&std::fs::read(&late_file)?)?.stop_line().get();
     outcome.figure("stop line", stop_line.to_string());
     let stop_line = stop_line.max(late_line);
-    world.slot_over(stop_line).await?;
-    let last = outlets_end(&world.outlets()?);
+    world.wait_for_slot_end(stop_line).await?;
+    let last = last_signed_slot(&world.outlets()?);
     outcome.check(
         format!("the old cluster signed nothing after the stop line {stop_line} (last slot {last:?})"),
         last <= Some(stop_line),
     );
 
-    let mut replicas = world.another_cluster("next").await?;
+    let mut replicas = world.prepare_another_cluster("next").await?;
     let keystore = world.keystore_of(moving.len())?;
     for replica in &mut replicas {
-        replica.set("KEY_STORE_DIRECTORY", &keystore);
+        replica.set_env("KEY_STORE_DIRECTORY", &keystore);
         replica.start()?;
     }
     let answer = || async {
@@ -76,7 +76,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
         }
         Some(())
     };
-    until("the new replicas' admin ports", UP, answer).await?;
+    until("the new replicas' admin ports", STARTUP_TIMEOUT, answer).await?;
     let at = replicas.first().context("no replicas")?;
     step(world, at, "an unreleased file is refused", &["duties", "import", &early], 3, "was not released", &mut outcome).await?;
     let changed = world.directory().join("changed.json");
@@ -99,10 +99,10 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     outcome.check(format!("the cluster is created after the import: {}", brief(&said)), exit == Some(0));
 
     let look = || async { at.status().await?.floor.map(|slot| slot.get()) };
-    let floor = until("the new cluster's floor", UP, look).await?;
+    let floor = until("the new cluster's floor", STARTUP_TIMEOUT, look).await?;
     outcome.check(format!("its floor {floor} is not below the stop line {stop_line}"), floor >= stop_line);
     let height = world.chain().head_number().await?;
-    world.follow_with(replicas)?;
+    world.replace_cluster(replicas)?;
     let look = || async { world.chain().landed_since(height).await.ok()?.into_values().next() };
     let landed = until("a checkpoint of the new cluster", world.clock().slots(SLOTS_TO_LAND), look).await;
     outcome.check("the new cluster's checkpoint is on L1", landed.is_ok());
@@ -121,26 +121,26 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
 /// Adds an attester to a running cluster. Its key must be in the replicas' keystores before `ollin attester add` can bind it in
 /// the signing log.
-async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &str, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(super::SETTLED).await?;
+async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let add = ["attester", "add", attester, "--after", file];
     let at = world.replica(leader)?;
     step(world, at, "an attester without a key", &add, 3, "holds no key", outcome).await?;
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
-    let keystore = world.keystore_of(world.facts().validators.len())?;
+    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
+    let keystore = world.keystore_of(world.l1_info().validators.len())?;
     for id in ids {
         world.kill(id)?;
-        world.replica_mut(id)?.set("KEY_STORE_DIRECTORY", &keystore);
+        world.replica_mut(id)?.set_env("KEY_STORE_DIRECTORY", &keystore);
         world.restart(id).await?;
     }
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let at = world.replica(leader)?;
     let other = ["attester", "add", attester, "--after", other_file];
     step(world, at, "a file without the attester", &other, 3, "does not list", outcome).await?;
     let address: alloy::primitives::Address = attester.parse()?;
     for (case, reason) in [("before it is added", MissReason::Unbound), ("up to its floor", MissReason::Floor)] {
         // Look up the leader again, because it may have changed while slots passed.
-        let leader = world.settled(super::SETTLED).await?;
+        let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
         if reason == MissReason::Floor {
             step(world, world.replica(leader)?, "add", &add, 0, "added", outcome).await?;
         }
@@ -148,10 +148,10 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
             // Before the attester is added, expect a missed attestation, because other proposers' slots land without its
             // signature. Up to its floor, accept any kind of duty, because it may be the proposer itself, and such a slot has no
             // attestation.
-            let kind = reason == MissReason::Floor || missed.kind == DutyWord::Attestation;
+            let kind = reason == MissReason::Floor || missed.kind == DutyName::Attestation;
             kind && missed.attesters.contains(&address) && missed.reason == reason
         };
-        let found = recorded(world, leader, not_signed).await?;
+        let found = wait_for_missed_duty(world, leader, not_signed).await?;
         outcome.table.row([format!("slot {} {case}", found.slot), format!("{reason:?}"), found.detail.clone()]);
         outcome.check(format!("its duty of slot {} is missed: {reason:?}", found.slot), !found.detail.is_empty());
     }
@@ -171,8 +171,8 @@ async fn late_key(world: &mut World, attester: &str, other_file: &str, file: &st
 
 /// Checks that `ollin duties verify` accepts the audit files of replicas from the same cluster, and rejects a mix from the old
 /// and the new cluster.
-async fn audits(world: &World, outcome: &mut Outcome) -> Result<()> {
-    let data = |replica: &crate::replica::Replica| replica.directory().join("data").display().to_string();
+async fn audits(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let data = |replica: &crate::replica::ReplicaProcess| replica.directory().join("data").display().to_string();
     let former: Vec<String> = world.former().iter().map(data).collect();
     let present: Vec<String> = world.replicas().iter().map(data).collect();
     for (case, paths, exit) in [
@@ -181,7 +181,7 @@ async fn audits(world: &World, outcome: &mut Outcome) -> Result<()> {
         ("audits of two clusters do not", vec![former[0].clone(), present[0].clone()], 3),
     ] {
         let arguments = [vec!["duties".to_owned(), "verify".to_owned()], paths].concat();
-        let (status, output) = run(command("verify", &arguments, world.directory().join("verify.log"))?, CHECKED).await?;
+        let (status, output) = run(command("verify", &arguments, world.directory().join("verify.log"))?, VERIFY_TIMEOUT).await?;
         outcome.table.row([case.to_owned(), status.to_string(), brief(&output)]);
         outcome.check(format!("{case}: exit {status}"), status.code() == Some(exit));
     }
@@ -190,19 +190,19 @@ async fn audits(world: &World, outcome: &mut Outcome) -> Result<()> {
 
 async fn step(
     world: &World,
-    at: &crate::replica::Replica,
+    at: &crate::replica::ReplicaProcess,
     case: &str,
     arguments: &[&str],
     exit: i32,
     words: &str,
-    outcome: &mut Outcome,
+    outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
     let name = case.replace([' ', '\''], "-");
     let (mut found, mut output) = world.ollin(at, &name, arguments).await?;
     if exit == 0 && output.contains("(unknown)") {
         // On a busy machine an election can interrupt the command and leave its result unknown. Repeating the command is safe and
         // has the same effect.
-        world.acting(None, super::SETTLED).await?;
+        world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
         (found, output) = world.ollin(at, &name, arguments).await?;
     }
     outcome.table.row([case.to_owned(), found.map_or("signal".to_owned(), |code| code.to_string()), brief(&output)]);
@@ -214,13 +214,13 @@ fn brief(output: &str) -> String {
     output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("").chars().take(100).collect()
 }
 
-fn outlets_end(history: &History) -> Option<u64> {
+fn last_signed_slot(history: &OutletHistory) -> Option<u64> {
     let signatures = history.emissions.iter().filter(|one| matches!(one.emitted, Emitted::Signature(_)));
     signatures.map(|one| slot_of(&one.emitted)).max()
 }
 
 fn first_slot(path: &PathBuf) -> Option<u64> {
-    let mut history = History::default();
+    let mut history = OutletHistory::default();
     history.add_record("one", &std::fs::read(path).ok()?).ok()?;
     history.emissions.iter().map(|one| slot_of(&one.emitted)).collect::<BTreeSet<_>>().first().copied()
 }

@@ -6,10 +6,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-use super::strike::{Strike, between_slots, strike_filled};
-use crate::classify::{Gap, SlotVerdict, verdicts};
-use crate::failpoint::Point;
-use crate::report::{Outcome, median};
+use super::leader_kill::{LeaderKillReport, kill_leader_with_transactions, wait_between_slots};
+use crate::classify::{LeaderlessPeriod, SlotVerdict, verdicts};
+use crate::failpoint::Failpoint;
+use crate::report::{ScenarioOutcome, median};
 use crate::traffic;
 use crate::world::World;
 
@@ -17,19 +17,19 @@ use crate::world::World;
 const NEXT_GRANT_MS: u64 = 350;
 
 /// Runs the scenario, killing the leader `times` times at each failpoint.
-pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<Outcome> {
-    let mut order: Vec<Point> = Point::ALL.iter().flat_map(|point| std::iter::repeat_n(*point, times)).collect();
+pub(super) async fn run_scenario(world: &mut World, seed: u64, times: usize) -> Result<ScenarioOutcome> {
+    let mut order: Vec<Failpoint> = Failpoint::SLOT_POINTS.iter().flat_map(|point| std::iter::repeat_n(*point, times)).collect();
     order.shuffle(&mut StdRng::seed_from_u64(seed));
-    let mut outcome = Outcome::new("failover", &Strike::HEADS);
+    let mut outcome = ScenarioOutcome::new("failover", &LeaderKillReport::HEADINGS);
     outcome.figure("seed", seed.to_string());
     let (mut strikes, mut accepted) = (Vec::new(), Vec::new());
     for point in order {
         let send = async |world: &World| {
-            between_slots(world).await?;
-            accepted.extend(traffic::send_around(world, 3).await?);
+            wait_between_slots(world).await?;
+            accepted.extend(traffic::send_round_robin(world, 3).await?);
             Ok(())
         };
-        match strike_filled(world, point, send).await {
+        match kill_leader_with_transactions(world, point, send).await {
             Ok(one) => {
                 println!("  {}", one.row().join("  "));
                 one.report(&mut outcome);
@@ -41,21 +41,21 @@ pub(super) async fn play(world: &mut World, seed: u64, times: usize) -> Result<O
             }
         }
     }
-    traffic::exactly_once(world, &accepted, &mut outcome).await?;
-    times_of(&strikes, &mut outcome);
-    let gaps: Vec<Gap> = strikes.iter().map(|one| one.gap).collect();
+    traffic::check_exactly_once(world, &accepted, &mut outcome).await?;
+    record_failover_times(&strikes, &mut outcome);
+    let gaps: Vec<LeaderlessPeriod> = strikes.iter().map(|one| one.gap).collect();
     if let (Some(first), Some(last)) = (strikes.first(), strikes.last()) {
-        every_slot(world, first.slot, last.slot, &gaps, &mut outcome).await?;
+        check_no_slot_lost(world, first.slot, last.slot, &gaps, &mut outcome).await?;
     }
     Ok(outcome)
 }
 
 /// Records the median and the worst time from a kill until a new leader is active, and until that leader's first grant.
-pub(super) fn times_of(strikes: &[Strike], outcome: &mut Outcome) {
+pub(super) fn record_failover_times(strikes: &[LeaderKillReport], outcome: &mut ScenarioOutcome) {
     let active: Vec<u64> = strikes.iter().map(|one| one.gap.until_ms.saturating_sub(one.gap.from_ms)).collect();
     // Leave out kills that came after the L1 transaction was sent, because the successor may need no further grant for that slot.
     let granted: Vec<u64> =
-        strikes.iter().filter(|one| one.point != Point::AttemptSent).filter_map(|one| one.next_grant_ms).collect();
+        strikes.iter().filter(|one| one.point != Failpoint::AttemptSent).filter_map(|one| one.next_grant_ms).collect();
     let show = |numbers: &[u64]| {
         let (middle, worst) = (median(numbers).unwrap_or(0), numbers.iter().max().copied().unwrap_or(0));
         format!("median {middle} ms, worst {worst} ms, of {}", numbers.len())
@@ -63,19 +63,25 @@ pub(super) fn times_of(strikes: &[Strike], outcome: &mut Outcome) {
     outcome.figure("kill to active", show(&active));
     outcome.figure("kill to next grant", show(&granted));
     let held = median(&granted).is_some_and(|middle| middle <= NEXT_GRANT_MS);
-    outcome.goal(format!("a kill is followed by the next grant within {NEXT_GRANT_MS} ms in the median"), held);
+    outcome.optional_check(format!("a kill is followed by the next grant within {NEXT_GRANT_MS} ms in the median"), held);
 }
 
 /// Checks that no slot from `first` to `last` was lost. A slot that did not land is excused only if nothing was claimed for it
 /// and no leader was active in time to start it.
-pub(super) async fn every_slot(world: &World, first: u64, last: u64, gaps: &[Gap], outcome: &mut Outcome) -> Result<()> {
+pub(super) async fn check_no_slot_lost(
+    world: &World,
+    first: u64,
+    last: u64,
+    gaps: &[LeaderlessPeriod],
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
     let landed = world.chain().landed().await?;
     let history = world.outlets()?;
     let mut counts = [0_u64; 3];
     for (slot, verdict) in verdicts((first, last), &history, &landed, gaps, world.clock()) {
         match verdict {
             SlotVerdict::Landed(_) => counts[0] += 1,
-            SlotVerdict::NotOursToKeep => {
+            SlotVerdict::Excused => {
                 counts[1] += 1;
                 println!("  slot {slot} {verdict}");
             }

@@ -5,18 +5,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use super::strike::{attempts, bring_to};
+use super::leader_kill::{attempts, hold_leader_at};
 use crate::chain::parse_quantity;
-use crate::failpoint::Point;
-use crate::report::Outcome;
+use crate::failpoint::Failpoint;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome =
-        Outcome::new("fee-spike", &["slot", "base fee before", "raised to", "first fee cap", "landed attempt", "L1 block"]);
-    let leader = world.settled(super::SETTLED).await?;
-    let slot = bring_to(world, leader, Point::AttemptSent).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new(
+        "fee-spike",
+        &["slot", "base fee before", "raised to", "first fee cap", "landed attempt", "L1 block"],
+    );
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let slot = hold_leader_at(world, leader, Failpoint::AttemptSent).await?;
     let first = attempts(&world.outlets()?, slot).pop().context("attempt-sent without an outlet record")?;
     let transaction = world.chain().transaction(first.1).await?.context("the attempt is not at L1")?;
     let cap = parse_quantity(transaction.get("maxFeePerGas").context("an attempt without a fee cap")?)?;
@@ -25,7 +27,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let raised = before.saturating_mul(4).max(cap.saturating_add(cap / 2));
     world.l1().set_next_base_fee(raised.into()).await?;
     world.l1().resume_mining().await?;
-    world.replica(leader)?.failpoints().release(Point::AttemptSent)?;
+    world.replica(leader)?.failpoints().release(Failpoint::AttemptSent)?;
     let end = world.clock().slot_end(slot);
     let look = || async {
         // Set the base fee again on every poll, because each empty L1 block lowers it by an eighth.

@@ -9,19 +9,19 @@ use ollin_protocol::tx::{L2ToL1Message, Padded, PrivateLog, Tx};
 use serde_json::json;
 
 use super::validators;
-use crate::official::Official;
-use crate::report::Outcome;
+use crate::official::OfficialNodeProcess;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 
 /// Runs the scenario. The official node follows `live` new slots, each of which has transactions.
-pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
-    let mut outcome = Outcome::new("follower", &[]);
+pub(super) async fn run_scenario(world: &mut World, live: u64) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("follower", &[]);
     let start = agreement::height(world).await?;
     let from_l1 =
         world.l1().send_inbox_message(B256::with_last_byte(7), B256::with_last_byte(1), B256::with_last_byte(2)).await?;
-    let follower = Official::sentinel(world.facts(), &world.directory().join("follower")).await?;
-    let message = L2ToL1Message { recipient: world.facts().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
+    let follower = OfficialNodeProcess::sentinel(world.l1_info(), &world.directory().join("follower")).await?;
+    let message = L2ToL1Message { recipient: world.l1_info().inbox, content: Fr::from_u64(3), contract_address: Fr::from_u64(9) };
     let messages = Padded::new(vec![message; 3])?;
     // All logs have the same tag. When they are queried by tag, one page of results therefore ends inside a transaction, and the
     // next page continues into another transaction.
@@ -35,26 +35,26 @@ pub(super) async fn play(world: &mut World, live: u64) -> Result<Outcome> {
     )?;
     for _ in 0..live {
         let unusual = || {
-            traffic::made(world, |tx| {
+            traffic::build_tx(world, |tx| {
                 let (settings, tip) = (&mut tx.data.constants.gas_settings, GasFees { fee_per_da_gas: 3, fee_per_l2_gas: 7 });
                 (settings.max_priority_fees_per_gas, settings.max_fees_per_gas.fee_per_da_gas) = (tip, 2);
                 traffic::side_effects(tx).l2_to_l1_messages = messages.clone();
                 traffic::side_effects(tx).private_logs = logs.clone();
             })
         };
-        let mut sent = traffic::send_around(world, 3).await?;
-        let (replica, pair) = (world.replicas()[0].public().patient(), [unusual(), unusual()]);
+        let mut sent = traffic::send_round_robin(world, 3).await?;
+        let (replica, pair) = (world.replicas()[0].public().with_long_timeout(), [unusual(), unusual()]);
         for tx in &pair {
             sent.push(traffic::send(&replica, tx).await?);
         }
         let held: Vec<Tx> = replica.call("node_getTxsByHash", json!([[pair[0].hash, Fr::ZERO, pair[1].hash]])).await?;
         outcome.check("transactions are served by their hashes", held == pair);
-        traffic::exactly_once(world, &sent, &mut outcome).await?;
+        traffic::check_exactly_once(world, &sent, &mut outcome).await?;
     }
-    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
-    validators::play(world, &follower, &mut outcome).await?;
-    explorer::blocks(world, &follower, start, &mut outcome).await?;
-    explorer::node(world, &follower, &mut outcome).await?;
-    explorer::l1(world, &follower, from_l1.leaf.try_into()?, &mut outcome).await?;
+    agreement::compare_chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    validators::run_scenario(world, &follower, &mut outcome).await?;
+    explorer::compare_block_queries(world, &follower, start, &mut outcome).await?;
+    explorer::compare_node_queries(world, &follower, &mut outcome).await?;
+    explorer::compare_l1_queries(world, &follower, from_l1.leaf.try_into()?, &mut outcome).await?;
     Ok(outcome)
 }

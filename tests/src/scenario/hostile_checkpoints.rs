@@ -11,9 +11,9 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use self::proposal::{Hostile, Route, Word};
-use super::{Request, SETTLED};
-use crate::report::Outcome;
+use self::proposal::{CorruptedField, HostileProposal, ProposalRoute};
+use super::{SETTLE_TIMEOUT, ScenarioOptions};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 use crate::{agreement, peering};
@@ -22,35 +22,43 @@ const OUR_KEYS: usize = 3;
 /// The maximum number of slots to wait for a slot with the wanted proposer.
 const MAX_SLOTS_PER_WAIT: u64 = 60;
 
-pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
-    let mut outcome = Outcome::new("hostile-checkpoints", &["proposal", "its slot", "our next slot"]);
+pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("hostile-checkpoints", &["proposal", "its slot", "our next slot"]);
     let keystore = world.keystore_of(OUR_KEYS)?;
     for id in 1..=3 {
         let replica = world.replica_mut(id)?;
-        replica.set("KEY_STORE_DIRECTORY", &keystore);
+        replica.set_env("KEY_STORE_DIRECTORY", &keystore);
         replica.start()?;
     }
     world.create_cluster().await?;
-    world.settled(SETTLED).await?;
-    world.first_landed().await?;
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    world.wait_for_first_checkpoint().await?;
 
     let mut random = StdRng::seed_from_u64(request.seed);
     let mut no_field_element = || B256::from(random.random::<[u8; 32]>()) | B256::right_padding_from(&[0x80]);
     let mut cases = vec![
-        ("an archive that is no field element", Word::Archive(no_field_element()), Route::Direct),
-        ("its parent's archive", Word::ParentArchive, Route::Direct),
-        ("an archive of zeros", Word::Archive(B256::ZERO), Route::Direct),
-        ("a hash of block headers that is no field element", Word::BlockHeadersHash(no_field_element()), Route::Direct),
-        ("an out hash that is no field element", Word::OutHash(no_field_element()), Route::Direct),
-        ("a fee recipient that is no field element", Word::FeeRecipient(no_field_element()), Route::Direct),
-        ("an archive of ones, in a call that a contract assembles", Word::Archive(B256::repeat_byte(0xff)), Route::Assembled),
+        ("an archive that is no field element", CorruptedField::Archive(no_field_element()), ProposalRoute::Direct),
+        ("its parent's archive", CorruptedField::ParentArchive, ProposalRoute::Direct),
+        ("an archive of zeros", CorruptedField::Archive(B256::ZERO), ProposalRoute::Direct),
+        (
+            "a hash of block headers that is no field element",
+            CorruptedField::BlockHeadersHash(no_field_element()),
+            ProposalRoute::Direct,
+        ),
+        ("an out hash that is no field element", CorruptedField::OutHash(no_field_element()), ProposalRoute::Direct),
+        ("a fee recipient that is no field element", CorruptedField::FeeRecipient(no_field_element()), ProposalRoute::Direct),
+        (
+            "an archive of ones, in a call that a contract assembles",
+            CorruptedField::Archive(B256::repeat_byte(0xff)),
+            ProposalRoute::Assembled,
+        ),
     ];
     cases.shuffle(&mut random);
     cases.truncate(request.form.pick(2, cases.len()));
     for (name, word, route) in cases {
-        let (slot, number) = propose(world, Hostile { word, route, further_key: None }).await?;
-        let ours = next_slot(world, slot + 1, |key| key != stranger_key(world)).await?;
-        let landed = world.landed_or_over(ours).await?;
+        let (slot, number) = propose(world, HostileProposal { word, route, further_key: None }).await?;
+        let ours = next_slot(world, slot + 1, |key| key != hostile_member_key(world)).await?;
+        let landed = world.wait_for_slot_result(ours).await?;
         outcome.table.row([name.to_owned(), slot.to_string(), ours.to_string()]);
         outcome.check(
             format!("{name}: our next checkpoint takes its number"),
@@ -63,13 +71,18 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
     std::fs::remove_dir_all(world.replica(1)?.directory().join("data/archiver"))?;
     world.restart(1).await?;
     let caught_up =
-        until("the same height", SETTLED, || async { agreement::height(world).await.ok().filter(|now| *now >= height) }).await;
+        until("the same height", SETTLE_TIMEOUT, || async { agreement::height(world).await.ok().filter(|now| *now >= height) })
+            .await;
     outcome.check("a replica with an empty archive reads past all of them", caught_up.is_ok());
 
     // Add an attestation by one of the cluster's own keys. Two signatures out of four are still too few for a valid checkpoint,
     // but the cluster did not make that signature and must freeze the attester.
-    let further_key = Some(world.facts().validators[0].private_key);
-    propose(world, Hostile { word: Word::Archive(B256::repeat_byte(0xff)), route: Route::Assembled, further_key }).await?;
+    let further_key = Some(world.l1_info().validators[0].private_key);
+    propose(
+        world,
+        HostileProposal { word: CorruptedField::Archive(B256::repeat_byte(0xff)), route: ProposalRoute::Assembled, further_key },
+    )
+    .await?;
     for replica in world.replicas() {
         let look = || async { replica.status().await?.warnings.into_iter().find(|warning| warning.code == "frozen") };
         let frozen = until("a frozen attester", world.clock().slots(3), look).await;
@@ -78,15 +91,18 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
     Ok(outcome)
 }
 
-fn stranger_key(world: &World) -> B256 {
-    world.facts().validators[OUR_KEYS].private_key
+fn hostile_member_key(world: &World) -> B256 {
+    world.l1_info().validators[OUR_KEYS].private_key
 }
 
 /// Sends the invalid proposal in the next slot of the hostile committee member. Returns that slot and the checkpoint's number.
-async fn propose(world: &World, hostile: Hostile) -> Result<(u64, u64)> {
-    let slot = next_slot(world, world.clock().slot_now() + 1, |key| key == stranger_key(world)).await?;
-    world.slot_over(slot - 1).await?;
-    Ok((slot, hostile.send(world, slot, stranger_key(world)).await.with_context(|| format!("the proposal of slot {slot}"))?))
+async fn propose(world: &World, hostile: HostileProposal) -> Result<(u64, u64)> {
+    let slot = next_slot(world, world.clock().slot_now() + 1, |key| key == hostile_member_key(world)).await?;
+    world.wait_for_slot_end(slot - 1).await?;
+    Ok((
+        slot,
+        hostile.send(world, slot, hostile_member_key(world)).await.with_context(|| format!("the proposal of slot {slot}"))?,
+    ))
 }
 
 /// Returns the first slot, starting at `first`, whose proposer's key satisfies `is_wanted`. Waits for slots to pass while it
@@ -95,7 +111,7 @@ async fn next_slot(world: &World, first: u64, is_wanted: impl Fn(B256) -> bool) 
     let mut slot = first;
     while !is_wanted(peering::proposer(world, slot).await?.1) {
         ensure!(slot < first + MAX_SLOTS_PER_WAIT, "that proposer has none of {MAX_SLOTS_PER_WAIT} slots");
-        world.slot_over(slot - 1).await?;
+        world.wait_for_slot_end(slot - 1).await?;
         slot += 1;
     }
     Ok(slot)

@@ -8,21 +8,21 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_to_field;
 use ollin_protocol::tx::{PrivateLog, Tx};
 
-use super::strike::between_slots;
-use crate::report::Outcome;
+use super::leader_kill::wait_between_slots;
+use crate::report::ScenarioOutcome;
 use crate::workload::made::{Call, call, endless, padded, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 
 /// The number of transactions in one attack. Any attack that can fill a block fills several blocks with this many.
-const HOSTILE: usize = 40;
+const TXS_PER_ATTACK: usize = 40;
 const PAYERS: u64 = 10;
 /// The number of contract classes of maximum size that one hostile transaction calls.
 const CLASSES: u64 = 18;
 const LONGEST_CODE_BYTES: usize = 92_969;
 
 /// The calls that the attacks make to their published contracts.
-struct Contracts {
+struct AttackCalls {
     /// A call that hashes for 3.5 million gas and then exceeds the limit on storage writes by one. Its transaction fails and pays
     /// no fee.
     unpaid: Call,
@@ -32,28 +32,30 @@ struct Contracts {
     long: Vec<Call>,
 }
 
-pub(super) async fn play(world: &World) -> Result<Outcome> {
-    let mut outcome =
-        Outcome::new("hostile-wallets", &["attack", "slots until private transfers", "until public calls", "left pending"]);
-    let Contracts { unpaid, slow, long } = publish(world).await?;
-    let public = |calls: &[Call]| traffic::made_public(world, &[], calls);
+pub(super) async fn run_scenario(world: &World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new(
+        "hostile-wallets",
+        &["attack", "slots until private transfers", "until public calls", "left pending"],
+    );
+    let AttackCalls { unpaid, slow, long } = publish(world).await?;
+    let public = |calls: &[Call]| traffic::build_public_tx(world, &[], calls);
     let with_nullifiers =
-        || traffic::made(world, |tx| traffic::side_effects(tx).nullifiers = padded((0..64).map(|_| random_field())));
+        || traffic::build_tx(world, |tx| traffic::side_effects(tx).nullifiers = padded((0..64).map(|_| random_field())));
     let with_logs = || {
         let log = PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 };
-        traffic::made(world, |tx| traffic::side_effects(tx).private_logs = padded(vec![log; 64]))
+        traffic::build_tx(world, |tx| traffic::side_effects(tx).private_logs = padded(vec![log; 64]))
     };
     // Run the attack with a shared fee payer first. A call whose payer has wasted time waits behind all untried calls of such
     // payers, so the leftovers of other attacks would delay it.
     let shared = payer(PAYERS);
-    let sharing = (0..HOSTILE / 4).map(|_| paid_by(shared, public(std::slice::from_ref(&unpaid)))).collect();
+    let sharing = (0..TXS_PER_ATTACK / 4).map(|_| paid_by(shared, public(std::slice::from_ref(&unpaid)))).collect();
     attack(world, "unpaid, with the transfers' own payer", sharing, Some(shared), &mut outcome).await?;
     let attacks: [(&str, Vec<Tx>); 5] = [
-        ("long classes", of_own_payers(|| public(&long))),
-        ("blobs filled with logs", of_own_payers(with_logs)),
-        ("64 nullifiers", of_own_payers(with_nullifiers)),
-        ("unpaid", of_own_payers(|| public(std::slice::from_ref(&unpaid)))),
-        ("slowest instruction", of_own_payers(|| public(std::slice::from_ref(&slow)))),
+        ("long classes", with_attacker_payers(|| public(&long))),
+        ("blobs filled with logs", with_attacker_payers(with_logs)),
+        ("64 nullifiers", with_attacker_payers(with_nullifiers)),
+        ("unpaid", with_attacker_payers(|| public(std::slice::from_ref(&unpaid)))),
+        ("slowest instruction", with_attacker_payers(|| public(std::slice::from_ref(&slow)))),
     ];
     for (name, hostile) in attacks {
         attack(world, name, hostile, None, &mut outcome).await?;
@@ -63,16 +65,16 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
 
 /// Sends the `hostile` transactions with a priority fee of 1, then ordinary transactions without one, and checks how soon the
 /// ordinary transactions land. Their fee payer is a test account, or the attacker's payer `shared` if that is given.
-async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>, outcome: &mut Outcome) -> Result<()> {
+async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>, outcome: &mut ScenarioOutcome) -> Result<()> {
     let node = world.replicas()[0].public();
     let hostile: Vec<Tx> = hostile.into_iter().map(|tx| traffic::with_priority_fee(tx, 1)).collect();
     let ordinary = [
-        traffic::made(world, |_| ()),
-        traffic::made(world, |_| ()),
-        traffic::made_public(world, &[], &[traffic::authorization()]),
+        traffic::build_tx(world, |_| ()),
+        traffic::build_tx(world, |_| ()),
+        traffic::build_public_tx(world, &[], &[traffic::authorization()]),
     ]
     .map(|tx| paid_by(shared.unwrap_or(tx.data.fee_payer), tx));
-    between_slots(world).await?;
+    wait_between_slots(world).await?;
     send_all(world, &hostile).await?;
     send_all(world, &ordinary).await?;
     let sent_in = world.clock().slot_now();
@@ -81,11 +83,11 @@ async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>,
     let pending: u64 = node.call("node_getPendingTxCount", serde_json::json!([])).await?;
     outcome.table.row([name.to_owned(), private.to_string(), public.to_string(), pending.to_string()]);
     outcome.check(format!("{name}: private transfers land within two slots"), private <= 2);
-    outcome.goal(format!("{name}: a quick public call lands within two slots"), public <= 2);
+    outcome.optional_check(format!("{name}: a quick public call lands within two slots"), public <= 2);
     Ok(())
 }
 
-async fn publish(world: &World) -> Result<Contracts> {
+async fn publish(world: &World) -> Result<AttackCalls> {
     let hashing = |code: &mut Assembler| {
         let start = code.set(10, Tag::U32, 0).set(11, Tag::U32, 1).set(12, Tag::U32, 8_200).bytecode.len();
         code.op(Opcode::Poseidon2, &[20, 20]).op(Opcode::Add, &[10, 11, 10]).op(Opcode::Lt, &[10, 12, 13]).with(
@@ -105,7 +107,7 @@ async fn publish(world: &World) -> Result<Contracts> {
         code
     });
     let deposits: Vec<Call> = (0..=PAYERS).map(|number| contract::deposit(payer(number), 10_u128.pow(26))).collect();
-    let (mut transactions, mut calls) = (vec![traffic::made_public(world, &[], &deposits)], Vec::new());
+    let (mut transactions, mut calls) = (vec![traffic::build_public_tx(world, &[], &deposits)], Vec::new());
     for code in [unpaid, slow].into_iter().chain(long) {
         let (tx, contract) = contract::publication(world, &code)?;
         transactions.push(tx);
@@ -114,7 +116,7 @@ async fn publish(world: &World) -> Result<Contracts> {
     send_all(world, &transactions).await?;
     try_join_all(transactions.iter().map(|tx| traffic::slot_of(world, tx.hash))).await?;
     let long = calls.split_off(2);
-    Ok(Contracts { slow: calls.remove(1), unpaid: calls.remove(0), long })
+    Ok(AttackCalls { slow: calls.remove(1), unpaid: calls.remove(0), long })
 }
 
 async fn send_all(world: &World, transactions: &[Tx]) -> Result<()> {
@@ -125,8 +127,8 @@ async fn send_all(world: &World, transactions: &[Tx]) -> Result<()> {
 }
 
 /// Builds the transactions of one attack, and assigns the attacker's fee payers to them in rotation.
-fn of_own_payers(make: impl Fn() -> Tx) -> Vec<Tx> {
-    (0..PAYERS).cycle().take(HOSTILE).map(|number| paid_by(payer(number), make())).collect()
+fn with_attacker_payers(make: impl Fn() -> Tx) -> Vec<Tx> {
+    (0..PAYERS).cycle().take(TXS_PER_ATTACK).map(|number| paid_by(payer(number), make())).collect()
 }
 
 fn paid_by(payer: Fr, mut tx: Tx) -> Tx {

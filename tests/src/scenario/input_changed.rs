@@ -4,21 +4,21 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use ollin_chaos::{Emitted, History};
+use ollin_chaos::{Emitted, OutletHistory};
 use ollin_guard::DutyKind;
 use ollin_protocol::units::SigningRoot;
 
-use super::strike::{Meanwhile, Strike, given_up, strike};
-use crate::failpoint::Point;
-use crate::report::Outcome;
+use super::leader_kill::{L1ChangeBeforeKill, LeaderKillReport, kill_leader_at, logged_miss_reason};
+use crate::failpoint::Failpoint;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 /// Runs two cases: a new inbox message arrives after the checkpoint is claimed, and the base fee doubles after the bundle is
 /// claimed.
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("input-changed", &Strike::HEADS);
-    let before = strike(world, Point::CheckpointClaimed, Meanwhile::InboxMessage).await?;
-    let after = strike(world, Point::BundleClaimed, Meanwhile::BaseFeeTwofold).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("input-changed", &LeaderKillReport::HEADINGS);
+    let before = kill_leader_at(world, Failpoint::CheckpointClaimed, L1ChangeBeforeKill::InboxMessage).await?;
+    let after = kill_leader_at(world, Failpoint::BundleClaimed, L1ChangeBeforeKill::BaseFeeTwofold).await?;
     for (what, one) in [("an inbox message", before), ("twice the base fee", after)] {
         outcome.table.row(one.row());
         match &one.landed {
@@ -28,7 +28,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
                 outcome.check(format!("slot {} after {what}: the landed header is the attested one", one.slot), held);
             }
             None => {
-                let reason = given_up(world, one.slot)?;
+                let reason = logged_miss_reason(world, one.slot)?;
                 outcome.check(format!("slot {} after {what}: given up, saying {reason:?}", one.slot), reason.is_some());
             }
         }
@@ -37,7 +37,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 }
 
 /// Returns the signing roots of all attestations for `slot` in the replicas' outlet records.
-fn attestation_roots(history: &History, slot: u64) -> BTreeSet<SigningRoot> {
+fn attestation_roots(history: &OutletHistory, slot: u64) -> BTreeSet<SigningRoot> {
     let roots = history.emissions.iter().filter_map(|emission| match &emission.emitted {
         Emitted::Signature(one) if one.key.duty.kind == DutyKind::Attestation && one.key.duty.slot.get() == slot => {
             Some(one.root)

@@ -1,8 +1,8 @@
 //! Scenarios in which leadership moves without a crash: on an operator's command, on SIGTERM, or because the leader is unfit or
 //! its disk hangs.
 
-mod cured;
 mod drain;
+mod fit_again;
 mod hung_disk;
 mod sigterm;
 mod timers;
@@ -19,19 +19,19 @@ use crate::wait::until;
 use crate::world::World;
 
 /// The timeout for a replica's status to show that it has become, or is no longer, the active leader.
-const LEADS: Duration = Duration::from_secs(20);
+const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) use cured::play as play_cured;
-pub(super) use drain::play as play_drain;
-pub(super) use hung_disk::play as play_hung_disk;
-pub(super) use sigterm::play as play_sigterm;
-pub(super) use timers::play as play_timers;
-pub(super) use transfer::play as play_transfer;
-pub(super) use unfit::play as play_unfit;
+pub(super) use drain::run_scenario as play_drain;
+pub(super) use fit_again::run_scenario as play_cured;
+pub(super) use hung_disk::run_scenario as play_hung_disk;
+pub(super) use sigterm::run_scenario as play_sigterm;
+pub(super) use timers::run_scenario as play_timers;
+pub(super) use transfer::run_scenario as play_transfer;
+pub(super) use unfit::run_scenario as play_unfit;
 
 /// Returns the ids of the two replicas other than `leader`.
 pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect();
+    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect();
     ids.try_into().ok().context("three replicas")
 }
 
@@ -46,21 +46,21 @@ async fn cluster(world: &World, at: u64, words: &[&str]) -> Result<(Option<i32>,
 
 /// Checks whether replica `id` becomes the active leader before a timeout. Polling is needed because a status can be up to 250 ms
 /// old.
-async fn comes_to_lead(world: &World, id: u64) -> bool {
+async fn becomes_leader(world: &World, id: u64) -> bool {
     let acts = || async {
         let status = world.replica(id).ok()?.status().await?;
         (status.replica.duty_state == DutyState::Active).then_some(())
     };
-    until(format!("replica {id} acts"), LEADS, acts).await.is_ok()
+    until(format!("replica {id} acts"), ROLE_CHANGE_TIMEOUT, acts).await.is_ok()
 }
 
 /// Checks whether the status of replica `id` shows it on standby before a timeout.
-async fn stands_by(world: &World, id: u64) -> bool {
+async fn becomes_standby(world: &World, id: u64) -> bool {
     let stands = || async {
         let status = world.replica(id).ok()?.status().await?;
         (status.replica.duty_state == DutyState::Standby).then_some(())
     };
-    until(format!("replica {id} stands by"), LEADS, stands).await.is_ok()
+    until(format!("replica {id} stands by"), ROLE_CHANGE_TIMEOUT, stands).await.is_ok()
 }
 
 async fn status(world: &World, id: u64) -> Result<ClusterStatus> {

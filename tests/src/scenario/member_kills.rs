@@ -9,101 +9,108 @@ use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use super::failover::every_slot;
-use super::members::{COMMAND, NOTICE, others, run, status};
-use super::strike::TAKEOVER;
-use crate::classify::Gap;
+use super::failover::check_no_slot_lost;
+use super::leader_kill::FAILOVER_TIMEOUT;
+use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, others, run, status};
+use crate::classify::LeaderlessPeriod;
 use crate::clock::now_ms;
-use crate::failpoint::Point;
-use crate::report::Outcome;
+use crate::failpoint::Failpoint;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{Part, World};
+use crate::world::{TestReplicaKind, World};
 
 /// The exit codes that a command may return when the leader to which it was forwarded dies: 0 for success, and 1 for an unknown
 /// result.
-const ENDS: [i32; 2] = [0, 1];
+const ALLOWED_EXIT_CODES: [i32; 2] = [0, 1];
 /// The id of the replica that joins the cluster.
-const NEW: u64 = 9;
-const NAME: &str = "9";
+const NEW_REPLICA: u64 = 9;
+const NEW_REPLICA_NAME: &str = "9";
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("member-kills", &["command", "exit", "Raft id", "voters"]);
-    world.settled(super::SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("member-kills", &["command", "exit", "Raft id", "voters"]);
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let first_slot = world.clock().slot_now().saturating_add(1);
     let mut gaps = Vec::new();
 
-    world.lay_out_replica(NEW, Part::Full).await?;
+    world.prepare_replica(NEW_REPLICA, TestReplicaKind::Full).await?;
     let file = world.cluster_file().display().to_string();
-    let add = ["add", NAME, "--cluster-file", file.as_str()];
-    for point in [Point::OrderTaken, Point::IdReserved, Point::MembersChanged] {
-        let (via, gap) = killed(world, &mut outcome, &add, point).await?;
+    let add = ["add", NEW_REPLICA_NAME, "--cluster-file", file.as_str()];
+    for point in [Failpoint::OrderTaken, Failpoint::IdReserved, Failpoint::MembersChanged] {
+        let (via, gap) = kill_leader_during(world, &mut outcome, &add, point).await?;
         gaps.push(gap);
-        is_so(world, &mut outcome, via, &add, "it is a learner", |voters, learners| voters.len() == 3 && learners.contains(&NEW))
-            .await?;
-        if point != Point::MembersChanged {
-            run(world, &mut outcome, via, &["remove", NAME]).await?;
+        repeat_and_check(world, &mut outcome, via, &add, "it is a learner", |voters, learners| {
+            voters.len() == 3 && learners.contains(&NEW_REPLICA)
+        })
+        .await?;
+        if point != Failpoint::MembersChanged {
+            run(world, &mut outcome, via, &["remove", NEW_REPLICA_NAME]).await?;
         }
     }
-    world.replica_mut(NEW)?.start()?;
-    world.caught_up(NEW, NOTICE).await?;
+    world.replica_mut(NEW_REPLICA)?.start()?;
+    world.wait_until_caught_up(NEW_REPLICA, STATUS_TIMEOUT).await?;
     for (word, point, count) in [
-        ("promote", Point::OrderTaken, 4),
-        ("promote", Point::JointApplied, 4),
-        ("demote", Point::JointApplied, 3),
-        ("promote", Point::MembersChanged, 4),
-        ("demote", Point::MembersChanged, 3),
+        ("promote", Failpoint::OrderTaken, 4),
+        ("promote", Failpoint::JointApplied, 4),
+        ("demote", Failpoint::JointApplied, 3),
+        ("promote", Failpoint::MembersChanged, 4),
+        ("demote", Failpoint::MembersChanged, 3),
     ] {
-        let leader = world.settled(super::SETTLED).await?;
+        let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
         let current = status(world, leader).await?;
         if voters(&current).len() == count {
             let back = if word == "promote" { "demote" } else { "promote" };
-            run(world, &mut outcome, current.replica.id.get(), &[back, NAME]).await?;
+            run(world, &mut outcome, current.replica.id.get(), &[back, NEW_REPLICA_NAME]).await?;
         }
-        let words = [word, NAME];
-        let (via, gap) = killed(world, &mut outcome, &words, point).await?;
+        let words = [word, NEW_REPLICA_NAME];
+        let (via, gap) = kill_leader_during(world, &mut outcome, &words, point).await?;
         gaps.push(gap);
-        is_so(world, &mut outcome, via, &words, &format!("{count} voters"), |voters, _| voters.len() == count).await?;
+        repeat_and_check(world, &mut outcome, via, &words, &format!("{count} voters"), |voters, _| voters.len() == count).await?;
     }
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let old = others(&status(world, leader).await?, leader).last().copied().context("no followers")?;
     let name = old.to_string();
-    let words = ["replace", name.as_str(), NAME];
-    let (via, gap) = killed(world, &mut outcome, &words, Point::JointApplied).await?;
+    let words = ["replace", name.as_str(), NEW_REPLICA_NAME];
+    let (via, gap) = kill_leader_during(world, &mut outcome, &words, Failpoint::JointApplied).await?;
     gaps.push(gap);
-    is_so(world, &mut outcome, via, &words, &format!("{NEW} is in, {old} is out"), |voters, learners| {
-        voters.len() == 3 && voters.contains(&NEW) && !voters.contains(&old) && !learners.contains(&old)
+    repeat_and_check(world, &mut outcome, via, &words, &format!("{NEW_REPLICA} is in, {old} is out"), |voters, learners| {
+        voters.len() == 3 && voters.contains(&NEW_REPLICA) && !voters.contains(&old) && !learners.contains(&old)
     })
     .await?;
     let gone = || async { status(world, old).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
-    let says = until("the replaced replica to say so", NOTICE, gone).await;
+    let says = until("the replaced replica to say so", STATUS_TIMEOUT, gone).await;
     outcome.check(format!("the replaced replica says so: {says:?}"), says.is_ok());
-    world.dismiss(old)?;
+    world.remove_replica(old)?;
 
-    world.settled(super::SETTLED).await?;
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let last_slot = world.clock().slot_now();
-    world.slot_over(last_slot).await?;
-    every_slot(world, first_slot, last_slot, &gaps, &mut outcome).await?;
+    world.wait_for_slot_end(last_slot).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &gaps, &mut outcome).await?;
     Ok(outcome)
 }
 
 /// Sends the membership command `words` through a follower, kills the leader at the failpoint `point`, and restarts it. Returns
 /// that follower's id and the period without a leader.
-async fn killed(world: &mut World, outcome: &mut Outcome, words: &[&str], point: Point) -> Result<(u64, Gap)> {
-    let (mut leader, _) = world.acting(None, super::SETTLED).await?;
+async fn kill_leader_during(
+    world: &mut World,
+    outcome: &mut ScenarioOutcome,
+    words: &[&str],
+    point: Failpoint,
+) -> Result<(u64, LeaderlessPeriod)> {
+    let (mut leader, _) = world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
     if words.contains(&leader.to_string().as_str()) {
-        let (exit, answer) = world.cluster_command(leader, &["transfer"], COMMAND).await?;
+        let (exit, answer) = world.cluster_command(leader, &["transfer"], COMMAND_TIMEOUT).await?;
         ensure!(exit == 0, "ollin cluster transfer: exit {exit}, {answer}");
-        (leader, _) = world.acting(Some(leader), TAKEOVER).await?;
+        (leader, _) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     }
     // Send the command through a follower that the command does not name, because a named replica may be removed.
     let candidates = others(&status(world, leader).await?, leader);
     let via = candidates.into_iter().find(|id| !words.contains(&id.to_string().as_str())).context("no replica to ask")?;
-    world.caught_up(via, super::SETTLED).await?;
+    world.wait_until_caught_up(via, super::SETTLE_TIMEOUT).await?;
     let points = world.replica(leader)?.failpoints();
     points.clear()?;
     points.arm(point)?;
-    let (ended, killed_ms) = tokio::join!(world.cluster_command(via, words, COMMAND), async {
-        let reached = world.replica(leader)?.failpoints().reached(point, COMMAND).await;
+    let (ended, killed_ms) = tokio::join!(world.cluster_command(via, words, COMMAND_TIMEOUT), async {
+        let reached = world.replica(leader)?.failpoints().wait_for_hit(point, COMMAND_TIMEOUT).await;
         let now = now_ms();
         world.signal(leader, Signal::SIGKILL)?;
         reached.map(|_| now)
@@ -117,19 +124,20 @@ async fn killed(world: &mut World, outcome: &mut Outcome, words: &[&str], point:
         code.clone(),
         String::new(),
     ]);
-    outcome.check(format!("{} at {point}: done or not known (exit {exit}, {code})", words[0]), ENDS.contains(&exit));
-    let (_, until_ms) = world.acting(Some(leader), TAKEOVER).await?;
+    outcome
+        .check(format!("{} at {point}: done or not known (exit {exit}, {code})", words[0]), ALLOWED_EXIT_CODES.contains(&exit));
+    let (_, until_ms) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     world.kill(leader)?;
     world.replica(leader)?.failpoints().clear()?;
     world.restart(leader).await?;
-    Ok((via, Gap { from_ms, until_ms }))
+    Ok((via, LeaderlessPeriod { from_ms, until_ms }))
 }
 
 /// Repeats the membership command `words`, which must succeed even if it has already taken effect. Then checks that the voters
 /// and learners satisfy `holds`.
-async fn is_so(
+async fn repeat_and_check(
     world: &World,
-    outcome: &mut Outcome,
+    outcome: &mut ScenarioOutcome,
     via: u64,
     words: &[&str],
     what: &str,
@@ -141,7 +149,7 @@ async fn is_so(
         let learners = status.members.iter().filter(|member| !member.voter).map(|member| member.id.get()).collect();
         holds(&voters(&status), &learners).then_some(())
     };
-    let held = until(what, NOTICE, look).await;
+    let held = until(what, STATUS_TIMEOUT, look).await;
     outcome.check(format!("given again, {what}"), held.is_ok());
     Ok(())
 }

@@ -7,24 +7,24 @@ use anyhow::{Context, Result, ensure};
 use ollin_schema::view::ClusterStatus;
 use serde_json::Value;
 
-use super::failover::every_slot;
-use super::leaving;
-use crate::report::Outcome;
+use super::failover::check_no_slot_lost;
+use super::leader_removal;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
-use crate::world::{Part, World};
+use crate::world::{TestReplicaKind, World};
 
 /// The timeout for a membership command, including the time that a new replica needs to catch up.
-pub(super) const COMMAND: Duration = Duration::from_secs(90);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(90);
 /// The timeout for a replica's status to reflect a change to its own membership.
-pub(super) const NOTICE: Duration = Duration::from_secs(30);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The exit code of a membership change that a rule forbids.
-const REFUSED: i32 = 3;
+const EXIT_REFUSED: i32 = 3;
 /// The exit code of a command that timed out while waiting.
-const TOO_LONG: i32 = 4;
+const EXIT_TIMED_OUT: i32 = 4;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("members", &["command", "exit", "Raft id", "voters"]);
-    let leader = world.settled(super::SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("members", &["command", "exit", "Raft id", "voters"]);
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let before = status(world, leader).await?;
     let first_slot = world.clock().slot_now().saturating_add(1);
     let follower = others(&before, leader).first().copied().context("no followers")?;
@@ -32,41 +32,43 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
     ids.extend(added_promoted_demoted_removed(world, &mut outcome, follower).await?);
     // Look up the leader again, because the next commands depend on it. An election on a slow machine is not a failure here.
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let follower = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     refusals(world, &mut outcome, leader, follower).await?;
     ids.extend(replaced(world, &mut outcome, follower).await?);
     ids.extend(healed(world, &mut outcome).await?);
-    ids.extend(leaving::leaders_leave(world, &mut outcome).await?);
-    ids.extend(witnessed(world, &mut outcome).await?);
+    ids.extend(leader_removal::leaders_leave(world, &mut outcome).await?);
+    ids.extend(replace_with_witness(world, &mut outcome).await?);
 
     let rises = ids.windows(2).all(|pair| pair[0] < pair[1]);
     outcome.check(format!("Raft ids only rise and are none of the first ones: {ids:?}"), rises && ids.iter().all(|id| *id > 3));
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let after = status(world, leader).await?;
     let elections = after.term.saturating_sub(before.term);
     outcome.table.row(["elections in all that".to_owned(), String::new(), elections.to_string(), String::new()]);
     let last_slot = world.clock().slot_now();
-    world.slot_over(last_slot).await?;
-    every_slot(world, first_slot, last_slot, &[], &mut outcome).await?;
+    world.wait_for_slot_end(last_slot).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
     Ok(outcome)
 }
 
 /// Adds, promotes, demotes and removes replica 4, and returns its Raft id. After its removal, the replica must keep running and
 /// report the removal, and it never starts an election.
-async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Outcome, via: u64) -> Result<Vec<u64>> {
-    world.lay_out_replica(4, Part::Full).await?;
+async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut ScenarioOutcome, via: u64) -> Result<Vec<u64>> {
+    world.prepare_replica(4, TestReplicaKind::Full).await?;
     let file = world.cluster_file().display().to_string();
     let added = run(world, outcome, via, &["add", "4", "--cluster-file", &file]).await?;
-    let (exit, answer) = world.cluster_command(via, &["promote", "4", "--timeout", "1"], COMMAND).await?;
+    let (exit, answer) = world.cluster_command(via, &["promote", "4", "--timeout", "1"], COMMAND_TIMEOUT).await?;
     let code = answer.pointer("/error/code").cloned().unwrap_or_default();
-    outcome
-        .check(format!("a learner that does not run is waited for no longer than asked: exit {exit}, {code}"), exit == TOO_LONG);
+    outcome.check(
+        format!("a learner that does not run is waited for no longer than asked: exit {exit}, {code}"),
+        exit == EXIT_TIMED_OUT,
+    );
     world.replica_mut(4)?.start()?;
     let promoted = run(world, outcome, via, &["promote", "4"]).await?;
     outcome.check("4 voters after the promotion", voters(&promoted) == 4);
     // Wait for replica 4 to respond, because it joins the signing log before it opens its ports.
-    world.caught_up(4, NOTICE).await?;
+    world.wait_until_caught_up(4, STATUS_TIMEOUT).await?;
     let own = status(world, 4).await?;
     outcome.check("a replica that was added bears the id from the log", own.replica.raft_id == raft_id(&added)?);
     let demoted = run(world, outcome, via, &["demote", "4"]).await?;
@@ -74,18 +76,18 @@ async fn added_promoted_demoted_removed(world: &mut World, outcome: &mut Outcome
     run(world, outcome, via, &["remove", "4"]).await?;
     for round in ["at once", "after a restart"] {
         let look = || async { status(world, 4).await.ok()?.halted.filter(|reason| reason.contains("replica 4 was removed")) };
-        let says = until("the removed replica to say so", NOTICE, look).await;
+        let says = until("the removed replica to say so", STATUS_TIMEOUT, look).await;
         outcome.check(format!("the removed replica stays up and says so {round}: {says:?}"), says.is_ok());
         if round == "at once" {
             world.replica_mut(4)?.kill()?;
             world.replica_mut(4)?.start()?;
         }
     }
-    world.dismiss(4)?;
+    world.remove_replica(4)?;
     Ok(vec![raft_id(&added)?])
 }
 
-async fn refusals(world: &World, outcome: &mut Outcome, leader: u64, via: u64) -> Result<()> {
+async fn refusals(world: &World, outcome: &mut ScenarioOutcome, leader: u64, via: u64) -> Result<()> {
     let (leader, voter) = (leader.to_string(), via.to_string());
     let again = run(world, outcome, via, &["promote", &voter]).await?;
     outcome.check("to promote a voter changes nothing", again.pointer("/already") == Some(&Value::Bool(true)));
@@ -96,21 +98,21 @@ async fn refusals(world: &World, outcome: &mut Outcome, leader: u64, via: u64) -
         (&["heal", &voter, "--timeout", "0"], "alive"),
     ];
     for (words, code) in cases {
-        let (exit, answer) = world.cluster_command(via, words, COMMAND).await?;
+        let (exit, answer) = world.cluster_command(via, words, COMMAND_TIMEOUT).await?;
         let found = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or("none").to_owned();
         outcome.table.row([words.join(" "), exit.to_string(), found.clone(), String::new()]);
-        outcome.check(format!("{}: exit {exit}, {found}", words.join(" ")), exit == REFUSED && found == code);
+        outcome.check(format!("{}: exit {exit}, {found}", words.join(" ")), exit == EXIT_REFUSED && found == code);
     }
     Ok(())
 }
 
 /// Replaces the voter `old` with replica 5 in a single joint-consensus change. Replica 5 is started before it is a member.
 /// Returns its Raft id.
-async fn replaced(world: &mut World, outcome: &mut Outcome, old: u64) -> Result<Vec<u64>> {
-    world.lay_out_replica(5, Part::Full).await?;
+async fn replaced(world: &mut World, outcome: &mut ScenarioOutcome, old: u64) -> Result<Vec<u64>> {
+    world.prepare_replica(5, TestReplicaKind::Full).await?;
     world.replica_mut(5)?.start()?;
     let waits = || async { status(world, 5).await.ok()?.halted.filter(|reason| reason.contains("is no member")) };
-    let says = until("the stranger to say that it waits", NOTICE, waits).await;
+    let says = until("the stranger to say that it waits", STATUS_TIMEOUT, waits).await;
     outcome.check(format!("a replica that is no member says so: {says:?}"), says.is_ok());
     let via = others(&status(world, old).await?, old).first().copied().context("no other replica")?;
     let (file, name) = (world.cluster_file().display().to_string(), old.to_string());
@@ -122,17 +124,17 @@ async fn replaced(world: &mut World, outcome: &mut Outcome, old: u64) -> Result<
         names.contains(&5) && !names.contains(&old) && names.len() == 3,
     );
     let gone = || async { status(world, old).await.ok()?.halted.filter(|reason| reason.contains("was removed")) };
-    let says = until("the replaced replica to say so", NOTICE, gone).await;
+    let says = until("the replaced replica to say so", STATUS_TIMEOUT, gone).await;
     outcome.check(format!("the replaced replica says so: {says:?}"), says.is_ok());
-    world.dismiss(old)?;
-    world.caught_up(5, NOTICE).await?;
+    world.remove_replica(old)?;
+    world.wait_until_caught_up(5, STATUS_TIMEOUT).await?;
     Ok(vec![raft_id(&replaced)?])
 }
 
 /// Deletes a follower's signing log, and checks that its status recommends `ollin cluster heal`. That command, sent to another
 /// replica, must bring the follower back under a new Raft id, which is returned.
-async fn healed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
-    let leader = world.settled(super::SETTLED).await?;
+async fn healed(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<u64>> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let victim = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
     let old_id = status(world, victim).await?.replica.raft_id;
     world.replica_mut(victim)?.kill()?;
@@ -143,12 +145,12 @@ async fn healed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
     world.replica_mut(victim)?.start()?;
     let remedy = format!("ollin cluster heal {victim}");
     let refused = || async { status(world, victim).await.ok()?.halted.filter(|reason| reason.contains(&remedy)) };
-    let says = until("the emptied replica to say what heals it", NOTICE, refused).await;
+    let says = until("the emptied replica to say what heals it", STATUS_TIMEOUT, refused).await;
     outcome.check(format!("an emptied replica takes no part and names the command: {says:?}"), says.is_ok());
     let name = victim.to_string();
     let healed = run(world, outcome, leader, &["heal", &name]).await?;
     outcome.check("3 voters after the healing", voters(&healed) == 3);
-    world.caught_up(victim, NOTICE).await?;
+    world.wait_until_caught_up(victim, STATUS_TIMEOUT).await?;
     let new_id = status(world, victim).await?.replica.raft_id;
     outcome.check(
         format!("the healed replica goes on under Raft id {new_id} instead of {old_id}"),
@@ -159,31 +161,31 @@ async fn healed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
 
 /// Replaces a voter with a witness that has no keystore. Checks that the witness votes but cannot be made leader, and returns its
 /// Raft id.
-async fn witnessed(world: &mut World, outcome: &mut Outcome) -> Result<Vec<u64>> {
-    let leader = world.settled(super::SETTLED).await?;
+async fn replace_with_witness(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<u64>> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let old = others(&status(world, leader).await?, leader).first().copied().context("no followers")?;
-    world.lay_out_replica(6, Part::Witness).await?;
+    world.prepare_replica(6, TestReplicaKind::Witness).await?;
     world.replica_mut(6)?.start()?;
     let (file, name) = (world.cluster_file().display().to_string(), old.to_string());
     let replaced = run(world, outcome, leader, &["replace", &name, "6", "--cluster-file", &file]).await?;
-    world.dismiss(old)?;
-    world.caught_up(6, NOTICE).await?;
+    world.remove_replica(old)?;
+    world.wait_until_caught_up(6, STATUS_TIMEOUT).await?;
     let look = || async {
         let shown = status(world, leader).await.ok()?;
         shown.members.into_iter().find(|member| member.id.get() == 6 && member.voter && member.witness)
     };
-    let shown = until("the witness to be shown as one", NOTICE, look).await;
+    let shown = until("the witness to be shown as one", STATUS_TIMEOUT, look).await;
     outcome.check(format!("the witness votes, and is shown as what it is: {:?}", shown.as_ref().err()), shown.is_ok());
-    let (exit, answer) = world.cluster_command(leader, &["transfer", "--to", "6"], COMMAND).await?;
-    outcome.check(format!("leadership is not transferred to a witness: exit {exit}, {answer}"), exit == REFUSED);
+    let (exit, answer) = world.cluster_command(leader, &["transfer", "--to", "6"], COMMAND_TIMEOUT).await?;
+    outcome.check(format!("leadership is not transferred to a witness: exit {exit}, {answer}"), exit == EXIT_REFUSED);
     let signed = std::fs::metadata(world.replica(6)?.outlet_path()).map_or(0, |file| file.len());
     outcome.check("nothing has left the witness", signed == 0);
     Ok(vec![raft_id(&replaced)?])
 }
 
 /// Runs an `ollin cluster` command that must succeed, adds it to the scenario's result table, and returns its JSON output.
-pub(super) async fn run(world: &World, outcome: &mut Outcome, via: u64, words: &[&str]) -> Result<Value> {
-    let (exit, answer) = world.cluster_command(via, words, COMMAND).await?;
+pub(super) async fn run(world: &World, outcome: &mut ScenarioOutcome, via: u64, words: &[&str]) -> Result<Value> {
+    let (exit, answer) = world.cluster_command(via, words, COMMAND_TIMEOUT).await?;
     outcome.table.row([
         words.iter().take(3).copied().collect::<Vec<_>>().join(" "),
         exit.to_string(),
@@ -197,7 +199,7 @@ pub(super) async fn run(world: &World, outcome: &mut Outcome, via: u64, words: &
 /// Returns the status of replica `id`. Retries until a timeout, because a single request can fail on a busy machine.
 pub(super) async fn status(world: &World, id: u64) -> Result<ClusterStatus> {
     let replica = world.replica(id)?;
-    Ok(until(format!("the status of replica {id}"), NOTICE, || replica.status()).await?)
+    Ok(until(format!("the status of replica {id}"), STATUS_TIMEOUT, || replica.status()).await?)
 }
 
 /// Returns the ids of all voters in `status` except `own`.

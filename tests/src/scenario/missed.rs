@@ -6,50 +6,50 @@ use anyhow::{Context, Result};
 use ollin_schema::view::{MissReason, MissedDuties, MissedDuty};
 
 use crate::clock::now_ms;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
 
 /// The timeout for a replica to record a missed duty after its slot has ended.
-const JUDGED: Duration = Duration::from_secs(60);
+const MISS_RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Kills both followers for a whole slot. The leader must record the reason `NoQuorum` for that slot, and a restarted follower
 /// the reason `NotRunning`.
-pub(super) async fn without_quorum(world: &mut World, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(super::SETTLED).await?;
+pub(super) async fn without_quorum(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let others = others(world, leader);
     for id in &others {
         world.kill(*id)?;
     }
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")? + 2;
-    world.slot_over(slot).await?;
+    world.wait_for_slot_end(slot).await?;
     for id in &others {
         world.replica_mut(*id)?.start()?;
     }
-    world.settled(super::SETTLED).await?;
-    says(world, outcome, leader, slot, MissReason::NoQuorum).await?;
-    says(world, outcome, *others.first().context("no others")?, slot, MissReason::NotRunning).await
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    check_miss_reason(world, outcome, leader, slot, MissReason::NoQuorum).await?;
+    check_miss_reason(world, outcome, *others.first().context("no others")?, slot, MissReason::NotRunning).await
 }
 
 /// Waits until `ollin duties missed` at replica `id` lists `slot`, and checks that it gives `reason`.
-async fn says(world: &World, outcome: &mut Outcome, id: u64, slot: u64, reason: MissReason) -> Result<()> {
+async fn check_miss_reason(world: &World, outcome: &mut ScenarioOutcome, id: u64, slot: u64, reason: MissReason) -> Result<()> {
     let of_slot = |missed: &MissedDuty| missed.slot.get() == slot;
-    let found = recorded(world, id, of_slot).await?;
+    let found = wait_for_missed_duty(world, id, of_slot).await?;
     outcome.table.row([format!("slot {slot} at replica {id}"), format!("{:?}", found.reason), found.detail.clone()]);
     outcome.check(format!("replica {id} says of slot {slot}: {reason:?}"), found.reason == reason && !found.detail.is_empty());
     Ok(())
 }
 
 /// Waits until `ollin duties missed` at replica `id` lists a duty that satisfies `wanted`, and returns the newest such duty.
-pub(super) async fn recorded(world: &World, id: u64, wanted: impl Fn(&MissedDuty) -> bool) -> Result<MissedDuty> {
+pub(super) async fn wait_for_missed_duty(world: &World, id: u64, wanted: impl Fn(&MissedDuty) -> bool) -> Result<MissedDuty> {
     let look = || async {
         let (_, output) = world.ollin(world.replica(id).ok()?, "missed", &["duties", "missed", "--json"]).await.ok()?;
         let shown: MissedDuties = serde_json::from_value(last_json(&output)?).ok()?;
         shown.missed.into_iter().find(|missed| wanted(missed))
     };
-    until("a missed duty in the record", JUDGED, look).await.with_context(|| world.log_tails(6))
+    until("a missed duty in the record", MISS_RECORD_TIMEOUT, look).await.with_context(|| world.log_tails(6))
 }
 
 fn others(world: &World, leader: u64) -> Vec<u64> {
-    world.replicas().iter().map(crate::replica::Replica::id).filter(|id| *id != leader).collect()
+    world.replicas().iter().map(crate::replica::ReplicaProcess::id).filter(|id| *id != leader).collect()
 }

@@ -16,8 +16,9 @@ mod follow;
 mod hostile_checkpoints;
 mod hostile_wallets;
 mod input_changed;
+mod leader_kill;
+mod leader_removal;
 mod leadership;
-mod leaving;
 mod member_kills;
 mod members;
 mod memory;
@@ -47,7 +48,6 @@ mod silent_signer;
 mod slots;
 mod status;
 mod stores;
-mod strike;
 mod survivor;
 mod swap;
 mod tips;
@@ -62,29 +62,29 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 use futures::future::LocalBoxFuture;
-use ollin_dev_l1::{Profile, Prover};
+use ollin_dev_l1::{Prover, RollupProfile};
 
-use crate::drop_in::Site;
-use crate::failpoint::Point;
+use crate::drop_in::TestChain;
+use crate::failpoint::Failpoint;
 use crate::judge;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 /// The timeout for a test cluster to have an active leader, with all other replicas caught up.
-const SETTLED: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-type OnSite = fn(&Site, Request) -> LocalBoxFuture<'_, Result<Outcome>>;
+type SiteScenarioFn = fn(&TestChain, ScenarioOptions) -> LocalBoxFuture<'_, Result<ScenarioOutcome>>;
 
 /// The length of a run: the short form or the full form of each scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Form {
+pub enum RunLength {
     /// The short form, which runs for every push.
     Push,
     /// The long form, which measures the figures for the final summary and also enforces the timing goals.
     Full,
 }
 
-impl Form {
+impl RunLength {
     /// Returns `push` in the short form, and `full` in the full form.
     pub fn pick<T>(self, push: T, full: T) -> T {
         match self {
@@ -96,16 +96,16 @@ impl Form {
 
 /// The options for a run of scenarios.
 #[derive(Clone, Copy, Debug)]
-pub struct Request {
+pub struct ScenarioOptions {
     /// The choice between the short and the full form of each scenario.
-    pub form: Form,
+    pub form: RunLength,
     /// The seed for random choices, such as the order of failpoints and the times of kills.
     pub seed: u64,
 }
 
 /// The name of a scenario. Scenarios run in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Name {
+pub enum ScenarioName {
     /// Three replicas land consecutive slots on L1, the first within a minute.
     #[value(alias = "latency")]
     Slots,
@@ -224,17 +224,17 @@ pub enum Name {
     HostileWallets,
 }
 
-impl Name {
+impl ScenarioName {
     /// Returns the profile of the development L1 that this scenario needs, and whether a prover runs. Consecutive scenarios with
     /// the same result can share a test cluster.
-    fn l1(self) -> (Profile, Prover) {
+    fn l1(self) -> (RollupProfile, Prover) {
         match self {
             Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer | Self::Contracts | Self::HostileCheckpoints => {
-                (Profile::Committee, Prover::Off)
+                (RollupProfile::Committee, Prover::Off)
             }
-            Self::Adoption | Self::HostileWallets => (Profile::Demo, Prover::Off),
-            Self::Prune => (Profile::Prune, Prover::Off),
-            Self::Tips => (Profile::Demo, Prover::On),
+            Self::Adoption | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
+            Self::Prune => (RollupProfile::Prune, Prover::Off),
+            Self::Tips => (RollupProfile::Demo, Prover::On),
             Self::Slots
             | Self::Memory
             | Self::Page
@@ -278,7 +278,7 @@ impl Name {
             | Self::Survivor
             | Self::MemberKills
             | Self::Reorg
-            | Self::ParentLost => (Profile::Failover, Prover::Off),
+            | Self::ParentLost => (RollupProfile::Failover, Prover::Off),
         }
     }
 
@@ -313,7 +313,7 @@ impl Name {
 
     /// Checks whether this scenario is part of every sampled run, and so runs for every commit. Such scenarios test Ollin's main
     /// promises: a failover signs nothing twice and keeps the slot, and an official node agrees with our chain.
-    pub const fn is_always_played(self) -> bool {
+    pub const fn is_always_run(self) -> bool {
         matches!(self, Self::Failover | Self::Follower | Self::Peer)
     }
 
@@ -332,38 +332,38 @@ impl Name {
     /// Returns the function that runs this scenario, if the scenario creates its own clusters of replicas that only sign. Returns
     /// `None` if it runs in a `World`.
     #[allow(clippy::wildcard_enum_match_arm, reason = "`play` lists every name")]
-    fn on_site(self) -> Option<OnSite> {
+    fn on_site(self) -> Option<SiteScenarioFn> {
         Some(match self {
-            Self::Ports => |site, _| Box::pin(ports::play(site)),
-            Self::OfficialSigner => |site, request| Box::pin(official_signer::play(site, request.form)),
-            Self::PortFaults => |site, _| Box::pin(port_faults::play(site)),
-            Self::OfficialNodes => |site, request| Box::pin(official_nodes::play(site, request.form)),
-            Self::OfficialMove => |site, _| Box::pin(official_move::play(site)),
-            Self::Adoption => |site, _| Box::pin(adoption::play(site)),
-            Self::Companion => |site, _| Box::pin(companion::play(site)),
+            Self::Ports => |site, _| Box::pin(ports::run_scenario(site)),
+            Self::OfficialSigner => |site, request| Box::pin(official_signer::run_scenario(site, request.form)),
+            Self::PortFaults => |site, _| Box::pin(port_faults::run_scenario(site)),
+            Self::OfficialNodes => |site, request| Box::pin(official_nodes::run_scenario(site, request.form)),
+            Self::OfficialMove => |site, _| Box::pin(official_move::run_scenario(site)),
+            Self::Adoption => |site, _| Box::pin(adoption::run_scenario(site)),
+            Self::Companion => |site, _| Box::pin(companion::run_scenario(site)),
             _ => return None,
         })
     }
 
     /// Returns the scenario's name on the command line.
-    pub fn word(self) -> String {
+    pub fn cli_name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    async fn play(self, world: &mut World, request: Request) -> Result<Outcome> {
+    async fn run_scenario(self, world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
         match self {
-            Self::Slots => slots::play(world, request.form.pick(5, 20)).await,
-            Self::Committee => slots::play_committee(world, request.form.pick(2, 8)).await,
-            Self::Memory => memory::play(world).await,
-            Self::Page => page::play(world).await,
-            Self::Status => status::play(world).await,
-            Self::Failover => failover::play(world, request.seed, request.form.pick(1, 2)).await,
-            Self::RandomKills => random_kills::play(world, request.seed, request.form.pick(2, 10)).await,
-            Self::Pause => pause::play(world).await,
-            Self::InputChanged => input_changed::play(world).await,
-            Self::FeeSpike => fee_spike::play(world).await,
-            Self::Withheld => withheld::play(world).await,
-            Self::DeadEndpoint => dead_endpoint::play(world).await,
+            Self::Slots => slots::run_scenario(world, request.form.pick(5, 20)).await,
+            Self::Committee => slots::run_committee(world, request.form.pick(2, 8)).await,
+            Self::Memory => memory::run_scenario(world).await,
+            Self::Page => page::run_scenario(world).await,
+            Self::Status => status::run_scenario(world).await,
+            Self::Failover => failover::run_scenario(world, request.seed, request.form.pick(1, 2)).await,
+            Self::RandomKills => random_kills::run_scenario(world, request.seed, request.form.pick(2, 10)).await,
+            Self::Pause => pause::run_scenario(world).await,
+            Self::InputChanged => input_changed::run_scenario(world).await,
+            Self::FeeSpike => fee_spike::run_scenario(world).await,
+            Self::Withheld => withheld::run_scenario(world).await,
+            Self::DeadEndpoint => dead_endpoint::run_scenario(world).await,
             Self::Transfer => leadership::play_transfer(world, request.seed, request.form.pick(3, 10)).await,
             Self::Drain => leadership::play_drain(world).await,
             Self::Sigterm => leadership::play_sigterm(world).await,
@@ -371,34 +371,36 @@ impl Name {
             Self::Cured => leadership::play_cured(world).await,
             Self::HungDisk => leadership::play_hung_disk(world).await,
             Self::Timers => leadership::play_timers(world).await,
-            Self::Moved => moved::play(world).await,
-            Self::ColdRestart => cold_restart::play(world).await,
-            Self::Rogue => rogue::play(world).await,
-            Self::Refusals => refusals::play(world).await,
-            Self::Commands => commands::play(world).await,
-            Self::Follower => follow::play(world, request.form.pick(1, 10)).await,
-            Self::OfficialKeys => official_keys::play(world).await,
-            Self::Pool => pool::play(world).await,
-            Self::Wallet => wallet::play(world, request.seed, request.form.pick(1, Point::ALL.len())).await,
-            Self::Swap => swap::play(world).await,
-            Self::Bytecode => bytecode::play(world, request.seed, request.form.pick(100, 500)).await,
-            Self::OfficialHistory => official_history::play(world, request.form.pick(5, 20), request.form.pick(2, 10)).await,
-            Self::Stores => stores::play(world).await,
-            Self::Members => members::play(world).await,
-            Self::Upgrade => upgrade::play(world).await,
-            Self::Survivor => survivor::play(world).await,
-            Self::MemberKills => member_kills::play(world).await,
-            Self::Reorg => reorg::play(world).await,
-            Self::ParentLost => parent_lost::play(world).await,
-            Self::Duties => duties::play(world).await,
-            Self::Prune => prune::play(world).await,
-            Self::Rolling => rolling::play(world).await,
-            Self::Blocks => blocks::play(world, request).await,
-            Self::Peer => peer::play(world, request).await,
-            Self::Contracts => contracts::play(world).await,
-            Self::HostileCheckpoints => hostile_checkpoints::play(world, request).await,
-            Self::HostileWallets => hostile_wallets::play(world).await,
-            Self::Tips => tips::play(world).await,
+            Self::Moved => moved::run_scenario(world).await,
+            Self::ColdRestart => cold_restart::run_scenario(world).await,
+            Self::Rogue => rogue::run_scenario(world).await,
+            Self::Refusals => refusals::run_scenario(world).await,
+            Self::Commands => commands::run_scenario(world).await,
+            Self::Follower => follow::run_scenario(world, request.form.pick(1, 10)).await,
+            Self::OfficialKeys => official_keys::run_scenario(world).await,
+            Self::Pool => pool::run_scenario(world).await,
+            Self::Wallet => wallet::run_scenario(world, request.seed, request.form.pick(1, Failpoint::SLOT_POINTS.len())).await,
+            Self::Swap => swap::run_scenario(world).await,
+            Self::Bytecode => bytecode::run_scenario(world, request.seed, request.form.pick(100, 500)).await,
+            Self::OfficialHistory => {
+                official_history::run_scenario(world, request.form.pick(5, 20), request.form.pick(2, 10)).await
+            }
+            Self::Stores => stores::run_scenario(world).await,
+            Self::Members => members::run_scenario(world).await,
+            Self::Upgrade => upgrade::run_scenario(world).await,
+            Self::Survivor => survivor::run_scenario(world).await,
+            Self::MemberKills => member_kills::run_scenario(world).await,
+            Self::Reorg => reorg::run_scenario(world).await,
+            Self::ParentLost => parent_lost::run_scenario(world).await,
+            Self::Duties => duties::run_scenario(world).await,
+            Self::Prune => prune::run_scenario(world).await,
+            Self::Rolling => rolling::run_scenario(world).await,
+            Self::Blocks => blocks::run_scenario(world, request).await,
+            Self::Peer => peer::run_scenario(world, request).await,
+            Self::Contracts => contracts::run_scenario(world).await,
+            Self::HostileCheckpoints => hostile_checkpoints::run_scenario(world, request).await,
+            Self::HostileWallets => hostile_wallets::run_scenario(world).await,
+            Self::Tips => tips::run_scenario(world).await,
             Self::Ports
             | Self::OfficialSigner
             | Self::PortFaults
@@ -406,7 +408,7 @@ impl Name {
             | Self::OfficialMove
             | Self::Adoption
             | Self::Companion => {
-                bail!("{} makes its own clusters", self.word())
+                bail!("{} makes its own clusters", self.cli_name())
             }
         }
     }
@@ -414,17 +416,17 @@ impl Name {
 
 /// Runs the scenarios in `names` in order, and prints each outcome as soon as it is known. Each test cluster keeps its files
 /// under `directory`. The files are removed if all of that cluster's scenarios passed.
-pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec<Outcome> {
+pub async fn run_all(names: &[ScenarioName], request: ScenarioOptions, directory: &Path) -> Vec<ScenarioOutcome> {
     let mut outcomes = Vec::new();
     for group in names.chunk_by(|one, next| one.shares_world_with(*next)) {
-        let place = directory.join(group[0].word());
+        let place = directory.join(group[0].cli_name());
         if let Some(play) = group[0].on_site() {
-            outcomes.push(play_on_site(group[0], play, request, &place).await);
+            outcomes.push(run_on_site(group[0], play, request, &place).await);
             continue;
         }
         let start = Instant::now();
         match group[0].world(&place).await {
-            Ok(world) => outcomes.extend(play_group(group, world, request, place).await),
+            Ok(world) => outcomes.extend(run_group(group, world, request, place).await),
             Err(fault) => {
                 let fault = fault.context("the world did not start");
                 outcomes.extend(group.iter().map(|name| failed(*name, &fault, start)));
@@ -434,13 +436,13 @@ pub async fn play_all(names: &[Name], request: Request, directory: &Path) -> Vec
     outcomes
 }
 
-async fn play_group(names: &[Name], mut world: World, request: Request, place: PathBuf) -> Vec<Outcome> {
+async fn run_group(names: &[ScenarioName], mut world: World, request: ScenarioOptions, place: PathBuf) -> Vec<ScenarioOutcome> {
     let mut outcomes = Vec::new();
     for name in names {
-        println!("\n{} (profile {})", name.word(), world.facts().profile.name());
+        println!("\n{} (profile {})", name.cli_name(), world.l1_info().profile.name());
         let start = Instant::now();
-        let outcome = match play_one(*name, &mut world, request).await {
-            Ok(outcome) => shown(outcome, start),
+        let outcome = match run_one(*name, &mut world, request).await {
+            Ok(outcome) => print_outcome(outcome, start),
             Err(fault) => {
                 let outcome = failed(*name, &fault, start);
                 if let Err(fault) = world.recover().await {
@@ -458,15 +460,15 @@ async fn play_group(names: &[Name], mut world: World, request: Request, place: P
     outcomes
 }
 
-async fn play_on_site(name: Name, play: OnSite, request: Request, place: &Path) -> Outcome {
+async fn run_on_site(name: ScenarioName, play: SiteScenarioFn, request: ScenarioOptions, place: &Path) -> ScenarioOutcome {
     let ((profile, _), start) = (name.l1(), Instant::now());
-    println!("\n{} (profile {})", name.word(), profile.name());
-    let outcome = match async { play(&Site::start(profile, place).await?, request).await }.await {
+    println!("\n{} (profile {})", name.cli_name(), profile.name());
+    let outcome = match async { play(&TestChain::start(profile, place).await?, request).await }.await {
         Ok(mut outcome) => {
-            if request.form == Form::Full {
-                outcome.require_goals();
+            if request.form == RunLength::Full {
+                outcome.require_optional_checks();
             }
-            shown(outcome, start)
+            print_outcome(outcome, start)
         }
         Err(fault) => failed(name, &fault, start),
     };
@@ -474,8 +476,8 @@ async fn play_on_site(name: Name, play: OnSite, request: Request, place: &Path) 
     outcome
 }
 
-fn clear_up(place: &Path, outcomes: &[Outcome]) {
-    if outcomes.iter().all(Outcome::passed) {
+fn clear_up(place: &Path, outcomes: &[ScenarioOutcome]) {
+    if outcomes.iter().all(ScenarioOutcome::passed) {
         if let Err(fault) = std::fs::remove_dir_all(place) {
             println!("removing {}: {fault}", place.display());
         }
@@ -486,26 +488,26 @@ fn clear_up(place: &Path, outcomes: &[Outcome]) {
 
 /// Waits until the test cluster is ready, runs the scenario, and then has the oracles check every signature and transaction that
 /// has left the replicas.
-async fn play_one(name: Name, world: &mut World, request: Request) -> Result<Outcome> {
+async fn run_one(name: ScenarioName, world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
     if name.needs_cluster() {
-        world.settled(SETTLED).await.context("before the scenario")?;
-        world.first_landed().await.context("before the scenario")?;
+        world.wait_until_settled(SETTLE_TIMEOUT).await.context("before the scenario")?;
+        world.wait_for_first_checkpoint().await.context("before the scenario")?;
     }
-    let mut outcome = name.play(world, request).await?;
-    if request.form == Form::Full {
-        outcome.require_goals();
+    let mut outcome = name.run_scenario(world, request).await?;
+    if request.form == RunLength::Full {
+        outcome.require_optional_checks();
     }
     judge::judge(world, &mut outcome).await?;
     Ok(outcome)
 }
 
-fn failed(name: Name, fault: &anyhow::Error, start: Instant) -> Outcome {
-    let mut outcome = Outcome::new(&name.word(), &[]);
+fn failed(name: ScenarioName, fault: &anyhow::Error, start: Instant) -> ScenarioOutcome {
+    let mut outcome = ScenarioOutcome::new(&name.cli_name(), &[]);
     outcome.check(format!("{fault:#}"), false);
-    shown(outcome, start)
+    print_outcome(outcome, start)
 }
 
-fn shown(mut outcome: Outcome, start: Instant) -> Outcome {
+fn print_outcome(mut outcome: ScenarioOutcome, start: Instant) -> ScenarioOutcome {
     outcome.figure("time", format!("{} s", start.elapsed().as_secs()));
     print!("{outcome}");
     outcome

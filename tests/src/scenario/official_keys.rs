@@ -7,25 +7,25 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::child::{Recipe, run};
+use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
-use crate::official::{self, Official};
-use crate::report::Outcome;
+use crate::official::{self, OfficialNodeProcess};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, command, last_json};
 
-const PATIENCE: Duration = Duration::from_secs(240);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(240);
 const RECIPIENT: &str = "--fee-recipient=0x0000000000000000000000000000000000000000000000000000000000000111";
-const WORDS: &str = "zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo vote";
+const MNEMONIC: &str = "zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo zoo vote";
 
-pub(super) async fn play(world: &World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("official-keys", &[]);
+pub(super) async fn run_scenario(world: &World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("official-keys", &[]);
     let folder = &world.directory().join("official-keys");
     let at = |name: &str| folder.join(name).display().to_string();
     let read = |name: &str| std::fs::read_to_string(at(name)).with_context(|| at(name));
     std::fs::create_dir_all(folder)?;
-    std::fs::write(at("words"), WORDS)?;
-    let l1 = format!("--l1-rpc-urls={}", world.facts().rpc_url);
+    std::fs::write(at("words"), MNEMONIC)?;
+    let l1 = format!("--l1-rpc-urls={}", world.l1_info().rpc_url);
     let status = ollin(folder, &["sequencer", "status", &l1]).await?;
     let gse = format!("--gse-address={}", status["gse"].as_str().context("no GSE")?);
 
@@ -44,7 +44,7 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
         &output,
     ];
     ollin(folder, &new).await?;
-    let new = ["new", RECIPIENT, "--count=2", "--publisher-count=1", "--mnemonic", WORDS, "--staker-output", &gse, &l1];
+    let new = ["new", RECIPIENT, "--count=2", "--publisher-count=1", "--mnemonic", MNEMONIC, "--staker-output", &gse, &l1];
     aztec(folder, &[&new[..], &["--data-dir", &at("theirs")]].concat()).await?;
     let expected = read("theirs/key1_staker_output.json")?;
     outcome.check("the staker output is the official one, byte for byte", read("ours.json")? == expected);
@@ -59,12 +59,12 @@ pub(super) async fn play(world: &World) -> Result<Outcome> {
     // Put an unencrypted keystore next to the encrypted one, so that the official node has to load both.
     ollin(folder, &["keys", "new", RECIPIENT, "--out", &at("plain")]).await?;
     std::fs::rename(at("plain/keystore.json"), at("keys/plain.json"))?;
-    let node = Official::with_keystore(world.facts(), &folder.join("node"), &keys).await?;
+    let node = OfficialNodeProcess::with_keystore(world.l1_info(), &folder.join("node"), &keys).await?;
     let started = || async {
         let log = std::fs::read_to_string(node.log()).ok()?;
         log.lines().find(|line| line.contains("Started validator with addresses")).map(str::to_lowercase)
     };
-    let started = until("the official validator", PATIENCE, started).await?;
+    let started = until("the official validator", WAIT_TIMEOUT, started).await?;
     let listed = ollin(folder, &["keys", "list", &keys]).await?;
     let attesters = listed["attesters"].as_array().into_iter().flatten().filter_map(|attester| attester["address"].as_str());
     let count = attesters.filter(|attester| started.contains(attester)).count();
@@ -79,10 +79,10 @@ pub(super) async fn ollin(folder: &Path, words: &[&str]) -> Result<Value> {
 
 async fn aztec(folder: &Path, words: &[&str]) -> Result<String> {
     let recipe = recipe(folder, &[&["validator-keys"], words].concat())?;
-    succeed(Recipe { name: "aztec validator-keys".to_owned(), program: official::wrapper()?, ..recipe }).await
+    succeed(ProcessSpec { name: "aztec validator-keys".to_owned(), program: official::launcher_path()?, ..recipe }).await
 }
 
-fn recipe(folder: &Path, words: &[&str]) -> Result<Recipe> {
+fn recipe(folder: &Path, words: &[&str]) -> Result<ProcessSpec> {
     command(
         words[0],
         &Vec::from_iter(words.iter().map(ToString::to_string)),
@@ -90,9 +90,9 @@ fn recipe(folder: &Path, words: &[&str]) -> Result<Recipe> {
     )
 }
 
-async fn succeed(recipe: Recipe) -> Result<String> {
+async fn succeed(recipe: ProcessSpec) -> Result<String> {
     let name = recipe.name.clone();
-    let (status, output) = run(recipe, PATIENCE).await?;
+    let (status, output) = run(recipe, WAIT_TIMEOUT).await?;
     ensure!(status.success(), "{name}: {status}\n{output}");
     Ok(output)
 }

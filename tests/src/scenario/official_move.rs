@@ -7,16 +7,19 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use ollin_protocol::official::Family;
 
-use crate::child::{Recipe, run};
+use crate::child::{ProcessSpec, run};
 use crate::clock::now_ms;
-use crate::drop_in::page::{Section, variables};
-use crate::drop_in::wire::{Connection, SqlError};
-use crate::drop_in::{Access, CallError, Client, Cluster, Companion, Duty, Kind, PATIENCE, Setup, Site, statement, token};
+use crate::drop_in::manual::{ManualSection, variables};
+use crate::drop_in::wire::{PgServerError, PgTestClient};
+use crate::drop_in::{
+    CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, SignerRpcError, SigningSetup, TestChain, TestDuty,
+    TestDutyKind, new_lock_token, statement,
+};
 use crate::network::which;
-use crate::official::{Official, Peers, wrapper};
+use crate::official::{OfficialNodeProcess, PeerDiscovery, launcher_path};
 use crate::port;
-use crate::postgres::Postgres;
-use crate::report::Outcome;
+use crate::postgres::PostgresServer;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::program;
 
@@ -29,33 +32,34 @@ ollin() { if [[ $* == *--api-key-file* ]]; then "$OLLIN" "$@" --admin-url "$ADMI
 aztec() { "$AZTEC" "$@"; }
 "#;
 
-struct Operator<'a> {
-    site: &'a Site,
-    cluster: Cluster,
+struct ManualRunner<'a> {
+    site: &'a TestChain,
+    cluster: DropInCluster,
     /// The shell variables that the manual page tells the reader to set.
     variables: BTreeMap<String, String>,
-    outcome: Outcome,
+    outcome: ScenarioOutcome,
 }
 
-pub(super) async fn play(site: &Site) -> Result<Outcome> {
-    let cluster = Cluster::lay_out(site, "cluster", &site.facts().validators).await?;
-    let mut operator = Operator { site, cluster, variables: BTreeMap::new(), outcome: Outcome::new("official-move", &[]) };
-    let postgres = Postgres::start().await?;
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let cluster = DropInCluster::prepare(site, "cluster", &site.l1_info().validators).await?;
+    let mut operator =
+        ManualRunner { site, cluster, variables: BTreeMap::new(), outcome: ScenarioOutcome::new("official-move", &[]) };
+    let postgres = PostgresServer::start().await?;
     let (old, new) = (postgres.create_database("old_duties").await?, postgres.create_database("new_duties").await?);
-    Connection::open(&old).await?.query(&statement::schema(Family::V4), &[]).await?;
+    PgTestClient::open(&old).await?.query(&statement::schema(Family::V4), &[]).await?;
     operator.set_up_replicas().await.context("setting up the replicas")?;
     let pair = operator.pair_on(&old).await.context("before the move")?;
-    let (pair, companions) = operator.go_there(pair, &old).await.context("the way there")?;
-    operator.go_back(pair, companions[0].access.clone(), &new).await.context("the way back")?;
+    let (pair, companions) = operator.move_to_ollin(pair, &old).await.context("the way there")?;
+    operator.move_to_postgres(pair, companions[0].access.clone(), &new).await.context("the way back")?;
     Ok(operator.outcome)
 }
 
-impl Operator<'_> {
+impl ManualRunner<'_> {
     async fn set_up_replicas(&mut self) -> Result<()> {
-        let (section, directory) = (Section::read("Set up the replicas")?, self.cluster.directory.clone());
+        let (section, directory) = (ManualSection::read("Set up the replicas")?, self.cluster.directory.clone());
         self.set("OLLIN", program("ollin")?.display());
-        self.set("AZTEC", wrapper()?.display());
-        let (facts, replica_port) = (self.site.facts(), port::free(1)?[0]);
+        self.set("AZTEC", launcher_path()?.display());
+        let (facts, replica_port) = (self.site.l1_info(), port::free(1)?[0]);
         (1..=3).for_each(|id| self.set(&format!("HOST{id}"), self.cluster.host(id)));
         self.set("NETWORK", "local");
         self.set("L1_CHAIN_ID", facts.chain_id);
@@ -64,7 +68,7 @@ impl Operator<'_> {
         // Run only the code block that creates the files. The section's other blocks name the machines and use Docker, and
         // `tests/manual official` tests them.
         let [_, files, _, _] = section.blocks("sh")?;
-        self.type_in(&files.replace(":7000", &format!(":{replica_port}"))).await?;
+        self.run_shell(&files.replace(":7000", &format!(":{replica_port}"))).await?;
         std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;
         for id in 1..=3 {
             let (folder, access) = (format!("{}/host-{id}", directory.display()), self.cluster.access(PAIR[0], &[id]));
@@ -82,77 +86,87 @@ impl Operator<'_> {
             settings
                 .into_iter()
                 .filter(|(name, _)| name.starts_with("OLLIN_"))
-                .for_each(|(name, value)| replica.set(&name, value));
-            replica.set("OLLIN_CLUSTER_DIRECTORY", format!("{folder}/cluster"));
-            replica.set("OLLIN_CLUSTER_LISTEN", format!("{}:{replica_port}", access.hosts[0]));
-            replica.set("KEY_STORE_DIRECTORY", format!("{folder}/keys"));
+                .for_each(|(name, value)| replica.set_env(&name, value));
+            replica.set_env("OLLIN_CLUSTER_DIRECTORY", format!("{folder}/cluster"));
+            replica.set_env("OLLIN_CLUSTER_LISTEN", format!("{}:{replica_port}", access.hosts[0]));
+            replica.set_env("KEY_STORE_DIRECTORY", format!("{folder}/keys"));
         }
         self.cluster.start().await
     }
 
-    async fn go_there(&mut self, pair: Vec<Official>, old: &Access) -> Result<(Vec<Official>, [Companion; 2])> {
-        let (site, section) = (self.site, Section::read("Move from PostgreSQL")?);
+    async fn move_to_ollin(
+        &mut self,
+        pair: Vec<OfficialNodeProcess>,
+        old: &NodeAccess,
+    ) -> Result<(Vec<OfficialNodeProcess>, [CompanionProcess; 2])> {
+        let (site, section) = (self.site, ManualSection::read("Move from PostgreSQL")?);
         self.set("ADMIN_URL", self.cluster.replica(2).admin().url().to_owned());
         self.set("POSTGRES", old.url());
         let ([commands], begun_s) = (section.blocks("sh")?, now_ms() / 1000);
-        let said = self.type_in(&commands).await?;
+        let said = self.run_shell(&commands).await?;
         let (bound_s, created_s) = (self.pause_end_s(&section)?, now_ms() / 1000);
-        let status = self.cluster.shows(2, "the open log", |status| status["phase"] == "open").await?;
+        let status = self.cluster.wait_for_status(2, "the open log", |status| status["phase"] == "open").await?;
         let first = status["floor"].as_u64().context("an open log without a floor")? + 1;
-        let late = Client::new(old.clone(), Family::V4, site.rollup)?.sign(&self.block(first)).await;
+        let late = SignerClient::new(old.clone(), Family::V4, site.rollup)?.sign(&self.block(first)).await;
         self.outcome.check(
-            format!("after the import nobody signs by the old table: {:?}", SqlError::of(&late)),
-            SqlError::of(&late).is_some(),
+            format!("after the import nobody signs by the old table: {:?}", PgServerError::of(&late)),
+            PgServerError::of(&late).is_some(),
         );
 
         self.stop(pair).await;
         let companions = [self.companion(PAIR[0], &said).await?, self.companion(PAIR[1], &said).await?];
         let setup = |index: usize| {
-            Setup::on_companion(&companions[index].access, &site.facts().validators, &site.facts().publisher_keys[index])
+            SigningSetup::on_companion(
+                &companions[index].access,
+                &site.l1_info().validators,
+                &site.l1_info().publisher_keys[index],
+            )
         };
         let pair = start_pair(site, setup).await?;
         let back = site.clock.slot_now() + 1;
-        let (landed, last) = (site.checkpoint_from(first).await?.slot(), slot_in(old, "max").await?);
+        let (landed, last) = (site.wait_for_checkpoint(first).await?.slot(), slot_in(old, "max").await?);
         self.outcome.check(format!("the old table ends at slot {last}, Ollin begins at {first}"), last < first);
         self.outcome
             .check("Ollin's first slot begins within the pause that the page names", site.clock.slot_start(first) <= bound_s);
-        self.outcome
-            .goal(format!("the first slot after the pause and the nodes' start lands: {landed}"), landed <= first.max(back));
+        self.outcome.optional_check(
+            format!("the first slot after the pause and the nodes' start lands: {landed}"),
+            landed <= first.max(back),
+        );
         self.outcome.figure(
             "the way there",
             format!("commands {} s, {} slots without a checkpoint", created_s - begun_s, landed - last - 1),
         );
 
         self.variables.extend(setup(0)?.install(&site.directory.join("check"))?);
-        let [check] = Section::read("Set up the nodes")?.blocks("sh")?;
-        let said = self.type_in(&check).await?;
+        let [check] = ManualSection::read("Set up the nodes")?.blocks("sh")?;
+        let said = self.run_shell(&check).await?;
         self.outcome.check("the check from a node says 'No migrations to apply'", said.contains("No migrations to apply"));
         Ok((pair, companions))
     }
 
-    async fn go_back(&mut self, pair: Vec<Official>, access: Access, new: &Access) -> Result<()> {
-        let (site, section) = (self.site, Section::read("Go back to PostgreSQL")?);
+    async fn move_to_postgres(&mut self, pair: Vec<OfficialNodeProcess>, access: NodeAccess, new: &NodeAccess) -> Result<()> {
+        let (site, section) = (self.site, ManualSection::read("Go back to PostgreSQL")?);
         self.stop(pair).await;
         // Simulate a node that was only paused, not stopped, and that still holds a grant for the latest slot.
-        let (mut paused, held) = (Client::new(access, Family::V4, site.rollup)?, self.block(site.clock.slot_now()));
-        ensure!(paused.insist(&held, &token()).await?["is_new"] == "t", "the paused node has no grant");
+        let (mut paused, held) = (SignerClient::new(access, Family::V4, site.rollup)?, self.block(site.clock.slot_now()));
+        ensure!(paused.insert_with_retries(&held, &new_lock_token()).await?["is_new"] == "t", "the paused node has no grant");
         self.set("ADMIN_URL", self.cluster.replica(self.cluster.leader().await?).admin().url().to_owned());
         self.set("ATTESTERS", held.attester.address);
         self.set("NEW_POSTGRES", new.url());
         let [release, prepare] = section.blocks("sh")?;
-        let said = self.type_in(&release).await?;
+        let said = self.run_shell(&release).await?;
         let time = said
             .split_once("over at ")
             .and_then(|(_, rest)| rest.split_inclusive('Z').next())
             .with_context(|| format!("no time in: {said}"))?;
-        let over_s: u64 = self.type_in(&format!("date -u -d '{time}' +%s")).await?.trim().parse()?;
+        let over_s: u64 = self.run_shell(&format!("date -u -d '{time}' +%s")).await?.trim().parse()?;
         self.outcome.check(format!("the release names {time}, within the page's bound"), over_s <= self.pause_end_s(&section)?);
-        self.type_in(&prepare).await?;
-        until("the time that the release names", PATIENCE, || async { (now_ms() / 1000 >= over_s).then_some(()) }).await?;
+        self.run_shell(&prepare).await?;
+        until("the time that the release names", STEP_TIMEOUT, || async { (now_ms() / 1000 >= over_s).then_some(()) }).await?;
 
         let free = self.block(site.clock.slot_at(over_s).context("a time before genesis")?);
         let (verdict, call) = (paused.sign(&free).await?, paused.signature(&free).await);
-        let is_refused = verdict.refusal().is_some() && CallError::of(&call).is_some();
+        let is_refused = verdict.refusal().is_some() && SignerRpcError::of(&call).is_some();
         self.outcome.check(format!("from that time on Ollin signs nothing: {verdict:?}"), is_refused);
         let pair = self.pair_on(new).await?;
         let first = slot_in(new, "min").await?;
@@ -164,18 +178,18 @@ impl Operator<'_> {
     }
 
     /// Starts the two official nodes with the PostgreSQL `database`, and waits for their first checkpoint.
-    async fn pair_on(&self, database: &Access) -> Result<Vec<Official>> {
-        let facts = self.site.facts();
+    async fn pair_on(&self, database: &NodeAccess) -> Result<Vec<OfficialNodeProcess>> {
+        let facts = self.site.l1_info();
         let pair = start_pair(self.site, |index| {
-            Ok(Setup::on_postgres(PAIR[index], database, &facts.validators, &facts.publisher_keys[index]))
+            Ok(SigningSetup::on_postgres(PAIR[index], database, &facts.validators, &facts.publisher_keys[index]))
         })
         .await?;
-        self.site.checkpoint_from(self.site.clock.slot_now()).await?;
+        self.site.wait_for_checkpoint(self.site.clock.slot_now()).await?;
         Ok(pair)
     }
 
-    async fn stop(&mut self, pair: Vec<Official>) {
-        let offences = try_join_all(pair.iter().map(Official::offences)).await.map(|lists| lists.concat());
+    async fn stop(&mut self, pair: Vec<OfficialNodeProcess>) {
+        let offences = try_join_all(pair.iter().map(OfficialNodeProcess::offences)).await.map(|lists| lists.concat());
         self.outcome.check(
             format!("both nodes run until they are stopped; offences: {offences:?}"),
             offences.is_ok_and(|list| list.is_empty()),
@@ -184,11 +198,11 @@ impl Operator<'_> {
 
     /// Starts the companion of `node` in the folder that the manual's commands have created. Uses exactly the settings in
     /// `created`, which is the output of `ollin cluster create`.
-    async fn companion(&self, node: &str, created: &str) -> Result<Companion> {
+    async fn companion(&self, node: &str, created: &str) -> Result<CompanionProcess> {
         let folder = self.cluster.directory.join(node).join("companion");
         let settings: BTreeMap<_, _> =
             variables(created, &[]).into_iter().filter(|(name, _)| name.starts_with("OLLIN_")).collect();
-        let of_page = Section::read("Set up the companions")?.settings(&[])?;
+        let of_page = ManualSection::read("Set up the companions")?.settings(&[])?;
         ensure!(settings.keys().eq(of_page.keys()), "`create` prints other settings than the page shows: {created}");
         let database = settings["OLLIN_DATABASE_NAME"].clone();
         let url = format!("VALIDATOR_HA_DATABASE_URL=postgresql://NAME:SECRET@127.0.0.1:15432/{database}\n");
@@ -197,45 +211,46 @@ impl Operator<'_> {
             "other URLs than the page's: {created}"
         );
         let secret = std::fs::read_to_string(folder.join("secret"))?.split_whitespace().nth(1).context("no secret")?.to_owned();
-        let companion = Companion::launch(&Access { secret, database, ..self.cluster.access(node, &[1]) }, &folder, settings)?;
-        companion.reaches_all().await?;
+        let companion =
+            CompanionProcess::launch(&NodeAccess { secret, database, ..self.cluster.access(node, &[1]) }, &folder, settings)?;
+        companion.wait_for_replicas().await?;
         Ok(companion)
     }
 
     /// Returns the Unix time, in seconds, at which the pause in signing that the manual's `section` announces would end if it
     /// began now.
-    fn pause_end_s(&self, section: &Section) -> Result<u64> {
+    fn pause_end_s(&self, section: &ManualSection) -> Result<u64> {
         Ok(now_ms() / 1000 + section.pause_slots()? * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
     }
 
     /// Returns a block duty in `slot` whose block index is too high for the official nodes ever to use.
-    fn block(&self, slot: u64) -> Duty {
-        Duty::new(&self.site.facts().validators[0], slot, Kind::Block(9))
+    fn block(&self, slot: u64) -> TestDuty {
+        TestDuty::new(&self.site.l1_info().validators[0], slot, TestDutyKind::Block(9))
     }
 
     fn set(&mut self, name: &str, value: impl ToString) {
         self.variables.insert(name.to_owned(), value.to_string());
     }
 
-    async fn type_in(&self, block: &str) -> Result<String> {
+    async fn run_shell(&self, block: &str) -> Result<String> {
         let script = format!("cd \"$0\"{PROGRAMS}{block}");
         let arguments = vec!["-euc".into(), script.into(), self.cluster.directory.clone().into()];
         let log = self.cluster.directory.join(format!("page-{}.log", now_ms()));
         let recipe =
-            Recipe { name: "the page".into(), program: which("bash")?, arguments, environment: self.variables.clone(), log };
-        let (status, said) = run(recipe, PATIENCE).await?;
+            ProcessSpec { name: "the page".into(), program: which("bash")?, arguments, environment: self.variables.clone(), log };
+        let (status, said) = run(recipe, STEP_TIMEOUT).await?;
         ensure!(status.success(), "{block}{status}: {said}");
         Ok(said)
     }
 }
 
-async fn start_pair(site: &Site, setup: impl Fn(usize) -> Result<Setup>) -> Result<Vec<Official>> {
-    let start = async |index: usize| setup(index)?.start(site, PAIR[index], Peers::None).await;
+async fn start_pair(site: &TestChain, setup: impl Fn(usize) -> Result<SigningSetup>) -> Result<Vec<OfficialNodeProcess>> {
+    let start = async |index: usize| setup(index)?.start(site, PAIR[index], PeerDiscovery::None).await;
     try_join_all([start(0), start(1)]).await
 }
 
 /// Returns the lowest or highest slot in the `validator_duties` table. `end` is the SQL function to use, `min` or `max`.
-async fn slot_in(database: &Access, end: &str) -> Result<u64> {
-    let rows = Connection::open(database).await?.query(&format!("SELECT {end}(slot) FROM validator_duties"), &[]).await?.rows;
+async fn slot_in(database: &NodeAccess, end: &str) -> Result<u64> {
+    let rows = PgTestClient::open(database).await?.query(&format!("SELECT {end}(slot) FROM validator_duties"), &[]).await?.rows;
     Ok(rows.first().and_then(|row| row.get(end)).context("the table is empty")?.parse()?)
 }

@@ -12,47 +12,50 @@ use ollin_protocol::official::Family;
 use ollin_protocol::tx::TxHash;
 use serde_json::{Value, json};
 
-use super::Form;
-use crate::drop_in::page::Section;
-use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, Cluster, Companion, PATIENCE, Setup, Site, statement};
-use crate::official::{Official, Peers};
-use crate::postgres::Postgres;
-use crate::report::Outcome;
+use super::RunLength;
+use crate::drop_in::manual::ManualSection;
+use crate::drop_in::wire::PgTestClient;
+use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SigningSetup, TestChain, statement};
+use crate::official::{OfficialNodeProcess, PeerDiscovery};
+use crate::postgres::PostgresServer;
+use crate::report::ScenarioOutcome;
 use crate::traffic;
 use crate::wait::until;
-use crate::wallet::Wallet;
+use crate::wallet::OfficialWallet;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
 /// The number of extra slots to wait for the slower node of the HA pair to sign a duty before its partner does.
-const CHANCES: usize = 4;
+const MAX_EXTRA_SLOTS: usize = 4;
 
-struct Committee<'a> {
-    site: &'a Site,
+struct OfficialCommittee<'a> {
+    site: &'a TestChain,
     /// The running official nodes: first the node that holds its own keys, then the two nodes of the HA pair.
-    nodes: Vec<Official>,
+    nodes: Vec<OfficialNodeProcess>,
     sent: Vec<TxHash>,
-    outcome: Outcome,
+    outcome: ScenarioOutcome,
 }
 
-pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
-    let (facts, slots) = (site.facts(), form.pick(3, 20));
+pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<ScenarioOutcome> {
+    let (facts, slots) = (site.l1_info(), form.pick(3, 20));
     let (own, shared) = facts.validators.split_at(2);
-    let mut cluster = Cluster::lay_out(site, "cluster", shared).await?;
+    let mut cluster = DropInCluster::prepare(site, "cluster", shared).await?;
     cluster.start().await?;
-    if form == Form::Push {
+    if form == RunLength::Push {
         cluster.create(Family::V4, shared).await?;
     }
-    let first = Setup::alone(own, &facts.publisher_keys[2]).start(site, "node-0", Peers::First).await?;
-    let outcome = Outcome::new("official-nodes", &["", "slots", "landed"]);
-    let mut committee = Committee { site, nodes: vec![first], sent: Vec::new(), outcome };
-    let on_postgres = if form == Form::Full { Some(committee.on_postgres(&mut cluster, slots).await?) } else { None };
+    let first = SigningSetup::standalone(own, &facts.publisher_keys[2]).start(site, "node-0", PeerDiscovery::Listen).await?;
+    let outcome = ScenarioOutcome::new("official-nodes", &["", "slots", "landed"]);
+    let mut committee = OfficialCommittee { site, nodes: vec![first], sent: Vec::new(), outcome };
+    let on_postgres = if form == RunLength::Full { Some(committee.on_postgres(&mut cluster, slots).await?) } else { None };
 
-    let order = Cluster::order(cluster.serving().await?);
-    let access = [0, 1].map(|index| cluster.access(PAIR[index], &Cluster::order(order[index])));
+    let order = DropInCluster::ids_starting_with(cluster.wait_until_serving().await?);
+    let access = [0, 1].map(|index| cluster.access(PAIR[index], &DropInCluster::ids_starting_with(order[index])));
     let directories = [1, 2].map(|number| site.directory.join(format!("companion-{number}")));
-    let companions = try_join_all(access.iter().zip(&directories).map(|(access, at)| Companion::start(access, at))).await?;
-    committee.start_pair(|index| Setup::on_companion(&companions[index].access, shared, &facts.publisher_keys[index])).await?;
+    let companions =
+        try_join_all(access.iter().zip(&directories).map(|(access, at)| CompanionProcess::start(access, at))).await?;
+    committee
+        .start_pair(|index| SigningSetup::on_companion(&companions[index].access, shared, &facts.publisher_keys[index]))
+        .await?;
     let landed = committee.watch("on Ollin", slots).await?;
     if let Some(on_postgres) = on_postgres {
         committee.outcome.check(format!("{landed} of {slots} slots land, {on_postgres} on PostgreSQL"), landed >= on_postgres);
@@ -62,39 +65,39 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
     let kill = async {
         // The first log entry after the start of a slot is a claim. Killing the leader right after that entry interrupts the HA
         // pair while it signs.
-        site.reach(site.clock.slot_now() + 1).await?;
+        site.wait_for_slot(site.clock.slot_now() + 1).await?;
         let before = cluster.status(leader).await["log"]["last"].as_u64();
-        cluster.shows(leader, "a claim", |status| status["log"]["last"].as_u64() > before).await?;
+        cluster.wait_for_status(leader, "a claim", |status| status["log"]["last"].as_u64() > before).await?;
         cluster.replica_mut(leader).kill()
     };
     tokio::try_join!(kill, committee.watch("our leader is killed", 3))?;
     committee.both_sign(&companions[0].access).await?;
-    if form == Form::Full {
+    if form == RunLength::Full {
         cluster.start().await?;
         committee.no_offences().await;
         committee.nodes.pop();
         committee.watch("one node of the pair is killed", 4).await?;
-        for id in Cluster::order(cluster.serving().await?) {
+        for id in DropInCluster::ids_starting_with(cluster.wait_until_serving().await?) {
             let what = format!("replica {id} is exchanged");
             tokio::try_join!(cluster.restart(id), committee.watch(&what, 2))?;
         }
     }
     committee.transactions_landed().await?;
     committee.no_offences().await;
-    let status = cluster.shows(cluster.leader().await?, "its status", Value::is_object).await?;
+    let status = cluster.wait_for_status(cluster.leader().await?, "its status", Value::is_object).await?;
     committee.outcome.check("the cluster takes no signature on L1 for a foreign one", status["frozen"].is_null());
     Ok(committee.outcome)
 }
 
-impl Committee<'_> {
+impl OfficialCommittee<'_> {
     /// Runs the HA pair on PostgreSQL with local keys for `slots` slots, and then imports its duty table into `cluster`. Returns
     /// the number of slots that landed.
-    async fn on_postgres(&mut self, cluster: &mut Cluster, slots: u64) -> Result<usize> {
-        let (facts, postgres) = (self.site.facts(), Postgres::start().await?);
+    async fn on_postgres(&mut self, cluster: &mut DropInCluster, slots: u64) -> Result<usize> {
+        let (facts, postgres) = (self.site.l1_info(), PostgresServer::start().await?);
         let database = postgres.create_database("duties").await?;
-        Connection::open(&database).await?.query(&statement::schema(Family::V4), &[]).await?;
+        PgTestClient::open(&database).await?.query(&statement::schema(Family::V4), &[]).await?;
         self.start_pair(|index| {
-            Ok(Setup::on_postgres(PAIR[index], &database, &facts.validators[2..], &facts.publisher_keys[index]))
+            Ok(SigningSetup::on_postgres(PAIR[index], &database, &facts.validators[2..], &facts.publisher_keys[index]))
         })
         .await?;
         let landed = self.watch("on PostgreSQL", slots).await?;
@@ -102,7 +105,7 @@ impl Committee<'_> {
         let import =
             ["duties", "import", "--from-postgres", &database.url(), "--l1-chain-id", &facts.chain_id.to_string(), "--drop-in"];
         for words in [&["cluster", "upgrade"][..], &import, &["cluster", "create"]] {
-            cluster.ollin(1, words).await?.done()?;
+            cluster.ollin(1, words).await?.ensure_success()?;
         }
         self.nodes.truncate(1);
         // Delete the pair's data, so that its nodes get new peer ids. They restart on different ports, where the first node would
@@ -113,12 +116,12 @@ impl Committee<'_> {
     }
 
     /// Starts the HA pair, and waits for a checkpoint that the pair has signed.
-    async fn start_pair(&mut self, setup: impl Fn(usize) -> Result<Setup>) -> Result<()> {
+    async fn start_pair(&mut self, setup: impl Fn(usize) -> Result<SigningSetup>) -> Result<()> {
         let record: String = self.nodes[0].rpc().call("node_getEncodedEnr", json!([])).await?;
-        let start = async |index: usize| setup(index)?.start(self.site, PAIR[index], Peers::Through(&record)).await;
+        let start = async |index: usize| setup(index)?.start(self.site, PAIR[index], PeerDiscovery::Bootstrap(&record)).await;
         let pair = try_join_all([start(0), start(1)]).await?;
         self.nodes.extend(pair);
-        self.site.checkpoint_from(self.site.clock.slot_now()).await.map(drop)
+        self.site.wait_for_checkpoint(self.site.clock.slot_now()).await.map(drop)
     }
 
     /// Sends one transaction for each of the next `slots` slots, and returns how many of those slots land. Fails unless the last
@@ -126,11 +129,11 @@ impl Committee<'_> {
     async fn watch(&mut self, what: &str, slots: u64) -> Result<usize> {
         let first = self.site.clock.slot_now() + 1;
         for slot in first..first + slots {
-            let tx = test_transaction(self.site.facts().rollup_version, rand::random());
+            let tx = test_transaction(self.site.l1_info().rollup_version, rand::random());
             self.sent.push(traffic::send(&self.nodes[self.sent.len() % self.nodes.len()].rpc(), &tx).await?);
-            self.site.reach(slot).await?;
+            self.site.wait_for_slot(slot).await?;
         }
-        let last = self.site.checkpoint_from(first + slots - 1).await.context(what.to_owned())?;
+        let last = self.site.wait_for_checkpoint(first + slots - 1).await.context(what.to_owned())?;
         let landed = self.site.landed().await?.range(first..first + slots).count();
         self.outcome.table.row([what.to_owned(), slots.to_string(), landed.to_string()]);
         self.outcome
@@ -139,8 +142,8 @@ impl Committee<'_> {
     }
 
     async fn use_wallet(&mut self) -> Result<()> {
-        let wallet = Wallet::start(&[&self.nodes[1].rpc()], &self.site.directory.join("wallet")).await?;
-        let deployed = wallet.order("deployAccounts").await?;
+        let wallet = OfficialWallet::start(&[&self.nodes[1].rpc()], &self.site.directory.join("wallet")).await?;
+        let deployed = wallet.call("deployAccounts").await?;
         self.outcome.check("the official wallet deploys three accounts", deployed.len() == 3);
         self.sent.extend(deployed);
         Ok(())
@@ -148,19 +151,19 @@ impl Committee<'_> {
 
     /// Checks that both nodes of the HA pair have signed a duty, using the last SQL query in the manual. The nodes race for each
     /// duty, so this may take several slots.
-    async fn both_sign(&mut self, access: &Access) -> Result<()> {
-        let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
+    async fn both_sign(&mut self, access: &NodeAccess) -> Result<()> {
+        let [queries] = ManualSection::read("Look at the duties")?.blocks("sql")?;
         let query = queries.trim().split_inclusive(';').next_back().context("no query")?;
         let mut signers = BTreeSet::new();
-        for _ in 0..CHANCES {
-            let rows = Connection::open(access).await?.query(query, &[]).await?.rows;
+        for _ in 0..MAX_EXTRA_SLOTS {
+            let rows = PgTestClient::open(access).await?.query(query, &[]).await?.rows;
             signers.extend(rows.iter().filter(|row| row["signed_count"] != "0").filter_map(|row| row.get("node_id").cloned()));
             if PAIR.iter().all(|node| signers.contains(*node)) {
                 break;
             }
-            self.site.reach(self.site.clock.slot_now() + 1).await?;
+            self.site.wait_for_slot(self.site.clock.slot_now() + 1).await?;
         }
-        self.outcome.goal(format!("both nodes sign: {signers:?}"), PAIR.iter().all(|node| signers.contains(*node)));
+        self.outcome.optional_check(format!("both nodes sign: {signers:?}"), PAIR.iter().all(|node| signers.contains(*node)));
         ensure!(!signers.is_empty(), "the cluster has recorded no signature");
         Ok(())
     }
@@ -172,7 +175,7 @@ impl Committee<'_> {
                 try_join_all(self.sent.iter().map(|hash| node.call::<Value>("node_getTxReceipt", json!([hash])))).await.ok()?;
             Some(receipts.iter().filter(|receipt| receipt["status"] == "checkpointed").count()).filter(|count| *count > 0)
         };
-        let count = until("a transaction on L1", PATIENCE, count).await?;
+        let count = until("a transaction on L1", STEP_TIMEOUT, count).await?;
         self.outcome.figure("transactions on L1 at the end", format!("{count} of {}", self.sent.len()));
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Runs the official node's signing code through the same cases against PostgreSQL and against three replicas, both directly and
 //! through companions. Families 5 and 6 are tested with this project's own test client instead.
 
-mod bout;
 mod case;
-mod later_family;
+mod case_run;
+mod family_5_6;
 mod one_builder;
 mod server;
 
@@ -13,43 +13,43 @@ use anyhow::{Context, Result};
 use ollin_protocol::official::Family;
 use serde_json::json;
 
-use self::bout::{Played, Ring};
-use self::case::{AT_STAKE, DIFFERENT_BLOCKS, SIDE_BY_SIDE, Step};
-use self::server::{Servers, Side};
-use super::Form;
-use crate::drop_in::page::Section;
-use crate::drop_in::{Cluster, Site, attester, statement};
-use crate::report::Outcome;
+use self::case::{AT_STAKE, DIFFERENT_BLOCKS, SIDE_BY_SIDE, SignerStep};
+use self::case_run::{SignerCaseResult, SignerFixture};
+use self::server::{BackendUnderTest, Servers};
+use super::RunLength;
+use crate::drop_in::manual::ManualSection;
+use crate::drop_in::{DropInCluster, TestChain, attester, statement};
+use crate::report::ScenarioOutcome;
 
 /// The maximum number of tries for one case. Cases depend on the 2 s timeout for replacing a silent holder and the 3 s timeout of
 /// a statement, which a stalled machine can exceed.
 const TRIES: usize = 3;
 
-pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
-    let sides = &Side::ALL[..form.pick(2, 3)];
+pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<ScenarioOutcome> {
+    let sides = &BackendUnderTest::ALL[..form.pick(2, 3)];
     let mut outcome =
-        Outcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"][..=sides.len()]);
+        ScenarioOutcome::new("official-signer", &["case", "PostgreSQL", "Ollin, direct", "Ollin, companion"][..=sides.len()]);
     let keys: Vec<_> = (0..96).map(attester).collect();
-    let mut cluster = Cluster::lay_out(site, "4", &keys).await?;
+    let mut cluster = DropInCluster::prepare(site, "4", &keys).await?;
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &keys).await?;
-    let ring = async { Ring::start(site, Servers::beside(cluster).await?, keys).await };
-    let (mut ring, ()) = tokio::try_join!(ring, later_family::play(site, &mut outcome))?;
+    let ring = async { SignerFixture::start(site, Servers::beside(cluster).await?, keys).await };
+    let (mut ring, ()) = tokio::try_join!(ring, family_5_6::run_scenario(site, &mut outcome))?;
     same_statements(&ring, &mut outcome).await?;
-    site.reach(floor + 1).await?;
+    site.wait_for_slot(floor + 1).await?;
 
     for (name, steps, postgres, ollin) in SIDE_BY_SIDE {
         let ollin = ollin.unwrap_or(postgres);
-        Case { name, steps, expected: [postgres, ollin, ollin], told: Played::answers }
+        SignerCase { name, steps, expected: [postgres, ollin, ollin], told: SignerCaseResult::answers }
             .play(&mut ring, sides, &mut outcome)
             .await?;
     }
     for (heading, hazards) in [("A duty is at stake", AT_STAKE), ("Two nodes want different blocks", DIFFERENT_BLOCKS)] {
-        let rows = Section::read(heading)?.rows();
+        let rows = ManualSection::read(heading)?.rows();
         outcome.check(format!("the manual's table '{heading}' has no row that is not played"), rows.len() == hazards.len());
         for (name, steps) in hazards {
             let row = rows.iter().find(|row| row[0] == *name).with_context(|| format!("the manual has no row '{name}'"))?;
-            Case { name, steps, expected: [&row[1], &row[2], &row[3]], told: Played::fate }
+            SignerCase { name, steps, expected: [&row[1], &row[2], &row[3]], told: SignerCaseResult::duty_outcome }
                 .play(&mut ring, sides, &mut outcome)
                 .await?;
         }
@@ -57,23 +57,24 @@ pub(super) async fn play(site: &Site, form: Form) -> Result<Outcome> {
     Ok(outcome)
 }
 
-struct Case<'a> {
+struct SignerCase<'a> {
     name: &'a str,
-    steps: &'a [Step],
-    /// The expected result for each backend, in the order of [`Side::ALL`].
+    steps: &'a [SignerStep],
+    /// The expected result for each backend, in the order of [`BackendUnderTest::ALL`].
     expected: [&'a str; 3],
-    told: fn(&Played) -> String,
+    told: fn(&SignerCaseResult) -> String,
 }
 
-impl Case<'_> {
-    async fn play(&self, ring: &mut Ring<'_>, sides: &[Side], outcome: &mut Outcome) -> Result<()> {
+impl SignerCase<'_> {
+    async fn play(&self, ring: &mut SignerFixture<'_>, sides: &[BackendUnderTest], outcome: &mut ScenarioOutcome) -> Result<()> {
         let mut row = vec![self.name.to_owned()];
         for (side, expected) in sides.iter().copied().zip(self.expected) {
             for left in (0..TRIES).rev() {
-                let played = ring.play(side, self.steps).await.with_context(|| format!("{}, {side:?}", self.name))?;
+                let played = ring.run_scenario(side, self.steps).await.with_context(|| format!("{}, {side:?}", self.name))?;
                 let told = (self.told)(&played);
                 if told != expected {
-                    outcome.goal(format!("{}, {side:?}: '{expected}' at the first try, not {played:?}", self.name), false);
+                    outcome
+                        .optional_check(format!("{}, {side:?}: '{expected}' at the first try, not {played:?}", self.name), false);
                 }
                 // An equivocation is never retried, because a stalled machine is no excuse for it.
                 if told == expected || played.has_equivocated() || left == 0 {
@@ -90,10 +91,10 @@ impl Case<'_> {
 
 /// Checks that the installed official package uses exactly the SQL statements that the database port accepts. The `ports`
 /// scenario sends only our test client's statements, so it would not notice a release that changes them.
-async fn same_statements(ring: &Ring<'_>, outcome: &mut Outcome) -> Result<()> {
+async fn same_statements(ring: &SignerFixture<'_>, outcome: &mut ScenarioOutcome) -> Result<()> {
     use statement::{DELETE, DELETE_OLD_SIGNED, DELETE_OTHER_ROLLUPS, DELETE_STUCK, UPDATE};
     let plain = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let installed: Vec<String> = ring.nodes[0].order("statements", json!([])).await?;
+    let installed: Vec<String> = ring.nodes[0].call("statements", json!([])).await?;
     let installed: BTreeSet<String> = installed.iter().map(|text| plain(text)).collect();
     let taken =
         [statement::insert(Family::V4), UPDATE, DELETE, DELETE_STUCK, DELETE_OLD_SIGNED, DELETE_OTHER_ROLLUPS].map(plain).into();

@@ -6,17 +6,17 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use super::strike::TAKEOVER;
+use super::leader_kill::FAILOVER_TIMEOUT;
 use crate::browser::Browser;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
 /// The timeout for the status page to show a change in its replica's status.
-const SHOWN: Duration = Duration::from_secs(15);
+const PAGE_UPDATE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The JavaScript that reads the status page. It returns the replica ids, the leader's id, the landed slots, and the text of the
 /// page's sections.
-const READ: &str = "
+const READ_PAGE_SCRIPT: &str = "
     const text = id => document.getElementById(id).textContent;
     const rows = [...document.querySelectorAll('#members tr')];
     const idOf = row => Number.parseInt(row.cells[0].textContent, 10);
@@ -30,57 +30,59 @@ const READ: &str = "
         facts: text('facts'), transactions: text('transactions'), cluster: text('cluster'), p2p: text('p2p'),
     };";
 /// The JavaScript that lists the URL of every resource that the page has loaded since it was opened.
-const RESOURCES: &str = "return performance.getEntriesByType('resource').map(entry => entry.name);";
+const LIST_RESOURCES_SCRIPT: &str = "return performance.getEntriesByType('resource').map(entry => entry.name);";
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let browser = Browser::start(world.directory()).await?;
-    let mut outcome = Outcome::new("page", &[]);
-    let leader = world.settled(super::SETTLED).await?;
+    let mut outcome = ScenarioOutcome::new("page", &[]);
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let viewer = world.replicas().iter().find(|replica| replica.id() != leader).context("a cluster of one")?;
     let url = viewer.public().url().to_owned();
     browser.open(&format!("{url}/cluster")).await?;
-    renders(world, &browser, leader, &mut outcome).await?;
+    check_rendering(world, &browser, leader, &mut outcome).await?;
 
     browser.run::<Value>("window.loadedOnce = 'yes'; performance.setResourceTimingBufferSize(100000); return null;").await?;
-    let before = until("a landed slot on the page", SHOWN, || newest(&browser)).await?;
+    let before = until("a landed slot on the page", PAGE_UPDATE_TIMEOUT, || newest_landed_slot(&browser)).await?;
     let killed_ms = world.kill(leader)?;
-    let (successor, _) = world.acting(Some(leader), TAKEOVER).await?;
-    follows(&browser, leader, successor, &mut outcome).await?;
+    let (successor, _) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
+    check_failover_shown(&browser, leader, successor, &mut outcome).await?;
     outcome.figure("kill to the new leader on the page", format!("{} ms", crate::clock::now_ms().saturating_sub(killed_ms)));
     let patience = world.clock().slots(3);
-    let next = || async { newest(&browser).await.filter(|slot| *slot > before) };
+    let next = || async { newest_landed_slot(&browser).await.filter(|slot| *slot > before) };
     outcome.check("the page shows a slot that landed after the kill", until("a later slot", patience, next).await.is_ok());
-    nothing_else(&browser, &url, &mut outcome).await?;
+    check_self_contained(&browser, &url, &mut outcome).await?;
 
     // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.
     let leader_url = world.replica(successor)?.public().url().to_owned();
     browser.open(&format!("{leader_url}/cluster")).await?;
     let silent = format!("degraded: replica {leader} does not answer");
     let told = || async { page(&browser).await.filter(|page| page["health"] == silent) };
-    outcome.check(format!("the new leader's page says: {silent}"), until(silent.clone(), SHOWN, told).await.is_ok());
+    outcome
+        .check(format!("the new leader's page says: {silent}"), until(silent.clone(), PAGE_UPDATE_TIMEOUT, told).await.is_ok());
     keep_screenshot(&browser).await?;
     world.restart(leader).await?;
-    goes_stale(world, &browser, successor, &mut outcome).await?;
+    check_unreachable_replica(world, &browser, successor, &mut outcome).await?;
     browser.stop().await?;
     Ok(outcome)
 }
 
 async fn page(browser: &Browser) -> Option<Value> {
-    browser.run(READ).await.ok()
+    browser.run(READ_PAGE_SCRIPT).await.ok()
 }
 
-async fn newest(browser: &Browser) -> Option<u64> {
+async fn newest_landed_slot(browser: &Browser) -> Option<u64> {
     page(browser).await?["landed"].as_array()?.iter().filter_map(Value::as_u64).max()
 }
 
 /// Checks that the page shows every part of the public status, and no address that is reserved for the admin port.
-async fn renders(world: &World, browser: &Browser, leader: u64, outcome: &mut Outcome) -> Result<()> {
+async fn check_rendering(world: &World, browser: &Browser, leader: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let complete = || async {
         let shown = page(browser).await?;
         (shown["health"] == "healthy" && shown["leader"] == leader && shown["led"].as_u64() > Some(0)).then_some(shown)
     };
     let shown =
-        until("the page shows a healthy cluster, the leader, and landed slots with who led them", SHOWN, complete).await?;
+        until("the page shows a healthy cluster, the leader, and landed slots with who led them", PAGE_UPDATE_TIMEOUT, complete)
+            .await?;
     outcome.check("three replicas are shown", shown["ids"] == serde_json::json!([1, 2, 3]));
     outcome.check(format!("replica {leader} is shown as leader, landed slots with who led them"), true);
     outcome.check("it shows no warning", shown["warnings"] == "none");
@@ -100,7 +102,7 @@ async fn renders(world: &World, browser: &Browser, leader: u64, outcome: &mut Ou
     Ok(())
 }
 
-async fn follows(browser: &Browser, old: u64, new: u64, outcome: &mut Outcome) -> Result<()> {
+async fn check_failover_shown(browser: &Browser, old: u64, new: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let from_to = format!("replica {old} to replica {new}");
     let seen = || async {
         let shown = page(browser).await?;
@@ -108,7 +110,7 @@ async fn follows(browser: &Browser, old: u64, new: u64, outcome: &mut Outcome) -
         let watched = shown["changes"].as_str()?.contains(&format!("replica {new} leads"));
         (shown["leader"] == new && told && watched).then_some(())
     };
-    let followed = until("the failover on the page", TAKEOVER, seen).await;
+    let followed = until("the failover on the page", FAILOVER_TIMEOUT, seen).await;
     outcome.check(format!("the page shows the failover, {from_to}"), followed.is_ok());
     let once: Option<String> = browser.run("return window.loadedOnce ?? null;").await?;
     let loads: u64 = browser.run("return performance.getEntriesByType('navigation').length;").await?;
@@ -117,8 +119,8 @@ async fn follows(browser: &Browser, old: u64, new: u64, outcome: &mut Outcome) -
 }
 
 /// Checks that the page requested nothing but `/cluster/status`, and that the browser's console is empty.
-async fn nothing_else(browser: &Browser, url: &str, outcome: &mut Outcome) -> Result<()> {
-    let resources: Vec<String> = browser.run(RESOURCES).await?;
+async fn check_self_contained(browser: &Browser, url: &str, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let resources: Vec<String> = browser.run(LIST_RESOURCES_SCRIPT).await?;
     let status = format!("{url}/cluster/status");
     let others: Vec<_> = resources.iter().filter(|name| **name != status && !name.starts_with("data:")).collect();
     outcome.check(
@@ -132,16 +134,21 @@ async fn nothing_else(browser: &Browser, url: &str, outcome: &mut Outcome) -> Re
 
 /// Kills the replica that serves the page and checks that the page reports it as unreachable. Then restarts the replica and
 /// checks that the page recovers.
-async fn goes_stale(world: &mut World, browser: &Browser, shown: u64, outcome: &mut Outcome) -> Result<()> {
+async fn check_unreachable_replica(
+    world: &mut World,
+    browser: &Browser,
+    shown: u64,
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
     world.kill(shown)?;
     let stale = || async {
         page(browser).await.filter(|page| page["health"].as_str().is_some_and(|text| text.contains("does not answer")))
     };
-    outcome.check("a page whose replica is gone says so", until("a stale page", SHOWN, stale).await.is_ok());
-    world.acting(Some(shown), TAKEOVER).await?;
+    outcome.check("a page whose replica is gone says so", until("a stale page", PAGE_UPDATE_TIMEOUT, stale).await.is_ok());
+    world.wait_for_leader(Some(shown), FAILOVER_TIMEOUT).await?;
     world.restart(shown).await?;
     let back = || async { page(browser).await.filter(|page| page["health"] == "healthy") };
-    outcome.check("and goes on when it is back", until("the page goes on", SHOWN, back).await.is_ok());
+    outcome.check("and goes on when it is back", until("the page goes on", PAGE_UPDATE_TIMEOUT, back).await.is_ok());
     Ok(())
 }
 

@@ -7,45 +7,45 @@ use ollin_chaos::Wake;
 use ollin_chaos::invariant::no_news_after_wake;
 use ollin_protocol::units::ReplicaId;
 
-use super::strike::{TAKEOVER, bring_to};
+use super::leader_kill::{FAILOVER_TIMEOUT, hold_leader_at};
 use crate::clock::now_ms;
-use crate::failpoint::Point;
-use crate::report::Outcome;
+use crate::failpoint::Failpoint;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 /// Runs the scenario twice. The leader is first paused while it holds an unused grant, and then with an L1 attempt that is
 /// recorded but not yet sent.
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("pause", &["point", "slot", "stopped", "new leader", "L1 block", "new emissions"]);
-    for point in [Point::ClaimCommitted, Point::AttemptRecorded] {
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("pause", &["point", "slot", "stopped", "new leader", "L1 block", "new emissions"]);
+    for point in [Failpoint::ClaimCommitted, Failpoint::AttemptRecorded] {
         pause_at(world, point, &mut outcome).await?;
     }
     Ok(outcome)
 }
 
-async fn pause_at(world: &mut World, point: Point, outcome: &mut Outcome) -> Result<()> {
-    let stopped = world.settled(super::SETTLED).await?;
-    let slot = bring_to(world, stopped, point).await?;
+async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let stopped = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let slot = hold_leader_at(world, stopped, point).await?;
     world.signal(stopped, Signal::SIGSTOP)?;
     // Release the failpoint now, so that on SIGCONT the replica continues at once with its stale state.
     world.replica(stopped)?.failpoints().release(point)?;
     let stopped_ms = now_ms();
-    let (new_leader, active_ms) = world.acting(Some(stopped), TAKEOVER).await?;
+    let (new_leader, active_ms) = world.wait_for_leader(Some(stopped), FAILOVER_TIMEOUT).await?;
     // A paused process keeps its connections open, so this figure measures a failover that relies on the election timeout.
     outcome.figure(format!("stopped at {point}, to the next leader"), format!("{} ms", active_ms.saturating_sub(stopped_ms)));
-    let landed = world.landed_or_over(slot).await?;
-    world.slot_over(slot + 1).await?;
+    let landed = world.wait_for_slot_result(slot).await?;
+    world.wait_for_slot_end(slot + 1).await?;
     let woke_at_ms = now_ms();
     world.signal(stopped, Signal::SIGCONT)?;
-    world.caught_up(stopped, TAKEOVER).await?;
+    world.wait_until_caught_up(stopped, FAILOVER_TIMEOUT).await?;
     // Wait for one more undisturbed slot, which gives the resumed replica time to emit anything stale.
     let next = world.clock().slot_now() + 1;
-    let quiet = world.landed_or_over(next).await?;
+    let quiet = world.wait_for_slot_result(next).await?;
     world.replica(stopped)?.failpoints().clear()?;
     let wake = Wake { replica: ReplicaId::new(stopped), woke_at_ms, until_ms: Some(now_ms()) };
     let fresh = no_news_after_wake(&world.outlets()?, wake);
     // Record the resume, so that the oracles also check it after every later scenario.
-    world.woke(wake);
+    world.record_wake(wake);
     outcome.table.row([
         point.to_string(),
         slot.to_string(),

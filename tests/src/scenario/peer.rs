@@ -1,52 +1,52 @@
 //! The scenario in which our replicas and an official validator share one committee. Each side must attest to the other's blocks,
 //! and killing our leader must not cost a slot or an attestation.
 
+mod context;
 mod extras;
 mod hostile;
-mod onlookers;
-mod stage;
+mod keyless_nodes;
 mod wallets;
 
 use anyhow::{Result, ensure};
+use context::PeerScenario;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use serde_json::{Value, json};
-use stage::Stage;
 
 use super::metrics::series;
-use super::{Form, Request};
-use crate::failpoint::Point;
-use crate::peering::{Identity, Side};
-use crate::report::Outcome;
+use super::{RunLength, ScenarioOptions};
+use crate::failpoint::Failpoint;
+use crate::peering::{KeyOwner, P2pIdentity};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
 /// The failpoints at which the leader is killed, each paired with the side (Ollin or the official validator) that proposes in
 /// that slot.
-const KILLS: [(Point, Side); 10] = [
-    (Point::BeforeFirstClaim, Side::Ollin),
-    (Point::ClaimCommitted, Side::Ollin),
-    (Point::BlockSigned, Side::Ollin),
-    (Point::BlockSent, Side::Ollin),
-    (Point::CheckpointClaimed, Side::Ollin),
-    (Point::AttestationClaimed, Side::Ollin),
-    (Point::Collecting, Side::Ollin),
-    (Point::BundleClaimed, Side::Ollin),
-    (Point::AttestationClaimed, Side::Official),
-    (Point::AttestationSigned, Side::Official),
+const KILLS: [(Failpoint, KeyOwner); 10] = [
+    (Failpoint::BeforeFirstClaim, KeyOwner::Ollin),
+    (Failpoint::ClaimCommitted, KeyOwner::Ollin),
+    (Failpoint::BlockSigned, KeyOwner::Ollin),
+    (Failpoint::BlockSent, KeyOwner::Ollin),
+    (Failpoint::CheckpointClaimed, KeyOwner::Ollin),
+    (Failpoint::AttestationClaimed, KeyOwner::Ollin),
+    (Failpoint::Collecting, KeyOwner::Ollin),
+    (Failpoint::BundleClaimed, KeyOwner::Ollin),
+    (Failpoint::AttestationClaimed, KeyOwner::Official),
+    (Failpoint::AttestationSigned, KeyOwner::Official),
 ];
 /// The minimum number of slots that the scenario runs, even in its short form.
-const SLOTS: usize = 7;
+const MIN_SLOTS: usize = 7;
 const MAX_SLOTS_PER_WAIT: usize = 24;
 /// The peer score below which an official node disconnects a peer.
-const SCORE_OF_DISCONNECT: f64 = -50.0;
+const DISCONNECT_SCORE: f64 = -50.0;
 /// The limit on the resident memory of a replica with p2p enabled, in MiB.
 const MEMORY_LIMIT_MIB: f64 = 256.0;
 
-pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome> {
-    let validators_only = Identity::new()?;
-    let mut stage = Stage::start(world, request.form.pick(&[][..], std::slice::from_ref(&validators_only))).await?;
+pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
+    let validators_only = P2pIdentity::new()?;
+    let mut stage = PeerScenario::start(world, request.form.pick(&[][..], std::slice::from_ref(&validators_only))).await?;
     let mut kills = KILLS.to_vec();
     kills.shuffle(&mut StdRng::seed_from_u64(request.seed));
     kills.truncate(request.form.pick(1, KILLS.len()));
@@ -56,22 +56,22 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
         let side = stage.next_side().await?;
         match kills.iter().position(|(_, of)| *of == side) {
             Some(place) => stage.kill_leader_at(kills.remove(place).0).await?,
-            None if kills.is_empty() && stage.played() >= SLOTS && stage.has_both_sides() => break,
-            None => stage.play_slot("").await?,
+            None if kills.is_empty() && stage.checked_slots() >= MIN_SLOTS && stage.has_both_sides() => break,
+            None => stage.check_next_slot("").await?,
         }
     }
     ensure!(kills.is_empty(), "no slot came for a kill at {kills:?}");
     stage.check_transactions().await?;
 
-    if request.form == Form::Full {
+    if request.form == RunLength::Full {
         // The `onlookers` checks run first because they need every replica in the validator's gossip mesh. The `extras` checks
         // cause one replica to be dropped from that mesh.
-        onlookers::play(&mut stage, &validators_only).await?;
-        extras::play(&mut stage).await?;
+        keyless_nodes::run_scenario(&mut stage, &validators_only).await?;
+        extras::run_scenario(&mut stage).await?;
         hostile::exceed_limits(&mut stage).await?;
     }
-    check_standing(&mut stage).await?;
-    if request.form == Form::Full {
+    check_peer_status(&mut stage).await?;
+    if request.form == RunLength::Full {
         hostile::equivocate(&mut stage).await?;
     }
     Ok(stage.outcome)
@@ -79,7 +79,7 @@ pub(super) async fn play(world: &mut World, request: Request) -> Result<Outcome>
 
 /// Checks that the official validator lists no offence and gives the replicas acceptable peer scores. Also checks each replica's
 /// p2p status and memory use.
-async fn check_standing(stage: &mut Stage<'_>) -> Result<()> {
+async fn check_peer_status(stage: &mut PeerScenario<'_>) -> Result<()> {
     stage.peering.connect(stage.world).await?;
     let (official, outcome) = (stage.peering.official(), &mut stage.outcome);
     let offences = official.offences().await?;
@@ -88,7 +88,7 @@ async fn check_standing(stage: &mut Stage<'_>) -> Result<()> {
     for replica in stage.world.replicas() {
         let peer_id = replica.status().await.and_then(|status| status.p2p.peer_id);
         let score = peers.iter().find(|peer| peer["id"].as_str() == peer_id.as_deref()).and_then(|peer| peer["score"].as_f64());
-        let least = if stage.excused.contains(&replica.id()) { SCORE_OF_DISCONNECT } else { 0.0 };
+        let least = if stage.score_exempt.contains(&replica.id()) { DISCONNECT_SCORE } else { 0.0 };
         outcome.check(
             format!("it gives replica {} the score {}, and no less than {least}", replica.id(), json!(score)),
             score >= Some(least),

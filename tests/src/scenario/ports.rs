@@ -13,57 +13,70 @@ use std::time::Duration;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use self::probe::Probe;
+use self::probe::PortProbe;
 use super::metrics::series;
 use crate::child::run;
 use crate::clock::now_ms;
-use crate::drop_in::page::Section;
-use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, Cluster, Duty, Kind, PATIENCE, Site, attester, statement, token};
-use crate::report::Outcome;
+use crate::drop_in::manual::ManualSection;
+use crate::drop_in::wire::PgTestClient;
+use crate::drop_in::{
+    DropInCluster, NodeAccess, STEP_TIMEOUT, TestChain, TestDuty, TestDutyKind, attester, new_lock_token, statement,
+};
+use crate::report::ScenarioOutcome;
 
-const PROTECTION: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
+const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
-pub(super) async fn play(site: &Site) -> Result<Outcome> {
-    let mut outcome = Outcome::new("ports", &[]);
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("ports", &[]);
     let keys = [0, 1, 2, 4].map(attester);
-    let (mut earlier, mut later) = (Cluster::lay_out(site, "4", &keys).await?, Cluster::lay_out(site, "5", &keys).await?);
+    let (mut earlier, mut later) =
+        (DropInCluster::prepare(site, "4", &keys).await?, DropInCluster::prepare(site, "5", &keys).await?);
     unprotected_start(&earlier, &mut outcome).await?;
-    PROTECTION.into_iter().for_each(|name| later.replica_mut(connections::UNGUARDED).unset(name));
+    PROTECTION_SETTINGS.into_iter().for_each(|name| later.replica_mut(connections::UNSECURED_REPLICA).unset_env(name));
     tokio::try_join!(earlier.start(), later.start())?;
     before_creation(&earlier, &mut outcome).await?;
     // Attester 2 has a key but is not bound to the cluster. Attester 3 is bound but has no key.
     let bound = [0, 1, 3, 4].map(attester);
     let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
 
-    let mut probe = Probe::new(site, &later, Family::V5, &mut outcome)?;
+    let mut probe = PortProbe::new(site, &later, Family::V5, &mut outcome)?;
     // A node that starts early enough makes its first request for the floor slot itself, so test that slot.
-    site.reach(floors.1 - 1).await?;
-    statements::leaves(&mut probe, "a slot at the floor", &Duty::new(&bound[0], floors.1, Kind::Attestation), "floor").await?;
+    site.wait_for_slot(floors.1 - 1).await?;
+    statements::check_final_refusal(
+        &mut probe,
+        "a slot at the floor",
+        &TestDuty::new(&bound[0], floors.1, TestDutyKind::Attestation),
+        "floor",
+    )
+    .await?;
     tools::harmless_statements(&mut probe).await?;
     tools::health_checks(&mut probe).await?;
-    connections::play(&mut probe).await?;
-    let stray = Access { database: earlier.access("node-1", &[1]).database, ..later.access("node-1", &[1]) };
-    probe.refused("a node that strays to another cluster with the same secret", &Connection::open(&stray).await, &["3D000"]);
+    connections::run_scenario(&mut probe).await?;
+    let stray = NodeAccess { database: earlier.access("node-1", &[1]).database, ..later.access("node-1", &[1]) };
+    probe.check_refused(
+        "a node that strays to another cluster with the same secret",
+        &PgTestClient::open(&stray).await,
+        &["3D000"],
+    );
     for (cluster, family, floor) in [(&later, Family::V5, floors.1), (&earlier, Family::V4, floors.0)] {
-        let mut probe = Probe::new(site, cluster, family, &mut outcome)?;
-        site.reach(floor + 1 - probe.slots_ahead()).await?;
+        let mut probe = PortProbe::new(site, cluster, family, &mut outcome)?;
+        site.wait_for_slot(floor + 1 - probe.slots_ahead()).await?;
         let begun = Duration::from_millis(now_ms());
-        statements::play(&mut probe).await?;
-        calls::play(&mut probe).await?;
-        statements::by_psql(&mut probe).await?;
-        error_classes::play(&mut probe).await?;
-        measured(&mut probe, begun).await?;
+        statements::run_scenario(&mut probe).await?;
+        calls::run_scenario(&mut probe).await?;
+        statements::check_manual_queries(&mut probe).await?;
+        error_classes::run_scenario(&mut probe).await?;
+        check_metrics(&mut probe, begun).await?;
     }
     for (cluster, family) in [(&mut earlier, Family::V4), (&mut later, Family::V5)] {
         closed_while_signing(site, cluster, family, &mut outcome).await?;
     }
-    error_classes::draining(&mut Probe::new(site, &later, Family::V5, &mut outcome)?).await?;
+    error_classes::draining(&mut PortProbe::new(site, &later, Family::V5, &mut outcome)?).await?;
     drop(later);
-    let (served, ()) = tokio::try_join!(connections::served_after_sigterm(&earlier), first_rules(site, &mut outcome))?;
+    let (served, ()) = tokio::try_join!(connections::served_after_sigterm(&earlier), check_rules_version_1(site, &mut outcome))?;
     let fits = (Duration::from_secs(20)..Duration::from_secs(30)).contains(&served);
     outcome.check(format!("a replica that stops keeps a connection in use for two idle time-outs: {served:.1?}"), fits);
-    for row in Section::read("Errors")?.rows() {
+    for row in ManualSection::read("Errors")?.rows() {
         let error = row[0].split('`').nth(1).unwrap_or(&row[0]);
         let was_seen = outcome.checks.iter().any(|check| check.passed && check.what.contains(error));
         outcome.check(format!("the manual's error '{error}' was seen"), was_seen);
@@ -71,10 +84,10 @@ pub(super) async fn play(site: &Site) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Checks the port metrics of the `ASKED` replica after the SQL and signer checks. `begun` is the Unix time at which those checks
+/// Checks the port metrics of the `PROBED_REPLICA` replica after the SQL and signer checks. `begun` is the Unix time at which those checks
 /// started.
-async fn measured(probe: &mut Probe<'_>, begun: Duration) -> Result<()> {
-    let metrics = probe.cluster.replica(probe::ASKED).public().text("/metrics").await?;
+async fn check_metrics(probe: &mut PortProbe<'_>, begun: Duration) -> Result<()> {
+    let metrics = probe.cluster.replica(probe::PROBED_REPLICA).public().text("/metrics").await?;
     for (name, labels, least) in [
         ("ollin_ports_open", "", 1.0),
         ("ollin_official_inserts_total", r#"{answer="granted"}"#, 1.0),
@@ -89,68 +102,73 @@ async fn measured(probe: &mut Probe<'_>, begun: Duration) -> Result<()> {
     Ok(())
 }
 
-async fn unprotected_start(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
-    let mut recipe = cluster.replica(1).recipe("unprotected.log");
-    recipe.environment.retain(|name, _| !PROTECTION.contains(&name.as_str()));
+async fn unprotected_start(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let mut recipe = cluster.replica(1).process_spec("unprotected.log");
+    recipe.environment.retain(|name, _| !PROTECTION_SETTINGS.contains(&name.as_str()));
     recipe.environment.insert("OLLIN_PORTS_LISTEN_ADDRESS".into(), "0.0.0.0".into());
-    let (status, said) = run(recipe, PATIENCE).await?;
+    let (status, said) = run(recipe, STEP_TIMEOUT).await?;
     let said = said.lines().last().unwrap_or_default();
-    let names_all = PROTECTION.iter().all(|name| said.contains(name));
+    let names_all = PROTECTION_SETTINGS.iter().all(|name| said.contains(name));
     outcome.check(format!("no start beyond loopback without certificate and secrets: {said}"), !status.success() && names_all);
     Ok(())
 }
 
-async fn before_creation(cluster: &Cluster, outcome: &mut Outcome) -> Result<()> {
+async fn before_creation(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
     let said = cluster.ollin(1, &["cluster", "create", "--drop-in", &attester(0).address.to_string()]).await?;
     outcome.check(
         format!("rules of version 1: {}", said.text.trim()),
         said.code == Some(3) && said.text.contains("ollin cluster upgrade"),
     );
     let fault =
-        Connection::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
+        PgTestClient::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
     outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
     Ok(())
 }
 
 /// Cuts the power of all replicas between a node's insert and its update, which closes the slot, and checks that the update and
 /// the signing call are refused. Nodes of 5 and 6 get `UPDATE 0`. Nodes of 4.x ignore that result, so they get an error.
-async fn closed_while_signing(site: &Site, cluster: &mut Cluster, family: Family, outcome: &mut Outcome) -> Result<()> {
-    let mut probe = Probe::new(site, cluster, family, outcome)?;
-    let (duty, token) = (probe.duty(4, Kind::Bundle), token());
-    probe.node.insist(&duty, &token).await?;
+async fn closed_while_signing(
+    site: &TestChain,
+    cluster: &mut DropInCluster,
+    family: Family,
+    outcome: &mut ScenarioOutcome,
+) -> Result<()> {
+    let mut probe = PortProbe::new(site, cluster, family, outcome)?;
+    let (duty, token) = (probe.duty(4, TestDutyKind::Bundle), new_lock_token());
+    probe.node.insert_with_retries(&duty, &token).await?;
     (1..=3).try_for_each(|id| cluster.power_off(id))?;
     cluster.start().await?;
-    cluster.serving().await?;
-    cluster.shows(probe::ASKED, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
-    let mut probe = Probe::new(site, cluster, family, outcome)?;
+    cluster.wait_until_serving().await?;
+    cluster.wait_for_status(probe::PROBED_REPLICA, "a closing", |status| status["closed"].as_u64() >= Some(duty.slot)).await?;
+    let mut probe = PortProbe::new(site, cluster, family, outcome)?;
     // A companion must also get a final refusal at both ports. Otherwise it would retry until it found a replica that does not
     // know yet that the slot is closed.
     for (whose, mut client) in [("a node's", probe.client("")?), ("a companion's", probe.companion()?)] {
         let (what, answer) =
             (format!("{whose} update in a closed slot"), client.update(&duty, &client.own_signature(&duty)?, &token).await);
         match family {
-            Family::V4 => probe.refused(&what, &answer, &["55000"]),
+            Family::V4 => probe.check_refused(&what, &answer, &["55000"]),
             Family::V5 => probe.check(format!("{what}: {answer:?}"), answer.is_ok_and(|tag| tag == "UPDATE 0")),
         }
-        probe.refused(&format!("{whose} signer's call in a closed slot"), &client.signature(&duty).await, &["-32000"]);
+        probe.check_refused(&format!("{whose} signer's call in a closed slot"), &client.signature(&duty).await, &["-32000"]);
     }
     Ok(())
 }
 
 /// Checks that the database port of a native cluster that is still on rules version 1 rejects statements, with an error that
 /// names `ollin cluster upgrade`.
-async fn first_rules(site: &Site, outcome: &mut Outcome) -> Result<()> {
-    let mut cluster = Cluster::lay_out(site, "native", &site.facts().validators).await?;
+async fn check_rules_version_1(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let mut cluster = DropInCluster::prepare(site, "native", &site.l1_info().validators).await?;
     for replica in &mut cluster.replicas {
         replica.set_arguments(&["start", "--node", "--archiver", "--sequencer", "--network", "local"]);
-        replica.set("BLOB_FILE_STORE_URLS", site.facts().blob_url.as_str());
-        replica.set("TEST_ACCOUNTS", "true");
+        replica.set_env("BLOB_FILE_STORE_URLS", site.l1_info().blob_url.as_str());
+        replica.set_env("TEST_ACCOUNTS", "true");
     }
     cluster.start().await?;
-    cluster.ollin(1, &["cluster", "create"]).await?.done()?;
-    cluster.serving().await?;
-    let mut probe = Probe::new(site, &cluster, Family::V4, outcome)?;
+    cluster.ollin(1, &["cluster", "create"]).await?.ensure_success()?;
+    cluster.wait_until_serving().await?;
+    let mut probe = PortProbe::new(site, &cluster, Family::V4, outcome)?;
     let answer = probe.node.query(statement::VERSION, &[]).await;
-    probe.refused("a statement under the rules of version 1", &answer, &["55000", "ollin cluster upgrade"]);
+    probe.check_refused("a statement under the rules of version 1", &answer, &["55000", "ollin cluster upgrade"]);
     Ok(())
 }

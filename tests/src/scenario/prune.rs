@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("prune", &["L1 block", "proven", "pending before", "next checkpoint"]);
-    let epochs = u32::try_from(world.facts().epoch_duration)?.saturating_mul(6);
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("prune", &["L1 block", "proven", "pending before", "next checkpoint"]);
+    let epochs = u32::try_from(world.l1_info().epoch_duration)?.saturating_mul(6);
     let patience = world.clock().slots(epochs) + Duration::from_secs(30);
     let prune = until("a prune on L1", patience, || async { world.chain().prunes().await.ok()?.pop() }).await?;
     let look = || async { world.chain().landed_since(prune.l1_block).await.ok()?.into_values().next() };

@@ -4,13 +4,13 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::official_keys::ollin;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::world::World;
 
 /// Checks the reported rates of the whole committee and of its last member. That member must already have missed an attestation.
-pub(super) async fn play(world: &World, outcome: &mut Outcome) -> Result<()> {
-    let facts = world.facts();
-    world.slot_over(world.chain().landed().await?.into_keys().last().context("no checkpoint")?).await?;
+pub(super) async fn run_scenario(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let facts = world.l1_info();
+    world.wait_for_slot_end(world.chain().landed().await?.into_keys().last().context("no checkpoint")?).await?;
     let silent = facts.validators.last().context("no attesters")?.address.to_string();
     let status = ollin(world.directory(), &["sequencer", "status", &silent, "--l1-rpc-urls", facts.rpc_url.as_str()]).await?;
     let slot = |name: &str| status["performance"][name].as_u64().with_context(|| format!("no {name} in {status}"));

@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::child::{Recipe, run};
+use crate::child::{ProcessSpec, run};
 use crate::port;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::world::{World, command};
 
 /// The time within which a process must exit when it refuses to start.
-const REFUSED_WITHIN: Duration = Duration::from_secs(60);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// An L1 address at which no contract is deployed.
-const NOWHERE: &str = "0x00000000000000000000000000000000DeaDBeef";
+const EMPTY_ADDRESS: &str = "0x00000000000000000000000000000000DeaDBeef";
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("refusals", &["case", "exit", "says"]);
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("refusals", &["case", "exit", "says"]);
     bad_keystore(world, &mut outcome).await?;
-    let fresh = |case: &str, change: &[(&str, String)]| stranger(world, case, change);
-    refused(
+    let fresh = |case: &str, change: &[(&str, String)]| isolated_recipe(world, case, change);
+    check_refused(
         "wrong registry",
-        fresh("wrong-registry", &[("REGISTRY_CONTRACT_ADDRESS", NOWHERE.into())])?,
-        &[NOWHERE],
+        fresh("wrong-registry", &[("REGISTRY_CONTRACT_ADDRESS", EMPTY_ADDRESS.into())])?,
+        &[EMPTY_ADDRESS],
         &mut outcome,
     )
     .await?;
@@ -30,10 +30,10 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     if let Some(last) = testnet.arguments.last_mut() {
         *last = "testnet".into();
     }
-    refused("network testnet", testnet, &["cannot yet check proofs on testnet"], &mut outcome).await?;
+    check_refused("network testnet", testnet, &["cannot yet check proofs on testnet"], &mut outcome).await?;
     let member = world.replicas().last().context("no replicas")?;
     let data = member.directory().join("data").display().to_string();
-    refused(
+    check_refused(
         "a data directory in use",
         fresh("same-data", &[("DATA_DIRECTORY", data.clone())])?,
         &[&data, "stop that one first"],
@@ -45,14 +45,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let mut twin = fresh("same-id", &[])?;
     twin.environment.remove("OLLIN_CLUSTER_LISTEN");
     let cluster_port = member.ports().cluster.to_string();
-    refused("a replica id in use", twin, &[&cluster_port, "`ollin cluster heal"], &mut outcome).await?;
+    check_refused("a replica id in use", twin, &[&cluster_port, "`ollin cluster heal"], &mut outcome).await?;
     creation(world, &mut outcome).await?;
     Ok(outcome)
 }
 
 /// Checks that a replica refuses to start with a keystore that lacks `feeRecipient`, and that the error names the file and the
 /// field.
-async fn bad_keystore(world: &World, outcome: &mut Outcome) -> Result<()> {
+async fn bad_keystore(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let good = std::fs::read_to_string(world.directory().join("keystore.json"))?;
     let mut keystore: serde_json::Value = serde_json::from_str(&good)?;
     let validator = keystore.pointer_mut("/validators/0").and_then(|one| one.as_object_mut()).context("our own keystore")?;
@@ -60,27 +60,27 @@ async fn bad_keystore(world: &World, outcome: &mut Outcome) -> Result<()> {
     let path = world.directory().join("bad-keystore.json");
     std::fs::write(&path, keystore.to_string())?;
     let path = path.display().to_string();
-    let recipe = stranger(world, "bad-keystore", &[("KEY_STORE_DIRECTORY", path.clone())])?;
-    refused("keystore without feeRecipient", recipe, &[&path, "feeRecipient"], outcome).await
+    let recipe = isolated_recipe(world, "bad-keystore", &[("KEY_STORE_DIRECTORY", path.clone())])?;
+    check_refused("keystore without feeRecipient", recipe, &[&path, "feeRecipient"], outcome).await
 }
 
 /// Checks that `ollin cluster create` is refused without the admin key, and when the cluster already exists.
-async fn creation(world: &World, outcome: &mut Outcome) -> Result<()> {
+async fn creation(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let url = world.replicas().first().context("no replicas")?.admin().url().to_owned();
     let create = vec!["cluster".to_owned(), "create".into(), "--admin-url".into(), url];
     let keyless = command("cluster create", &create, world.directory().join("create-keyless.log"))?;
-    refused("creation without the admin key", keyless, &["admin key"], outcome).await?;
+    check_refused("creation without the admin key", keyless, &["admin key"], outcome).await?;
     let key_file = world.directory().join("admin-key").display().to_string();
     let again = [create, vec!["--api-key-file".into(), key_file]].concat();
     let again = command("cluster create", &again, world.directory().join("create-again.log"))?;
-    refused("a second creation", again, &["exists"], outcome).await
+    check_refused("a second creation", again, &["exists"], outcome).await
 }
 
 /// Returns the last replica's launch configuration with the environment variables in `change` overridden. It gets its own data
 /// directory, ports and log file, so that only `change` can make the start fail.
-fn stranger(world: &World, case: &str, change: &[(&str, String)]) -> Result<Recipe> {
+fn isolated_recipe(world: &World, case: &str, change: &[(&str, String)]) -> Result<ProcessSpec> {
     let member = world.replicas().last().context("no replicas")?;
-    let mut recipe = member.recipe(&format!("{case}.log"));
+    let mut recipe = member.process_spec(&format!("{case}.log"));
     recipe.name = case.to_owned();
     let ports = port::free(4)?;
     let own = BTreeMap::from([
@@ -96,8 +96,8 @@ fn stranger(world: &World, case: &str, change: &[(&str, String)]) -> Result<Reci
     Ok(recipe)
 }
 
-async fn refused(case: &str, recipe: Recipe, words: &[&str], outcome: &mut Outcome) -> Result<()> {
-    let ran = run(recipe, REFUSED_WITHIN).await;
+async fn check_refused(case: &str, recipe: ProcessSpec, words: &[&str], outcome: &mut ScenarioOutcome) -> Result<()> {
+    let ran = run(recipe, REFUSAL_TIMEOUT).await;
     let (exit, output) = match &ran {
         Ok((status, output)) => (status.code().map_or_else(|| "signal".to_owned(), |code| code.to_string()), output.as_str()),
         Err(_) => ("still running".to_owned(), ""),

@@ -6,116 +6,116 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ollin_schema::view::{DutyWord, FrozenAttester, MissReason};
+use ollin_schema::view::{DutyName, FrozenAttester, MissReason};
 
-use super::missed::recorded;
-use crate::chain::Landed;
+use super::missed::wait_for_missed_duty;
+use crate::chain::LandedCheckpoint;
 use crate::clock::now_ms;
-use crate::failpoint::Point;
-use crate::l1_proxy::{L1Proxy, Mode};
-use crate::report::Outcome;
+use crate::failpoint::Failpoint;
+use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
 /// The timeout for the admin ports of the second cluster, which uses our key, to start responding.
-const UP: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a restarted replica to find the foreign signature on L1 and report the attester as frozen.
-const FOUND: Duration = Duration::from_secs(30);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of slots to wait for a checkpoint to land on L1.
 const SLOTS_TO_LAND: u32 = 6;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("rogue", &["step", "exit", "says"]);
-    world.settled(super::SETTLED).await?;
-    let attester = world.facts().validators.first().context("no attesters")?.address;
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("rogue", &["step", "exit", "says"]);
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let attester = world.l1_info().validators.first().context("no attesters")?.address;
+    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     // Kill the replicas while an L1 attempt is in flight. After the restart they must find out its outcome without signing it
     // again, because the attester will be frozen for that slot.
-    let (leader, _) = world.acting(None, super::SETTLED).await?;
+    let (leader, _) = world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
     let points = world.replica(leader)?.failpoints();
     points.clear()?;
-    points.arm(Point::AttemptSent)?;
-    points.reached(Point::AttemptSent, world.clock().slots(SLOTS_TO_LAND)).await?;
+    points.arm(Failpoint::AttemptSent)?;
+    points.wait_for_hit(Failpoint::AttemptSent, world.clock().slots(SLOTS_TO_LAND)).await?;
     for id in &ids {
         world.kill(*id)?;
     }
     world.replica(leader)?.failpoints().clear()?;
     // Let every slot that was claimed before the kill end before the second cluster starts.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
-    world.slot_over(slot + 1).await?;
-    let landed = outside(world, &mut outcome).await?;
+    world.wait_for_slot_end(slot + 1).await?;
+    let landed = run_second_cluster(world, &mut outcome).await?;
     outcome.figure("signed outside", format!("slot {}", landed.slot()));
 
     // Give the replicas a first L1 endpoint that returns no logs, like a node that has pruned them.
-    let good = world.facts().rpc_url.to_string();
+    let good = world.l1_info().rpc_url.to_string();
     let pruned = L1Proxy::start(&good).await?;
-    pruned.set(Mode::NoLogs);
+    pruned.set(L1ProxyMode::NoLogs);
     for id in &ids {
         let replica = world.replica_mut(*id)?;
-        replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{},{good}", pruned.port()));
+        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{},{good}", pruned.port()));
         replica.start()?;
     }
-    world.settled(super::SETTLED).await?;
+    world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let mut shown = None;
     for id in &ids {
         let look = || async { world.replica(*id).ok()?.status().await?.frozen.into_iter().find(|one| one.attester == attester) };
-        shown = Some(until(format!("replica {id} to show the frozen attester"), FOUND, look).await?);
+        shown = Some(until(format!("replica {id} to show the frozen attester"), DETECTION_TIMEOUT, look).await?);
     }
     let shown: FrozenAttester = shown.context("no replicas")?;
-    let kinds = [DutyWord::Attestation, DutyWord::AttestationsAndSigners];
+    let kinds = [DutyName::Attestation, DutyName::AttestationsAndSigners];
     let transaction = landed.fact.transaction.to_string();
     outcome.check(
         format!("every replica names the duty, the root and the transaction: {shown:?}"),
         shown.slot.get() == landed.slot() && kinds.contains(&shown.kind) && shown.seen.contains(&transaction),
     );
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let remedy = format!("ollin attester unfreeze {attester} --last-seen {}", shown.slot);
-    let (exit, said) = told(world, leader).await?;
+    let (exit, said) = run_status(world, leader).await?;
     outcome.check(
         format!("ollin status is degraded and names the command (exit {exit:?})"),
         exit == Some(1) && said.contains(&remedy),
     );
     let frozen_slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")? + 2;
-    outcome.check(format!("slot {frozen_slot} is not signed"), world.landed_or_over(frozen_slot).await?.is_none());
+    outcome.check(format!("slot {frozen_slot} is not signed"), world.wait_for_slot_result(frozen_slot).await?.is_none());
     let look = || async {
         let history = world.outlets().ok()?;
         Some(history.emissions.iter().filter(|one| crate::classify::slot_of(&one.emitted) == frozen_slot).count())
     };
     outcome.check("nothing left any replica in it", look().await == Some(0));
 
-    let said = recorded(world, leader, |missed| missed.slot.get() == frozen_slot).await?;
+    let said = wait_for_missed_duty(world, leader, |missed| missed.slot.get() == frozen_slot).await?;
     outcome.check(format!("the leader says why: {:?}, {}", said.reason, said.detail), said.reason == MissReason::Frozen);
 
     let name = attester.to_string();
     let follower = ids.iter().copied().find(|id| *id != leader).context("no follower")?;
     let (why, none, seen) = ("the test's rogue was killed", " ", shown.slot.get());
-    step(world, &mut outcome, follower, "a follower says who leads", &name, seen, why, 3, "leads").await?;
-    step(world, &mut outcome, leader, "an answer needs a reason", &name, seen, none, 3, "reason").await?;
-    step(world, &mut outcome, leader, "who signs on is not gone", &name, seen - 1, why, 3, "find what still").await?;
-    step(world, &mut outcome, leader, "the operator's answer", &name, seen, why, 0, "\"slot\"").await?;
-    step(world, &mut outcome, leader, "there is nothing left to answer", &name, seen, why, 3, "not frozen").await?;
+    check_unfreeze(world, &mut outcome, follower, "a follower says who leads", &name, seen, why, 3, "leads").await?;
+    check_unfreeze(world, &mut outcome, leader, "an answer needs a reason", &name, seen, none, 3, "reason").await?;
+    check_unfreeze(world, &mut outcome, leader, "who signs on is not gone", &name, seen - 1, why, 3, "find what still").await?;
+    check_unfreeze(world, &mut outcome, leader, "the operator's answer", &name, seen, why, 0, "\"slot\"").await?;
+    check_unfreeze(world, &mut outcome, leader, "there is nothing left to answer", &name, seen, why, 3, "not frozen").await?;
     let height = world.chain().head_number().await?;
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
     let next = until("a checkpoint after the answer", world.clock().slots(SLOTS_TO_LAND), look).await;
-    outcome.check(format!("the attester signs again: {:?}", next.as_ref().map(Landed::slot)), next.is_ok());
+    outcome.check(format!("the attester signs again: {:?}", next.as_ref().map(LandedCheckpoint::slot)), next.is_ok());
     let look = || async { world.replica(leader).ok()?.status().await?.frozen.is_empty().then_some(()) };
-    outcome.check("the status is clear", until("a clear status", FOUND, look).await.is_ok());
+    outcome.check("the status is clear", until("a clear status", DETECTION_TIMEOUT, look).await.is_ok());
     super::dead_endpoint::set_hosts(world, &good).await?;
     Ok(outcome)
 }
 
 /// Starts a second cluster with the same attester key and a different publisher, lets it land a checkpoint, and kills it. Returns
 /// its last checkpoint on L1.
-async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
-    let mut rogue = world.another_cluster("rogue").await?;
+async fn run_second_cluster(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<LandedCheckpoint> {
+    let mut rogue = world.prepare_another_cluster("rogue").await?;
     let keystore = std::fs::read_to_string(world.directory().join("keystore.json"))?;
-    let [ours, other] = [0, 1].map(|at: usize| world.facts().publisher_keys[at].private_key.to_string());
+    let [ours, other] = [0, 1].map(|at: usize| world.l1_info().publisher_keys[at].private_key.to_string());
     ensure!(keystore.contains(&ours), "the keystore does not hold the first publisher's key");
     let path = world.directory().join("rogue-keystore.json");
     std::fs::write(&path, keystore.replace(&ours, &other))?;
     std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
     for replica in &mut rogue {
-        replica.set("KEY_STORE_DIRECTORY", path.display().to_string());
+        replica.set_env("KEY_STORE_DIRECTORY", path.display().to_string());
         replica.start()?;
     }
     let answer = || async {
@@ -124,7 +124,7 @@ async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
         }
         Some(())
     };
-    until("the rogue's admin ports", UP, answer).await?;
+    until("the rogue's admin ports", STARTUP_TIMEOUT, answer).await?;
     let first = rogue.first().context("no rogue")?;
     // With `--listen`, `cluster create` finds our cluster's recent signatures on L1 and refuses. It succeeds only with `--accept
     // at_work`.
@@ -140,25 +140,25 @@ async fn outside(world: &mut World, outcome: &mut Outcome) -> Result<Landed> {
     let height = world.chain().head_number().await?;
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
     until("a checkpoint of the rogue", world.clock().slots(SLOTS_TO_LAND), look).await?;
-    world.lay_aside(rogue)?;
+    world.retire_replicas(rogue)?;
     // Wait for the slot to end, so that any transaction that the second cluster sent has been mined.
     let slot = world.clock().slot_at(now_ms() / 1000).context("before genesis")?;
-    world.slot_over(slot).await?;
+    world.wait_for_slot_end(slot).await?;
     world.chain().landed_since(height + 1).await?.into_values().next_back().context("the rogue's checkpoint is gone")
 }
 
-async fn told(world: &World, id: u64) -> Result<(Option<i32>, String)> {
+async fn run_status(world: &World, id: u64) -> Result<(Option<i32>, String)> {
     let url = world.replica(id)?.public().url().to_owned();
     let log = world.directory().join("status-frozen.log");
     let recipe = crate::world::command("status", &["status".into(), "--url".into(), url], log)?;
-    let (status, text) = crate::child::run(recipe, FOUND).await?;
+    let (status, text) = crate::child::run(recipe, DETECTION_TIMEOUT).await?;
     Ok((status.code(), text))
 }
 
 #[allow(clippy::too_many_arguments, reason = "a row of a table")]
-async fn step(
+async fn check_unfreeze(
     world: &World,
-    outcome: &mut Outcome,
+    outcome: &mut ScenarioOutcome,
     at: u64,
     case: &str,
     attester: &str,

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use ollin_schema::view::ProtectionWord;
+use ollin_schema::view::ProtectionName;
 
-use super::SETTLED;
-use super::members::{COMMAND, status};
-use crate::report::Outcome;
+use super::SETTLE_TIMEOUT;
+use super::members::{COMMAND_TIMEOUT, status};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, program};
 
@@ -16,12 +16,12 @@ pub(super) fn first_release() -> Result<PathBuf> {
     named.map(PathBuf::from).context("set OLLIN_FIRST_RELEASE to what deploy/setup/first-release prints")
 }
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("rolling", &["exchanged", "leader", "slot on L1, rehearsed by the other release"]);
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("rolling", &["exchanged", "leader", "slot on L1, rehearsed by the other release"]);
     // In each step the leader is the only replica on its release, so its draft is always executed by a replica on the other
     // release.
     for (exchanged, leader) in [(1, 1), (2, 3)] {
-        exchange(world, exchanged).await?;
+        upgrade_replica(world, exchanged).await?;
         for to in [2, leader] {
             transfer(world, leader, to).await?;
         }
@@ -34,26 +34,26 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
             outcome.check(format!("{exchanged} exchanged: replica {id} knows rules and fitness of all"), knows_all);
         }
     }
-    let (exit, answer) = world.cluster_command(1, &["move", "2", "127.0.0.1:9"], COMMAND).await?;
+    let (exit, answer) = world.cluster_command(1, &["move", "2", "127.0.0.1:9"], COMMAND_TIMEOUT).await?;
     outcome.check(
         format!("what the first release cannot do names the way: {answer}"),
         exit == 3 && answer["error"]["code"] == "early_leader",
     );
-    let (exit, answer) = world.cluster_command(1, &["upgrade"], COMMAND).await?;
+    let (exit, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await?;
     outcome.check(format!("the rules wait for the last one: {answer}"), exit == 3 && answer["error"]["code"] == "unsupported");
-    exchange(world, 3).await?;
-    let leader = world.settled(SETTLED).await?;
+    upgrade_replica(world, 3).await?;
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     protected_slot(world, leader).await?;
     let closed = status(world, leader).await?.closed;
     outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
     Ok(outcome)
 }
 
-async fn exchange(world: &mut World, id: u64) -> Result<()> {
+async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
     // Enable sub-slots to check that they stay unused in a mixed cluster. The first release can neither rehearse nor finish a
     // slot with several blocks, so no such slot may start while a replica still runs it.
-    world.replica_mut(id)?.set("SEQ_BLOCK_DURATION_MS", "2000");
+    world.replica_mut(id)?.set_env("SEQ_BLOCK_DURATION_MS", "2000");
     world.replica_mut(id)?.set_program(program("ollin")?);
     world.restart(id).await
 }
@@ -61,10 +61,10 @@ async fn exchange(world: &mut World, id: u64) -> Result<()> {
 /// Transfers leadership to replica `to`. The command is retried, because it fails while that replica is still syncing from L1.
 async fn transfer(world: &World, via: u64, to: u64) -> Result<()> {
     let ask = || async {
-        let (exit, _) = world.cluster_command(via, &["transfer", "--to", &to.to_string()], COMMAND).await.ok()?;
+        let (exit, _) = world.cluster_command(via, &["transfer", "--to", &to.to_string()], COMMAND_TIMEOUT).await.ok()?;
         (exit == 0).then_some(())
     };
-    Ok(until("a transfer between the releases", SETTLED, ask).await?)
+    Ok(until("a transfer between the releases", SETTLE_TIMEOUT, ask).await?)
 }
 
 /// Waits for a future slot of `leader` that another replica has rehearsed and that has landed on L1. Returns the slot number.
@@ -72,7 +72,7 @@ async fn protected_slot(world: &World, leader: u64) -> Result<u64> {
     let now = world.clock().slot_now();
     let look = || async {
         let released = status(world, leader).await.ok()?.released.into_iter();
-        let protected = released.filter(|row| row.protection == Some(ProtectionWord::Ready) && row.landed_l1_block.is_some());
+        let protected = released.filter(|row| row.protection == Some(ProtectionName::Ready) && row.landed_l1_block.is_some());
         protected.map(|row| row.slot.get()).find(|slot| *slot > now)
     };
     Ok(until("a protected slot on L1", world.clock().slots(8), look).await?)

@@ -8,12 +8,12 @@ use std::path::Path;
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result};
-use ollin_chaos::{Emitted, History};
+use ollin_chaos::{Emitted, OutletHistory};
 use ollin_guard::DutyKind;
 use serde_json::{Value, json};
 
 use crate::port;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
@@ -23,9 +23,9 @@ const SLOTS_TO_LAND: u32 = 8;
 
 /// Restarts a follower with an unreachable remote signer for one attester, and makes it the leader. Checks that a checkpoint
 /// lands with the attestations of all other attesters.
-pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(super::SETTLED).await?;
-    let silent = world.facts().validators.last().context("no attesters")?.address;
+pub(super) async fn run_scenario(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let silent = world.l1_info().validators.last().context("no attesters")?.address;
     // The port was free a moment ago, so nothing listens on it.
     let signer = format!("http://127.0.0.1:{}", port::free(1)?[0]);
     let replica = world.replicas().iter().find(|one| one.id() != leader).context("no follower")?;
@@ -33,15 +33,16 @@ pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()>
     let changed = replica.directory().join("keystore.json");
     with_remote(Path::new(&keystore), &changed, silent, &signer)?;
     let replica = world.replica_mut(id)?;
-    replica.set("KEY_STORE_DIRECTORY", changed.display().to_string());
+    replica.set_env("KEY_STORE_DIRECTORY", changed.display().to_string());
     replica.kill()?;
     replica.start()?;
     // Restore the setting at once, so that the replica's next start uses the normal keystore even if this check fails.
-    replica.set("KEY_STORE_DIRECTORY", keystore);
-    world.caught_up(id, super::SETTLED).await?;
+    replica.set_env("KEY_STORE_DIRECTORY", keystore);
+    world.wait_until_caught_up(id, super::SETTLE_TIMEOUT).await?;
     let order = ["transfer", "--to", &id.to_string()];
-    let leads = || async { world.cluster_command(leader, &order, super::SETTLED).await.ok().filter(|(exit, _)| *exit == 0) };
-    until(format!("leadership of replica {id}, which has just started"), super::SETTLED, leads).await?;
+    let leads =
+        || async { world.cluster_command(leader, &order, super::SETTLE_TIMEOUT).await.ok().filter(|(exit, _)| *exit == 0) };
+    until(format!("leadership of replica {id}, which has just started"), super::SETTLE_TIMEOUT, leads).await?;
 
     let height = world.chain().head_number().await?;
     let look = || async {
@@ -50,13 +51,13 @@ pub(super) async fn play(world: &mut World, outcome: &mut Outcome) -> Result<()>
         landed.into_keys().find_map(|slot| Some((slot, attested.remove(&slot)?)))
     };
     let (slot, attesters) = until("a checkpoint without that signer", world.clock().slots(SLOTS_TO_LAND), look).await?;
-    let all = world.facts().validators.len();
+    let all = world.l1_info().validators.len();
     outcome.check(
         format!("slot {slot} is on L1 with a signer that does not answer: {} of {all} attesters signed", attesters.len()),
         attesters.len() + 1 == all && !attesters.contains(&silent),
     );
     world.kill(id)?;
-    world.acting(Some(id), super::SETTLED).await?;
+    world.wait_for_leader(Some(id), super::SETTLE_TIMEOUT).await?;
     world.restart(id).await
 }
 
@@ -72,7 +73,7 @@ fn with_remote(from: &Path, to: &Path, attester: Address, signer: &str) -> Resul
 }
 
 /// Returns, for each slot, the attesters whose attestations appear in the outlet record of replica `id`.
-fn attested_by(id: u64, history: &History) -> BTreeMap<u64, BTreeSet<Address>> {
+fn attested_by(id: u64, history: &OutletHistory) -> BTreeMap<u64, BTreeSet<Address>> {
     let mut attested: BTreeMap<u64, BTreeSet<Address>> = BTreeMap::new();
     for emission in history.emissions.iter().filter(|emission| emission.origin.replica.get() == id) {
         if let Emitted::Signature(one) = &emission.emitted

@@ -7,49 +7,49 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use ollin_protocol::units::Slot;
 
-use super::SETTLED;
-use super::members::{NOTICE, others, raft_id, run, status, voters};
+use super::SETTLE_TIMEOUT;
+use super::members::{STATUS_TIMEOUT, others, raft_id, run, status, voters};
 use crate::backup;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
 /// The maximum number of slots to wait for a checkpoint after the recovery. It allows for the first few slots being closed.
-const BACK_WITHIN_SLOTS: u32 = 5;
+const MAX_RECOVERY_SLOTS: u32 = 5;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("stores", &["command", "exit", "Raft id", "voters"]);
-    let leader = world.settled(SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("stores", &["command", "exit", "Raft id", "voters"]);
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let shown = status(world, leader).await?;
     let followers: [u64; 2] = others(&shown, leader).try_into().ok().context("three voters")?;
     let [gone, other] = followers;
     let old_id = shown.members.iter().find(|member| member.id.get() == gone).map(|member| member.raft_id);
     let cluster = shown.cluster_id.context("no cluster")?;
 
-    rolled_back(world, &mut outcome, gone).await?;
-    exchanged(world, &mut outcome, [leader, other]).await?;
+    check_rolled_back_store(world, &mut outcome, gone).await?;
+    check_swapped_stores(world, &mut outcome, [leader, other]).await?;
     for id in [leader, other] {
-        forget_anchor(&cluster, id)?;
+        delete_anchor(&cluster, id)?;
     }
-    let closed = proceeded_without(world, &mut outcome, [leader, other], gone).await?;
+    let closed = check_proceed_without(world, &mut outcome, [leader, other], gone).await?;
 
     world.replica_mut(gone)?.start()?;
-    world.refuses(gone, &format!("`ollin cluster heal {gone}`"), SETTLED).await?;
-    let (leader, _) = world.acting(None, SETTLED).await?;
+    world.wait_for_halt(gone, &format!("`ollin cluster heal {gone}`"), SETTLE_TIMEOUT).await?;
+    let (leader, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
     let healed = run(world, &mut outcome, leader, &["heal", &gone.to_string()]).await?;
-    world.caught_up(gone, NOTICE).await?;
+    world.wait_until_caught_up(gone, STATUS_TIMEOUT).await?;
     let new_id = raft_id(&healed)?;
     outcome.check(format!("replica {gone} votes again, as Raft id {new_id}"), voters(&healed) == 3 && old_id < Some(new_id));
 
     let look = || async { world.chain().landed().await.ok()?.into_keys().find(|slot| Some(*slot) > closed) };
-    let landed = until("a checkpoint above the closed slots", world.clock().slots(BACK_WITHIN_SLOTS), look).await;
+    let landed = until("a checkpoint above the closed slots", world.clock().slots(MAX_RECOVERY_SLOTS), look).await;
     outcome.check(format!("a slot above {closed:?} lands: {landed:?}"), landed.is_ok());
     Ok(outcome)
 }
 
 /// Restores an older backup of a replica's store, and checks that the replica rejects it and names the commands that fix it. Then
 /// discards the store.
-async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> Result<()> {
+async fn check_rolled_back_store(world: &mut World, outcome: &mut ScenarioOutcome, victim: u64) -> Result<()> {
     let log = data(world, victim)?.join("consensus");
     let copy = log.with_extension("copy");
     world.kill(victim)?;
@@ -63,12 +63,12 @@ async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> R
         let lag = shown.members.iter().find(|member| member.id.get() == victim)?.lag?;
         (shown.log.last?.checked_sub(lag) > copied).then_some(())
     };
-    until("the restarted replica to hold more than the copy", SETTLED, grown).await?;
+    until("the restarted replica to hold more than the copy", SETTLE_TIMEOUT, grown).await?;
     world.kill(victim)?;
     backup::restore(&copy, &log)?;
     std::fs::remove_dir_all(&copy)?;
     world.replica_mut(victim)?.start()?;
-    let says = world.refuses(victim, "was rolled back", SETTLED).await?;
+    let says = world.wait_for_halt(victim, "was rolled back", SETTLE_TIMEOUT).await?;
     let remedies = [format!("--confirm {victim}`"), format!("`ollin cluster heal {victim}`")];
     outcome.check(
         "a store that was rolled back is refused, and the commands that heal it are named",
@@ -80,17 +80,17 @@ async fn rolled_back(world: &mut World, outcome: &mut Outcome, victim: u64) -> R
 
 /// Swaps the data directories of two replicas, and checks that each rejects the other's store. On return both replicas are
 /// stopped and have their own directories back.
-async fn exchanged(world: &mut World, outcome: &mut Outcome, two: [u64; 2]) -> Result<()> {
+async fn check_swapped_stores(world: &mut World, outcome: &mut ScenarioOutcome, two: [u64; 2]) -> Result<()> {
     for id in two {
         world.kill(id)?;
     }
-    exchange(world, two)?;
+    swap_data_directories(world, two)?;
     let refused = refuse_each_other(world, two).await;
     // Swap the directories back even if the check failed, because later scenarios use this cluster.
     for id in two {
         world.kill(id)?;
     }
-    exchange(world, two)?;
+    swap_data_directories(world, two)?;
     let [one, other] = two;
     for ((id, found), says) in [(one, other), (other, one)].into_iter().zip(refused?) {
         let names = [format!("belongs to replica {found} "), format!("this is replica {id} "), "DATA_DIRECTORY".to_owned()];
@@ -108,12 +108,17 @@ async fn refuse_each_other(world: &mut World, two: [u64; 2]) -> Result<[String; 
     }
     let [one, other] = two;
     let words = "the store belongs to replica";
-    Ok([world.refuses(one, words, SETTLED).await?, world.refuses(other, words, SETTLED).await?])
+    Ok([world.wait_for_halt(one, words, SETTLE_TIMEOUT).await?, world.wait_for_halt(other, words, SETTLE_TIMEOUT).await?])
 }
 
 /// Starts two replicas that have lost their anchors, as after a reboot, while replica `gone` stays down. Checks that both wait
 /// for it until `ollin cluster proceed-without` is run. Returns the highest closed slot.
-async fn proceeded_without(world: &mut World, outcome: &mut Outcome, two: [u64; 2], gone: u64) -> Result<Option<u64>> {
+async fn check_proceed_without(
+    world: &mut World,
+    outcome: &mut ScenarioOutcome,
+    two: [u64; 2],
+    gone: u64,
+) -> Result<Option<u64>> {
     for id in two {
         world.replica_mut(id)?.start()?;
     }
@@ -123,7 +128,7 @@ async fn proceeded_without(world: &mut World, outcome: &mut Outcome, two: [u64; 
             let warnings = world.replica(id).ok()?.status().await?.warnings;
             warnings.into_iter().map(|warning| warning.message).find(|message| message.contains(&only_for))
         };
-        let says = until(format!("replica {id} to wait for replica {gone} alone"), SETTLED, waits).await;
+        let says = until(format!("replica {id} to wait for replica {gone} alone"), SETTLE_TIMEOUT, waits).await;
         let says = says.with_context(|| world.log_tails(6))?;
         outcome
             .check(format!("replica {id} waits, and names the command: {says}"), says.contains("`ollin cluster proceed-without"));
@@ -133,14 +138,14 @@ async fn proceeded_without(world: &mut World, outcome: &mut Outcome, two: [u64; 
     for id in two {
         run(world, outcome, id, &["proceed-without", &gone.to_string()]).await?;
     }
-    let (leader, _) = world.acting(None, SETTLED).await?;
+    let (leader, _) = world.wait_for_leader(None, SETTLE_TIMEOUT).await?;
     let closed = status(world, leader).await?.closed.map(Slot::get);
     outcome.check(format!("the slots that had begun are closed, up to {closed:?}, told in {begun}"), closed >= Some(begun));
     Ok(closed)
 }
 
 /// Swaps the data directories of two replicas.
-fn exchange(world: &World, [one, other]: [u64; 2]) -> Result<()> {
+fn swap_data_directories(world: &World, [one, other]: [u64; 2]) -> Result<()> {
     let (one, other) = (data(world, one)?, data(world, other)?);
     let aside = one.with_extension("aside");
     for (from, to) in [(&one, &aside), (&other, &one), (&aside, &other)] {
@@ -151,7 +156,7 @@ fn exchange(world: &World, [one, other]: [u64; 2]) -> Result<()> {
 
 /// Deletes a replica's anchor from shared memory, as a reboot would. The replica can then no longer prove locally that its store
 /// is up to date.
-fn forget_anchor(cluster: &str, id: u64) -> Result<()> {
+fn delete_anchor(cluster: &str, id: u64) -> Result<()> {
     let directory = Path::new("/dev/shm").join(format!("ollin-{}", nix::unistd::geteuid()));
     let anchor = directory.join(format!("{cluster}-{id}.anchor"));
     match std::fs::remove_file(&anchor) {

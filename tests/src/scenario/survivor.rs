@@ -9,21 +9,21 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::members::{NOTICE, others, run, status, voters};
+use super::members::{STATUS_TIMEOUT, others, run, status, voters};
 use crate::child;
 use crate::clock::now_ms;
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
 /// The exit code of an `ollin` command that was refused.
-const REFUSED: i32 = 3;
+const EXIT_REFUSED: i32 = 3;
 /// The maximum number of slots to wait for the survivor's first checkpoint.
-const BACK_WITHIN_SLOTS: u32 = 4;
+const MAX_RECOVERY_SLOTS: u32 = 4;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("survivor", &["command", "exit", "Raft id", "voters"]);
-    let leader = world.settled(super::SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("survivor", &["command", "exit", "Raft id", "voters"]);
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let shown = status(world, leader).await?;
     let followers = others(&shown, leader);
     ensure!(followers.len() == 2, "3 voters are expected, there are {followers:?} and {leader}");
@@ -34,12 +34,12 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     let old_cluster = status(world, survivor).await?.cluster_id.context("no cluster")?;
 
     world.kill(survivor)?;
-    refused(world, &mut outcome, survivor, &lost, "quorum_reachable").await?;
+    check_recover_refused(world, &mut outcome, survivor, &lost, "quorum_reachable").await?;
     let killed_ms = now_ms();
     for id in lost {
         world.kill(id)?;
     }
-    refused(world, &mut outcome, survivor, &lost[..1], "unconfirmed").await?;
+    check_recover_refused(world, &mut outcome, survivor, &lost[..1], "unconfirmed").await?;
     // Delete one lost replica's data, and set the other's aside so that it can reappear later.
     std::fs::remove_dir_all(data(world, lost[1])?)?;
     let kept = data(world, lost[0])?.with_extension("kept");
@@ -56,7 +56,7 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
 
     let height = world.chain().head_number().await?;
     world.replica_mut(survivor)?.start()?;
-    world.acting(None, super::SETTLED).await?;
+    world.wait_for_leader(None, super::SETTLE_TIMEOUT).await?;
     let shown = status(world, survivor).await?;
     let killed_in = world.clock().slot_at(killed_ms / 1000).unwrap_or(0);
     outcome.check(
@@ -67,34 +67,40 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     outcome
         .check(format!("the slots that had begun are closed, up to {closed:?}, lost in {killed_in}"), closed > Some(killed_in));
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
-    let next = until("a checkpoint by the survivor alone", world.clock().slots(BACK_WITHIN_SLOTS), look).await;
+    let next = until("a checkpoint by the survivor alone", world.clock().slots(MAX_RECOVERY_SLOTS), look).await;
     let landed = next.as_ref().map(|one| one.slot()).ok();
     outcome.check(format!("it lands a slot alone, above what is closed: {landed:?}"), landed.is_some() && landed > closed);
 
-    comes_back(world, &mut outcome, lost[0], &kept, &new_cluster).await?;
+    check_old_replica_halts(world, &mut outcome, lost[0], &kept, &new_cluster).await?;
     for id in lost {
-        taken_in(world, &mut outcome, survivor, id).await?;
+        rejoin(world, &mut outcome, survivor, id).await?;
     }
-    let leader = world.settled(super::SETTLED).await?;
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let three = || async {
         let members = status(world, leader).await.ok()?.members;
         (members.len() == 3 && members.iter().all(|member| member.voter)).then_some(())
     };
-    let three = until("three voters", NOTICE, three).await;
+    let three = until("three voters", STATUS_TIMEOUT, three).await;
     outcome.check(format!("3 voters again: {three:?}"), three.is_ok());
     let slot = world.clock().slot_now() + 1;
-    outcome.check(format!("slot {slot} lands by the three"), world.landed_or_over(slot).await?.is_some());
+    outcome.check(format!("slot {slot} lands by the three"), world.wait_for_slot_result(slot).await?.is_some());
     Ok(outcome)
 }
 
 /// Starts the lost leader again with its old data, keys and cluster file. Checks that it halts because its cluster was retired,
 /// also after a restart. Then discards its store.
-async fn comes_back(world: &mut World, outcome: &mut Outcome, id: u64, kept: &PathBuf, new_cluster: &str) -> Result<()> {
+async fn check_old_replica_halts(
+    world: &mut World,
+    outcome: &mut ScenarioOutcome,
+    id: u64,
+    kept: &PathBuf,
+    new_cluster: &str,
+) -> Result<()> {
     std::fs::rename(kept, data(world, id)?)?;
     for start in ["", " after a restart too"] {
         world.replica_mut(id)?.start()?;
         let halted = || async { status(world, id).await.ok()?.halted.filter(|reason| reason.contains(new_cluster)) };
-        let says = until("the old copy to say that its cluster was retired", NOTICE, halted).await;
+        let says = until("the old copy to say that its cluster was retired", STATUS_TIMEOUT, halted).await;
         let named = says.as_ref().is_ok_and(|reason| reason.contains("was retired") && reason.contains("ollin cluster discard"));
         outcome.check(format!("the old copy stops, and says why and what to do{start}: {says:?}"), named);
         world.kill(id)?;
@@ -104,7 +110,7 @@ async fn comes_back(world: &mut World, outcome: &mut Outcome, id: u64, kept: &Pa
 
 /// Adds the lost replica `id` to the survivor's cluster like any new replica, using the new cluster file, and promotes it to
 /// voter.
-async fn taken_in(world: &mut World, outcome: &mut Outcome, via: u64, id: u64) -> Result<()> {
+async fn rejoin(world: &mut World, outcome: &mut ScenarioOutcome, via: u64, id: u64) -> Result<()> {
     let file = cluster_file(world, via)?;
     std::fs::copy(&file, cluster_file(world, id)?)?;
     std::fs::copy(&file, world.cluster_file())?;
@@ -114,13 +120,19 @@ async fn taken_in(world: &mut World, outcome: &mut Outcome, via: u64, id: u64) -
     run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
     let promoted = run(world, outcome, via, &["promote", &name]).await?;
     outcome.check(format!("replica {id} votes again"), voters(&promoted) > 1);
-    world.caught_up(id, NOTICE).await
+    world.wait_until_caught_up(id, STATUS_TIMEOUT).await
 }
 
-async fn refused(world: &World, outcome: &mut Outcome, survivor: u64, lost: &[u64], code: &str) -> Result<()> {
+async fn check_recover_refused(
+    world: &World,
+    outcome: &mut ScenarioOutcome,
+    survivor: u64,
+    lost: &[u64],
+    code: &str,
+) -> Result<()> {
     let (exit, answer) = recover(world, survivor, lost).await?;
     let found = answer.pointer("/error/code").and_then(Value::as_str);
-    outcome.check(format!("refused with {exit}, {found:?}, expected {code}"), exit == REFUSED && found == Some(code));
+    outcome.check(format!("refused with {exit}, {found:?}, expected {code}"), exit == EXIT_REFUSED && found == Some(code));
     Ok(())
 }
 

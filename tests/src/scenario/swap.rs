@@ -5,54 +5,58 @@ use anyhow::Result;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
 
-use super::strike::{Strike, between_slots, strike_filled};
-use crate::failpoint::Point;
-use crate::official::Official;
-use crate::replica::Replica;
-use crate::report::Outcome;
-use crate::wallet::Wallet;
+use super::leader_kill::{LeaderKillReport, kill_leader_with_transactions, wait_between_slots};
+use crate::failpoint::Failpoint;
+use crate::official::OfficialNodeProcess;
+use crate::replica::ReplicaProcess;
+use crate::report::ScenarioOutcome;
+use crate::wallet::OfficialWallet;
 use crate::workload::made::{Call, call};
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("swap", &Strike::HEADS);
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("swap", &LeaderKillReport::HEADINGS);
     let directory = world.directory().join("swap");
     let start = agreement::height(world).await?;
-    let wallet = Wallet::start(&world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
+    let wallet =
+        OfficialWallet::start(&world.replicas().iter().map(ReplicaProcess::public).collect::<Vec<_>>(), &directory).await?;
     for order in ["deployAccounts", "deployExchange", "mint", "addLiquidity"] {
-        wallet.order(order).await?;
+        wallet.call(order).await?;
     }
     let send = async |world: &World| {
-        wallet.order("awaitTransfers").await?;
-        wallet.order("prepareSwap").await?;
-        between_slots(world).await?;
-        wallet.order("sendTransfers").await.map(drop)
+        wallet.call("awaitTransfers").await?;
+        wallet.call("prepareSwap").await?;
+        wait_between_slots(world).await?;
+        wallet.call("sendTransfers").await.map(drop)
     };
-    strike_filled(world, Point::ClaimCommitted, send).await?.report(&mut outcome);
-    wallet.order("awaitTransfers").await?;
-    traffic::exactly_once(world, &wallet.order("checkExchange").await?, &mut outcome).await?;
-    wallet.order("simulate").await?;
-    wallet.order("restore").await?;
+    kill_leader_with_transactions(world, Failpoint::ClaimCommitted, send).await?.report(&mut outcome);
+    wallet.call("awaitTransfers").await?;
+    traffic::check_exactly_once(world, &wallet.call("checkExchange").await?, &mut outcome).await?;
+    wallet.call("simulate").await?;
+    wallet.call("restore").await?;
     // Start the official node for comparison only now, which proves that the wallet worked with our replicas alone.
     let place = directory.join("follower");
-    let (follower, ()) = tokio::try_join!(Official::follower(world.facts(), &place), bad_ends(world, &mut outcome))?;
-    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
-    agreement::recorded(world, &follower, &wallet.recorded().await?, &mut outcome).await?;
-    explorer::blocks(world, &follower, start, &mut outcome).await?;
+    let (follower, ()) = tokio::try_join!(
+        OfficialNodeProcess::follower(world.l1_info(), &place),
+        check_failing_transactions(world, &mut outcome)
+    )?;
+    agreement::compare_chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    agreement::compare_recorded(world, &follower, &wallet.recorded_requests().await?, &mut outcome).await?;
+    explorer::compare_block_queries(world, &follower, start, &mut outcome).await?;
     Ok(outcome)
 }
 
 /// Checks two failing transactions that a wallet would never send, because it simulates first. A call to a missing contract must
 /// land as reverted, and a transaction whose setup call reverts must be dropped.
-async fn bad_ends(world: &World, outcome: &mut Outcome) -> Result<()> {
+async fn check_failing_transactions(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let receipt = async |tx: Tx, status| {
-        traffic::everywhere(world, traffic::send(world.replicas()[0].public(), &tx).await?, &[status]).await
+        traffic::wait_for_receipts(world, traffic::send(world.replicas()[0].public(), &tx).await?, &[status]).await
     };
-    let reverted = receipt(traffic::made_public(world, &[], &[call(Fr::from_u64(99), &[])]), "checkpointed").await?;
+    let reverted = receipt(traffic::build_public_tx(world, &[], &[call(Fr::from_u64(99), &[])]), "checkpointed").await?;
     outcome.check("a call of nobody lands as reverted", reverted["executionResult"] == "app_logic_reverted");
     let static_write = Call { is_static: true, ..traffic::authorization() };
-    let dropped = receipt(traffic::made_public(world, &[static_write], &[]), "dropped").await?;
+    let dropped = receipt(traffic::build_public_tx(world, &[static_write], &[]), "dropped").await?;
     outcome.check(
         "a setup that reverts is dropped everywhere, with the reason",
         dropped["error"].to_string().contains("setup call"),

@@ -5,18 +5,18 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::report::Outcome;
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("tips", &["proposed", "proven (guide)", "proven (4.1.2)", "finalized"]);
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("tips", &["proposed", "proven (guide)", "proven (4.1.2)", "finalized"]);
     let public = world.replicas().first().context("no replicas")?.public();
-    let epochs = u32::try_from(world.facts().epoch_duration)?.saturating_mul(5);
+    let epochs = u32::try_from(world.l1_info().epoch_duration)?.saturating_mul(5);
     let patience = world.clock().slots(epochs) + Duration::from_secs(30);
     let moved = || async {
         let tips: Value = public.call("node_getL2Tips", json!([])).await.ok()?;
-        let seen = Tips::read(&tips)?;
+        let seen = TipNumbers::read(&tips)?;
         (seen.finalized > 0).then_some(seen)
     };
     let tips = until("a finalized checkpoint", patience, moved).await?;
@@ -28,14 +28,14 @@ pub(super) async fn play(world: &mut World) -> Result<Outcome> {
     Ok(outcome)
 }
 
-struct Tips {
+struct TipNumbers {
     proposed: u64,
     proven_guide: u64,
     proven: u64,
     finalized: u64,
 }
 
-impl Tips {
+impl TipNumbers {
     fn read(tips: &Value) -> Option<Self> {
         let number = |path: &str| tips.pointer(path).and_then(Value::as_u64);
         Some(Self {

@@ -7,56 +7,59 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::members::{COMMAND, NOTICE, status};
-use crate::report::Outcome;
+use super::members::{COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
+use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
 
 /// The exit code of an `ollin` command that was refused.
-const REFUSED: i32 = 3;
+const EXIT_REFUSED: i32 = 3;
 /// The environment variable that makes a test build support the next rules version.
 const NEXT_RULES: &str = "OLLIN_NEXT_RULES";
 /// The maximum number of slots to wait for a checkpoint under the new rules version.
-const WITHIN_SLOTS: u32 = 4;
+const SLOTS_TO_LAND: u32 = 4;
 
-pub(super) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("upgrade", &["programs", "exit", "answer"]);
-    let leader = world.settled(super::SETTLED).await?;
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("upgrade", &["programs", "exit", "answer"]);
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let before = raise_to_newest(world, &mut outcome, leader).await?;
-    let nothing = ask(world, &mut outcome, leader, "none exchanged").await?;
-    outcome
-        .check("no member knows a newer version, and the answer says so", nothing.exit == 0 && nothing.word == Value::Bool(true));
+    let nothing = request_upgrade(world, &mut outcome, leader, "none exchanged").await?;
+    outcome.check(
+        "no member knows a newer version, and the answer says so",
+        nothing.exit == 0 && nothing.code_or_already == Value::Bool(true),
+    );
 
-    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::Replica::id).collect();
+    let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();
     let (last, first) = ids.split_last().context("no replicas")?;
     for id in first {
-        exchange(world, *id).await?;
+        upgrade_replica(world, *id).await?;
     }
-    let via = world.settled(super::SETTLED).await?;
-    let Answer { exit, word, said } = ask(world, &mut outcome, via, &format!("all but {last}")).await?;
-    outcome.check(format!("refused with {exit}, {word}"), exit == REFUSED && word == "unsupported");
+    let via = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let UpgradeResponse { exit, code_or_already: word, message_or_version: said } =
+        request_upgrade(world, &mut outcome, via, &format!("all but {last}")).await?;
+    outcome.check(format!("refused with {exit}, {word}"), exit == EXIT_REFUSED && word == "unsupported");
     outcome.check(format!("replica {last} is named: {said}"), said.contains(&format!("replica {last} (versions 1 to {before})")));
 
-    exchange(world, *last).await?;
-    let via = world.settled(super::SETTLED).await?;
-    let raised = ask(world, &mut outcome, via, "all").await?;
-    outcome.check("raised", raised.exit == 0 && raised.word == Value::Bool(false));
+    upgrade_replica(world, *last).await?;
+    let via = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let raised = request_upgrade(world, &mut outcome, via, "all").await?;
+    outcome.check("raised", raised.exit == 0 && raised.code_or_already == Value::Bool(false));
     let height = world.chain().head_number().await?;
     let look = || async { world.chain().landed_since(height + 1).await.ok()?.into_values().next() };
-    let landed = until("a checkpoint under the new rules", world.clock().slots(WITHIN_SLOTS), look).await?;
-    alike(world, &mut outcome, before + 1, landed.slot()).await?;
-    old_program(world, &mut outcome).await?;
+    let landed = until("a checkpoint under the new rules", world.clock().slots(SLOTS_TO_LAND), look).await?;
+    check_replicas_agree(world, &mut outcome, before + 1, landed.slot()).await?;
+    check_old_release_exits(world, &mut outcome).await?;
     Ok(outcome)
 }
 
 /// Raises the rules version to the newest that this release supports, and returns that version. Each `ollin cluster upgrade`
 /// raises it by one.
-async fn raise_to_newest(world: &World, outcome: &mut Outcome, via: u64) -> Result<u16> {
+async fn raise_to_newest(world: &World, outcome: &mut ScenarioOutcome, via: u64) -> Result<u16> {
     let rules = status(world, via).await?.rules;
     let (_, newest) = rules.supported;
     let mut version = rules.version;
     for _ in rules.version..newest {
-        let Answer { exit, said, .. } = ask(world, outcome, via, "as created").await?;
+        let UpgradeResponse { exit, message_or_version: said, .. } = request_upgrade(world, outcome, via, "as created").await?;
         ensure!(exit == 0, "the rules are not raised above version {version}: {said}");
         version = said.parse()?;
     }
@@ -65,49 +68,53 @@ async fn raise_to_newest(world: &World, outcome: &mut Outcome, via: u64) -> Resu
 }
 
 /// Restarts a replica with support for the next rules version, which simulates installing a newer release.
-async fn exchange(world: &mut World, id: u64) -> Result<()> {
+async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
-    world.replica_mut(id)?.set(NEXT_RULES, "true");
+    world.replica_mut(id)?.set_env(NEXT_RULES, "true");
     world.restart(id).await
 }
 
 /// The result of running `ollin cluster upgrade`.
-struct Answer {
+struct UpgradeResponse {
     exit: i32,
     /// The error code if the upgrade was refused. Otherwise the output's `already` flag, which is true if there was nothing to
     /// raise.
-    word: Value,
+    code_or_already: Value,
     /// The error message if the upgrade was refused. Otherwise the cluster's rules version.
-    said: String,
+    message_or_version: String,
 }
 
 /// Runs `ollin cluster upgrade` and adds the result to the table. Retries after temporary refusals, such as when a restarted
 /// member has not contacted the leader yet.
-async fn ask(world: &World, outcome: &mut Outcome, via: u64, programs: &str) -> Result<Answer> {
+async fn request_upgrade(world: &World, outcome: &mut ScenarioOutcome, via: u64, programs: &str) -> Result<UpgradeResponse> {
     let passing = ["unheard", "not_leader", "unknown", "busy"];
     let look = || async {
-        let (exit, answer) = world.cluster_command(via, &["upgrade"], COMMAND).await.ok()?;
+        let (exit, answer) = world.cluster_command(via, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
         let code = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or_default();
         (!passing.contains(&code)).then_some((exit, answer))
     };
-    let (exit, answer) = until("an answer to the upgrade", NOTICE, look).await?;
+    let (exit, answer) = until("an answer to the upgrade", STATUS_TIMEOUT, look).await?;
     let said =
         answer.pointer("/error/message").or_else(|| answer.pointer("/version")).map(ToString::to_string).unwrap_or_default();
     outcome.table.row([programs.to_owned(), exit.to_string(), said.clone()]);
     let word = answer.pointer("/error/code").or_else(|| answer.pointer("/already")).cloned();
-    Ok(Answer { exit, word: word.with_context(|| format!("neither done nor refused: {answer}"))?, said })
+    Ok(UpgradeResponse {
+        exit,
+        code_or_already: word.with_context(|| format!("neither done nor refused: {answer}"))?,
+        message_or_version: said,
+    })
 }
 
 /// Checks that every replica applies rules version `version`, under which the floor advances behind the claimed slots. Also
 /// checks that all replicas have the same audit chain head, and so reached the same verdicts.
-async fn alike(world: &World, outcome: &mut Outcome, version: u16, slot: u64) -> Result<()> {
+async fn check_replicas_agree(world: &World, outcome: &mut ScenarioOutcome, version: u16, slot: u64) -> Result<()> {
     for replica in world.replicas() {
         let look = || async {
             let shown = replica.status().await?;
             let floor = shown.floor.map(ollin_protocol::units::Slot::get);
             (shown.rules.version == version && floor >= Some(slot.saturating_sub(2))).then_some(floor)
         };
-        let floor = until("the floor to follow", NOTICE, look).await;
+        let floor = until("the floor to follow", STATUS_TIMEOUT, look).await;
         outcome.check(format!("replica {} is under version {version}, floor {floor:?}", replica.id()), floor.is_ok());
     }
     let look = || async {
@@ -130,21 +137,21 @@ async fn alike(world: &World, outcome: &mut Outcome, version: u16, slot: u64) ->
 
 /// Restarts a follower without support for the new rules version, and checks that it exits with an error instead of applying the
 /// new rules. Then upgrades it again.
-async fn old_program(world: &mut World, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(super::SETTLED).await?;
-    let mut ids = world.replicas().iter().map(crate::replica::Replica::id);
+async fn check_old_release_exits(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
+    let mut ids = world.replicas().iter().map(crate::replica::ReplicaProcess::id);
     let id = ids.find(|id| *id != leader).context("no follower")?;
     world.kill(id)?;
-    world.replica_mut(id)?.unset(NEXT_RULES);
+    world.replica_mut(id)?.unset_env(NEXT_RULES);
     world.replica_mut(id)?.start()?;
-    let deadline = std::time::Instant::now() + NOTICE;
+    let deadline = std::time::Instant::now() + STATUS_TIMEOUT;
     while world.replica_mut(id)?.alive() && std::time::Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let (exit, said) = (world.replica_mut(id)?.exit_code(), world.replica(id)?.log_tail(3));
     let named = exit == Some(1) && said.contains("start one that supports it");
     outcome.check(format!("the old program stops in front of the new rules: {exit:?}, {said}"), named);
-    exchange(world, id).await?;
-    ensure!(world.settled(super::SETTLED).await.is_ok(), "the exchanged one does not come back");
+    upgrade_replica(world, id).await?;
+    ensure!(world.wait_until_settled(super::SETTLE_TIMEOUT).await.is_ok(), "the exchanged one does not come back");
     Ok(())
 }

@@ -9,8 +9,8 @@ use ollin_protocol::tx::{Calldata, ContractClassLogFields, ContractClassLogHash,
 use serde_json::{Value, json};
 
 use crate::agreement;
-use crate::official::Official;
-use crate::report::Outcome;
+use crate::official::OfficialNodeProcess;
+use crate::report::ScenarioOutcome;
 use crate::traffic::{self, side_effects};
 use crate::workload::made::Call;
 use crate::world::World;
@@ -20,7 +20,7 @@ const ONE: Fr = Fr::from_u64(1);
 const INSTANCE_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 
 /// The mutations that each make a valid transaction invalid in one way.
-const FAULTS: [fn(&mut Tx); 19] = [
+const INVALID_MUTATIONS: [fn(&mut Tx); 19] = [
     |tx| tx.data.expiry = Expiry::new(1),
     |tx| tx.data.constants.chain_id = ONE,
     |tx| tx.data.constants.rollup_version = ONE,
@@ -31,10 +31,10 @@ const FAULTS: [fn(&mut Tx); 19] = [
     |tx| side_effects(tx).nullifiers = list(vec![ONE]),
     |tx| tx.calldata = vec![Calldata::new(vec![ONE])],
     |tx| tx.contract_class_logs = vec![Padded::default()],
-    |tx| class_log(tx, 2, |_| ONE),
-    |tx| class_log(tx, 1, ContractClassLogFields::hash),
-    |tx| instance(tx, 2),
-    |tx| instance(tx, 1),
+    |tx| add_class_log(tx, 2, |_| ONE),
+    |tx| add_class_log(tx, 1, ContractClassLogFields::hash),
+    |tx| add_instance_log(tx, 2),
+    |tx| add_instance_log(tx, 1),
     |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 439_999,
     |tx| tx.data.constants.gas_settings.gas_limits.l2_gas = 6_540_001,
     |tx| tx.data.constants.gas_settings.gas_limits.da_gas = 786_433,
@@ -42,25 +42,26 @@ const FAULTS: [fn(&mut Tx); 19] = [
     |tx| tx.data.fee_payer = ONE,
 ];
 
-pub(super) async fn play(world: &World, official: &Official, outcome: &mut Outcome) -> Result<()> {
-    let replica = world.replicas()[0].public().patient();
-    let verdict = async |params| agreement::answer(world, official, "node_isValidTx", params).await;
-    let (good, worst) = (traffic::made(world, |_| ()), traffic::made(world, |tx| FAULTS.iter().for_each(|fault| fault(tx))));
+pub(super) async fn run_scenario(world: &World, official: &OfficialNodeProcess, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let replica = world.replicas()[0].public().with_long_timeout();
+    let verdict = async |params| agreement::agreed_result(world, official, "node_isValidTx", params).await;
+    let (good, worst) =
+        (traffic::build_tx(world, |_| ()), traffic::build_tx(world, |tx| INVALID_MUTATIONS.iter().for_each(|fault| fault(tx))));
     outcome.check("a test transaction is valid for all", verdict(json!([good])).await?["result"] == "valid");
     verdict(json!([worst, { "skipFeeEnforcement": true }])).await?;
-    let large = traffic::made(world, |tx| tx.calldata = vec![Calldata { values: vec![ONE; 13_245], hash: ONE }]);
-    let setups = bad_setups()?.map(|call| traffic::made_public(world, &[call], &[]));
-    for tx in FAULTS.map(|fault| traffic::made(world, fault)).into_iter().chain([worst, large]).chain(setups) {
+    let large = traffic::build_tx(world, |tx| tx.calldata = vec![Calldata { values: vec![ONE; 13_245], hash: ONE }]);
+    let setups = bad_setups()?.map(|call| traffic::build_public_tx(world, &[call], &[]));
+    for tx in INVALID_MUTATIONS.map(|fault| traffic::build_tx(world, fault)).into_iter().chain([worst, large]).chain(setups) {
         let reasons: Vec<String> = serde_json::from_value(verdict(json!([tx])).await?["reason"].take()).context("it is valid")?;
         let words = format!("Invalid tx: {}", reasons.join(", "));
-        outcome.check(format!("as by an official node: {words:.90}"), says(traffic::send(&replica, &tx).await, &words));
+        outcome.check(format!("as by an official node: {words:.90}"), fails_with(traffic::send(&replica, &tx).await, &words));
     }
-    let public = traffic::made_public(world, &[traffic::authorization()], &[]);
+    let public = traffic::build_public_tx(world, &[traffic::authorization()], &[]);
     outcome.check("one with an allowed setup is valid for all", verdict(json!([public])).await?["result"] == "valid");
     for (what, params) in malformed(&good) {
-        outcome.check(format!("refused: {what}"), says(replica.call::<()>("node_sendTx", params).await, "-32701"));
+        outcome.check(format!("refused: {what}"), fails_with(replica.call::<()>("node_sendTx", params).await, "-32701"));
     }
-    agreement::answer(world, official, "node_getTxReceipt", json!([good.hash])).await?;
+    agreement::agreed_result(world, official, "node_getTxReceipt", json!([good.hash])).await?;
     Ok(())
 }
 
@@ -78,7 +79,7 @@ fn bad_setups() -> Result<[Call; 5]> {
     ])
 }
 
-fn says<T>(answer: Result<T>, words: &str) -> bool {
+fn fails_with<T>(answer: Result<T>, words: &str) -> bool {
     answer.is_err_and(|error| error.to_string().contains(words))
 }
 
@@ -106,7 +107,7 @@ fn list<T: Default + PartialEq, const N: usize>(items: Vec<T>) -> Padded<T, N> {
 
 /// Adds a contract class log with two fields to `tx`. The declared `length` and the `hash` function are parameters so that either
 /// can be wrong.
-fn class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) {
+fn add_class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) {
     let fields = list(vec![ONE; 2]);
     side_effects(tx).contract_class_logs =
         list(vec![ContractClassLogHash { value: hash(&fields), length, contract_address: ONE }]);
@@ -114,7 +115,7 @@ fn class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) 
 }
 
 /// Adds a log to `tx` that publishes a contract instance at address 1, with the curve's generator as its incoming viewing key.
-fn instance(tx: &mut Tx, version: u64) {
+fn add_instance_log(tx: &mut Tx, version: u64) {
     let field = |text: &str| text.parse().expect("a field element");
     let mut fields = [ONE; 16];
     (fields[0], fields[2]) = (field(INSTANCE_TAG), Fr::from_u64(version));

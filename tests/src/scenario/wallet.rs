@@ -6,42 +6,43 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::strike::{Strike, between_slots, strike_filled};
-use crate::failpoint::Point;
-use crate::official::Official;
-use crate::replica::Replica;
-use crate::report::Outcome;
-use crate::wallet::Wallet;
+use super::leader_kill::{LeaderKillReport, kill_leader_with_transactions, wait_between_slots};
+use crate::failpoint::Failpoint;
+use crate::official::OfficialNodeProcess;
+use crate::replica::ReplicaProcess;
+use crate::report::ScenarioOutcome;
+use crate::wallet::OfficialWallet;
 use crate::world::World;
 use crate::{agreement, traffic};
 
 /// Kills the leader at `points` randomly chosen failpoints, each time with three pending transfers (one sent through each
 /// replica). Then checks the balances, and compares the replicas' responses with an official node's.
-pub(super) async fn play(world: &mut World, seed: u64, points: usize) -> Result<Outcome> {
-    let mut outcome = Outcome::new("wallet", &Strike::HEADS);
+pub(super) async fn run_scenario(world: &mut World, seed: u64, points: usize) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("wallet", &LeaderKillReport::HEADINGS);
     let directory = world.directory().join("wallet");
-    let wallet = Wallet::start(&world.replicas().iter().map(Replica::public).collect::<Vec<_>>(), &directory).await?;
-    wallet.order("deployAccounts").await?;
-    let before = wallet.order("deployPrivateToken").await?.len();
-    for point in Point::ALL.choose_multiple(&mut StdRng::seed_from_u64(seed), points) {
+    let wallet =
+        OfficialWallet::start(&world.replicas().iter().map(ReplicaProcess::public).collect::<Vec<_>>(), &directory).await?;
+    wallet.call("deployAccounts").await?;
+    let before = wallet.call("deployPrivateToken").await?.len();
+    for point in Failpoint::SLOT_POINTS.choose_multiple(&mut StdRng::seed_from_u64(seed), points) {
         let send = async |world: &World| {
-            wallet.order("awaitTransfers").await?;
-            wallet.order("prepareTransfers").await?;
-            between_slots(world).await?;
-            wallet.order("sendTransfers").await.map(drop)
+            wallet.call("awaitTransfers").await?;
+            wallet.call("prepareTransfers").await?;
+            wait_between_slots(world).await?;
+            wallet.call("sendTransfers").await.map(drop)
         };
-        strike_filled(world, *point, send).await?.report(&mut outcome);
+        kill_leader_with_transactions(world, *point, send).await?.report(&mut outcome);
     }
-    wallet.order("awaitTransfers").await?;
-    let accepted = wallet.order("checkBalances").await?;
+    wallet.call("awaitTransfers").await?;
+    let accepted = wallet.call("checkBalances").await?;
     outcome.figure("transfers, after which every balance is right", (accepted.len() - before).to_string());
-    traffic::exactly_once(world, &accepted, &mut outcome).await?;
+    traffic::check_exactly_once(world, &accepted, &mut outcome).await?;
     // Start the official node for comparison only now, which proves that the wallet worked with our replicas alone.
-    let follower = Official::follower(world.facts(), &directory.join("follower")).await?;
-    agreement::chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
-    let recorded = wallet.recorded().await?;
-    agreement::recorded(world, &follower, &recorded, &mut outcome).await?;
-    if points == Point::ALL.len() {
+    let follower = OfficialNodeProcess::follower(world.l1_info(), &directory.join("follower")).await?;
+    agreement::compare_chain(world, &follower, agreement::height(world).await?, &mut outcome).await?;
+    let recorded = wallet.recorded_requests().await?;
+    agreement::compare_recorded(world, &follower, &recorded, &mut outcome).await?;
+    if points == Failpoint::SLOT_POINTS.len() {
         outcome.check("at least 500 different requests were compared", recorded.len() >= 500);
     }
     Ok(outcome)

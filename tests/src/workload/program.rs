@@ -30,7 +30,7 @@ const MODULUS: U256 = uint!(0x30644e72e131a029b85045b68181585d2833e84879b9709143
 /// The y coordinate of the Grumpkin curve's generator, whose x coordinate is 1.
 pub const GENERATOR_Y: U256 = uint!(0x2cf135e7506a45d632d270d45f1181294833fc48d823f272c_U256);
 
-struct Writer<'a> {
+struct ProgramGenerator<'a> {
     random: &'a mut StdRng,
     contracts: &'a [Fr],
     code: Assembler,
@@ -38,8 +38,8 @@ struct Writer<'a> {
 }
 
 /// Generates a random program that may call the addresses in `contracts`, and returns its bytecode.
-pub(super) fn draw(random: &mut StdRng, contracts: &[Fr]) -> Vec<u8> {
-    let mut writer = Writer { random, contracts, code: Assembler::default(), scratch: SCRATCH };
+pub(super) fn generate(random: &mut StdRng, contracts: &[Fr]) -> Vec<u8> {
+    let mut writer = ProgramGenerator { random, contracts, code: Assembler::default(), scratch: SCRATCH };
     writer.begin();
     for _ in 0..writer.random.random_range(1..25) {
         writer.step();
@@ -55,7 +55,7 @@ pub(super) fn draw(random: &mut StdRng, contracts: &[Fr]) -> Vec<u8> {
     bytecode
 }
 
-impl Writer<'_> {
+impl ProgramGenerator<'_> {
     fn begin(&mut self) {
         self.code.set(0, Tag::U32, BASE).set(POINT + 2, Tag::U1, 1);
         for (register, tag) in (REGISTERS..).zip(Tag::ALL.into_iter().flat_map(|tag| [tag; 4])) {
@@ -120,7 +120,7 @@ impl Writer<'_> {
             Opcode::ToRadixBe => self.decomposition(),
             Opcode::Call | Opcode::StaticCall => return self.call(opcode),
             Opcode::Jump | Opcode::JumpIf | Opcode::InternalCall => return self.jump(opcode),
-            Opcode::InternalReturn | Opcode::Return | Opcode::Revert if !self.one_in(4) => return self.check_tag(),
+            Opcode::InternalReturn | Opcode::Return | Opcode::Revert if !self.one_in(4) => return self.reveal_tags(),
             Opcode::InternalReturn => Vec::new(),
             Opcode::Return | Opcode::Revert => return self.end(opcode),
         };
@@ -166,7 +166,7 @@ impl Writer<'_> {
 
     /// Emits code that negates the cells of the output area. Returned data carries no type tags, but the wrap-around of `0 - x`
     /// reveals each cell's bit width.
-    fn check_tag(&mut self) {
+    fn reveal_tags(&mut self) {
         for cell in ROWS..ROWS + 20 {
             self.code.op(Opcode::Sub, &[cell, cell, SCRATCH]).op(Opcode::Sub, &[SCRATCH, cell, cell]);
         }
@@ -221,7 +221,7 @@ impl Writer<'_> {
     }
 
     fn constant(&mut self, tag: Tag, number: U256) -> u16 {
-        let tag = self.mostly(tag);
+        let tag = self.maybe_wrong_tag(tag);
         self.code.set(self.scratch, tag, number);
         self.scratch += 1;
         self.scratch - 1
@@ -232,10 +232,10 @@ impl Writer<'_> {
     }
 
     fn register(&mut self, tag: Tag) -> u16 {
-        REGISTERS + 4 * self.mostly(tag) as u16 + self.random.random_range(0..4)
+        REGISTERS + 4 * self.maybe_wrong_tag(tag) as u16 + self.random.random_range(0..4)
     }
 
-    fn mostly(&mut self, tag: Tag) -> Tag {
+    fn maybe_wrong_tag(&mut self, tag: Tag) -> Tag {
         if self.one_in(300) { self.pick(&Tag::ALL) } else { tag }
     }
 

@@ -3,7 +3,7 @@
 
 use alloy::primitives::Address;
 use ollin_avm::{Opcode, Tag};
-use ollin_execution::Published;
+use ollin_execution::PublishedContracts;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::{L2ToL1Message, PrivateLog, SideEffects, Tx};
 use rand::rngs::StdRng;
@@ -13,17 +13,17 @@ use super::made::{Call, call, deploy, padded, part, returning, transaction};
 use super::program::{self, OUTPUT_CELLS};
 
 /// The number of new random programs that each transaction calls.
-const PROGRAMS: usize = 12;
+const PROGRAMS_PER_TX: usize = 12;
 
-pub(super) fn draw(seed: u64, count: u64) -> (Published, Vec<Tx>) {
-    let (mut random, mut contracts) = (StdRng::seed_from_u64(seed), Published::default());
+pub(super) fn generate(seed: u64, count: u64) -> (PublishedContracts, Vec<Tx>) {
+    let (mut random, mut contracts) = (StdRng::seed_from_u64(seed), PublishedContracts::default());
     let observer = deploy(&mut contracts, &observer());
     let limits = (count..).zip(at_limits(&mut contracts));
     let mut transactions: Vec<Tx> = limits.map(|(number, calls)| transaction(number, &[], &calls, None)).collect();
     let mut programs = vec![observer];
     for number in 0..count {
-        let calls: [Call; PROGRAMS] = std::array::from_fn(|index| {
-            let program = deploy(&mut contracts, &program::draw(&mut random, &programs[programs.len().saturating_sub(30)..]));
+        let calls: [Call; PROGRAMS_PER_TX] = std::array::from_fn(|index| {
+            let program = deploy(&mut contracts, &program::generate(&mut random, &programs[programs.len().saturating_sub(30)..]));
             programs.push(program);
             // Occasionally call the program directly instead of through the observer contract, so that a revert in it reverts the
             // whole transaction phase.
@@ -68,7 +68,7 @@ fn observer() -> Vec<u8> {
 
 /// Returns the calls for transactions that exactly reach each per-transaction limit, and for transactions that exceed it by one.
 /// Random programs never reach these limits.
-fn at_limits(contracts: &mut Published) -> Vec<Vec<Call>> {
+fn at_limits(contracts: &mut PublishedContracts) -> Vec<Vec<Call>> {
     let effects = [
         (Opcode::Sstore, 2, 63),
         (Opcode::EmitNoteHash, 1, 64),

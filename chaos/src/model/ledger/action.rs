@@ -7,7 +7,7 @@ use crate::model::action::UnknownStep;
 
 /// A replica in the L1 publishing model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Replica {
+pub enum LedgerReplica {
     /// The replica that leads initially.
     A,
     /// The second replica.
@@ -18,17 +18,17 @@ pub enum Replica {
 
 /// One step of the L1 publishing model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Action {
+pub enum LedgerAction {
     /// The replica becomes leader. The other replicas are not notified and may still send the attempts that they hold.
-    Lead(Replica),
+    Lead(LedgerReplica),
     /// The leader prepares an attempt for sending. It either records a new attempt or reuses the newest recorded attempt.
-    Publish(Replica),
+    Publish(LedgerReplica),
     /// A replica prepares an attempt for sending without recording it in the log.
-    Hurry(Replica),
+    Hurry(LedgerReplica),
     /// The attempt that a replica has prepared reaches L1's transaction pool, after an arbitrary delay.
-    Send(Replica),
+    Send(LedgerReplica),
     /// A replica crashes and loses the attempt that it had prepared.
-    Crash(Replica),
+    Crash(LedgerReplica),
     /// The leader records in the log that a nonce was mined, reorged or finalized on L1.
     Learn,
     /// A single L1 endpoint reports that someone else has spent the open nonce, and the leader records that without confirmation.
@@ -45,14 +45,14 @@ pub enum Action {
     Tick,
 }
 
-impl Replica {
+impl LedgerReplica {
     /// All three replicas.
     pub const ALL: [Self; 3] = [Self::A, Self::B, Self::C];
 }
 
-impl Action {
+impl LedgerAction {
     /// Returns the replica named in this step, or `None` if the step names no replica.
-    pub(super) fn replica(self) -> Option<Replica> {
+    pub(super) fn replica(self) -> Option<LedgerReplica> {
         match self {
             Self::Lead(replica) | Self::Publish(replica) | Self::Hurry(replica) | Self::Send(replica) | Self::Crash(replica) => {
                 Some(replica)
@@ -65,11 +65,11 @@ impl Action {
     pub fn all() -> impl Iterator<Item = Self> {
         let of_one = [Self::Lead, Self::Publish, Self::Hurry, Self::Send, Self::Crash];
         let others = [Self::Learn, Self::Believe, Self::Mine, Self::Drop, Self::Reorg, Self::Finalize, Self::Tick];
-        of_one.into_iter().flat_map(|action| Replica::ALL.map(action)).chain(others)
+        of_one.into_iter().flat_map(|action| LedgerReplica::ALL.map(action)).chain(others)
     }
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for LedgerAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Lead(replica) => write!(f, "lead {replica:?}"),
@@ -88,7 +88,7 @@ impl fmt::Display for Action {
     }
 }
 
-impl FromStr for Action {
+impl FromStr for LedgerAction {
     type Err = UnknownStep;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

@@ -9,7 +9,7 @@ use crate::simulation::pays_twice;
 
 /// The publisher's transactions on L1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct L1 {
+pub struct ModelL1 {
     /// The pending transactions by nonce. The pool keeps at most one transaction per nonce.
     pub pool: BTreeMap<u64, RecordedAttempt>,
     /// One entry per mined nonce, starting at nonce 0. It holds the slot of the checkpoint if the rollup accepted it, and `None`
@@ -21,9 +21,9 @@ pub struct L1 {
     pub reorgs: u8,
 }
 
-impl L1 {
+impl ModelL1 {
     /// Returns the publisher's transaction count, which is its first unspent nonce.
-    pub fn count(&self) -> u64 {
+    pub fn transaction_count(&self) -> u64 {
         self.spent.len() as u64
     }
 
@@ -43,14 +43,14 @@ impl L1 {
     /// Mines the pooled transaction at the next nonce, during slot `now`. The rollup accepts a checkpoint only in its own slot,
     /// and only once.
     pub(super) fn mine(&mut self, now: Slot) -> Option<()> {
-        let slot = self.pool.remove(&self.count())?.request.slot;
+        let slot = self.pool.remove(&self.transaction_count())?.request.slot;
         let taken = slot == now && !self.has_landed(slot);
         self.spent.push(taken.then_some(slot));
         Some(())
     }
 
     pub(super) fn reorg(&mut self, most: u8) -> Option<()> {
-        if self.reorgs == most || self.finalized == self.count() {
+        if self.reorgs == most || self.finalized == self.transaction_count() {
             return None;
         }
         self.reorgs += 1;
@@ -58,6 +58,6 @@ impl L1 {
     }
 
     pub(super) fn finalize(&mut self) -> Option<()> {
-        (self.finalized < self.count()).then(|| self.finalized += 1)
+        (self.finalized < self.transaction_count()).then(|| self.finalized += 1)
     }
 }

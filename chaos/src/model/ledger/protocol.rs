@@ -5,88 +5,88 @@ use std::mem::take;
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::attempt::AttemptLedger;
-use ollin_consensus::{AttemptContent, AttemptRequest, Fees, Outcome, PublisherState, RecordedAttempt};
+use ollin_consensus::{AttemptContent, AttemptRequest, Fees, NonceOutcome, PublisherState, RecordedAttempt};
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot};
-use ollin_publisher::decide::{self, Facts, decide};
-use ollin_publisher::fees::{FeeCaps, Market, next_fees};
+use ollin_publisher::decide::{self, PublishFacts, decide};
+use ollin_publisher::fees::{FeeCaps, L1GasPrices, next_fees};
 
-use super::action::{Action, Replica};
-use super::rule::Rule;
-use super::state::{PUBLISHER, State};
-use super::world::World;
-use crate::model::log::Payload;
-use crate::model::script::{Impossible, replay};
+use super::action::{LedgerAction, LedgerReplica};
+use super::rule::LedgerRule;
+use super::state::{LedgerState, PUBLISHER};
+use super::world::LedgerConfig;
+use crate::model::counterexample::{ImpossibleStep, replay};
+use crate::model::log::ModelPayload;
 
-const MARKET: Market = Market { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
+const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 /// The length of a slot, in seconds. The slot's L1 block comes one second after its start.
 const SLOT_SECONDS: u64 = 2;
 
 /// The transition function of the L1 publishing model, for one configuration and one set of dropped rules.
 #[derive(Clone, Debug)]
-pub struct Protocol {
-    world: World,
-    without: Vec<Rule>,
+pub struct LedgerProtocol {
+    world: LedgerConfig,
+    without: Vec<LedgerRule>,
 }
 
-impl Protocol {
+impl LedgerProtocol {
     /// Creates the model for the configuration `world`, with the rules in `without` dropped.
-    pub fn new(world: World, without: &[Rule]) -> Self {
+    pub fn new(world: LedgerConfig, without: &[LedgerRule]) -> Self {
         Self { world, without: without.to_vec() }
     }
 
-    fn keeps(&self, rule: Rule) -> bool {
+    fn keeps(&self, rule: LedgerRule) -> bool {
         !self.without.contains(&rule)
     }
 
     /// Returns the state after `action`, or `None` if the action is not possible in `state`.
-    pub fn step(&self, state: &State, action: Action) -> Option<State> {
+    pub fn step(&self, state: &LedgerState, action: LedgerAction) -> Option<LedgerState> {
         if action.replica().is_some_and(|replica| replica as usize >= self.world.replicas) {
             return None;
         }
         match action {
-            Action::Lead(replica) => (state.leader != replica).then(|| State { leader: replica, ..state.clone() }),
-            Action::Publish(replica) => self.publish(state, replica),
-            Action::Hurry(replica) => self.hurry(state, replica),
-            Action::Send(replica) => self.send(state, replica),
-            Action::Crash(replica) => state.hands[replica as usize].map(|_| holding(state.clone(), replica, None)),
-            Action::Learn => self.learn(state),
-            Action::Believe => self.believe(state),
-            Action::Mine => on_l1(state, |next| next.l1.mine(next.now)),
-            Action::Drop => on_l1(state, |next| (!take(&mut next.l1.pool).is_empty()).then_some(())),
-            Action::Reorg => on_l1(state, |next| next.l1.reorg(self.world.reorgs)),
-            Action::Finalize => on_l1(state, finalize),
-            Action::Tick => {
+            LedgerAction::Lead(replica) => (state.leader != replica).then(|| LedgerState { leader: replica, ..state.clone() }),
+            LedgerAction::Publish(replica) => self.publish(state, replica),
+            LedgerAction::Hurry(replica) => self.prepare_unrecorded(state, replica),
+            LedgerAction::Send(replica) => self.send(state, replica),
+            LedgerAction::Crash(replica) => state.prepared[replica as usize].map(|_| with_prepared(state.clone(), replica, None)),
+            LedgerAction::Learn => self.record_l1_outcome(state),
+            LedgerAction::Believe => self.trust_single_endpoint(state),
+            LedgerAction::Mine => on_l1(state, |next| next.l1.mine(next.now)),
+            LedgerAction::Drop => on_l1(state, |next| (!take(&mut next.l1.pool).is_empty()).then_some(())),
+            LedgerAction::Reorg => on_l1(state, |next| next.l1.reorg(self.world.reorgs)),
+            LedgerAction::Finalize => on_l1(state, finalize),
+            LedgerAction::Tick => {
                 let now = state.now.next().filter(|slot| slot.get() <= self.world.slots)?;
-                Some(State { now, ..state.clone() })
+                Some(LedgerState { now, ..state.clone() })
             }
         }
     }
 
     /// Replays `steps` and checks whether the final state violates S4.
-    pub(super) fn breaks(&self, steps: &[Action]) -> Result<bool, Impossible<Action>> {
-        let end = replay(State::started(), steps, |state, action| self.step(state, action))?;
+    pub(super) fn breaks(&self, steps: &[LedgerAction]) -> Result<bool, ImpossibleStep<LedgerAction>> {
+        let end = replay(LedgerState::initial(), steps, |state, action| self.step(state, action))?;
         Ok(!end.has_one_live_attempt())
     }
 
     /// Runs one iteration of the leader's publisher for the current slot. Returns `None` if it prepares no attempt.
-    fn publish(&self, state: &State, replica: Replica) -> Option<State> {
+    fn publish(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
         if state.leader != replica || state.l1.has_landed(state.now) {
             return None;
         }
         let known = state.ledger.publisher(PUBLISHER);
         let newest = known.at_next_nonce().last().map(|newest| self.as_sent(*newest));
-        let is_sent = newest.is_some() && state.hands[replica as usize] == newest;
+        let is_sent = newest.is_some() && state.prepared[replica as usize] == newest;
         match (self.decide(state, &known, is_sent), newest) {
-            (decide::Action::Record, _) => {
+            (decide::PublishAction::Record, _) => {
                 let mut next = state.clone();
                 let attempt = self.record(&mut next.ledger, state, replica)?;
-                Some(holding(next, replica, Some(attempt)))
+                Some(with_prepared(next, replica, Some(attempt)))
             }
-            (decide::Action::Send, Some(_)) if !is_sent => Some(holding(state.clone(), replica, newest)),
+            (decide::PublishAction::Send, Some(_)) if !is_sent => Some(with_prepared(state.clone(), replica, newest)),
             // The separate `Learn` step models the log catching up with L1.
-            (decide::Action::Resolve | decide::Action::CloseGap, _) => None,
-            (decide::Action::Send | decide::Action::Wait | decide::Action::SlotOver, _) => None,
+            (decide::PublishAction::Resolve | decide::PublishAction::CloseGap, _) => None,
+            (decide::PublishAction::Send | decide::PublishAction::Wait | decide::PublishAction::SlotOver, _) => None,
         }
     }
 
@@ -95,14 +95,14 @@ impl Protocol {
     /// A sent attempt always counts as old enough to be replaced, because waiting is modelled by not taking this step. If a rule
     /// about spent nonces is dropped, the comparison with L1's transaction count is disabled too, because that comparison alone
     /// would preserve S4.
-    fn decide(&self, state: &State, known: &PublisherState, is_sent: bool) -> decide::Action {
+    fn decide(&self, state: &LedgerState, known: &PublisherState, is_sent: bool) -> decide::PublishAction {
         let slot_start = state.now.get() * SLOT_SECONDS;
-        let looks_again = self.keeps(Rule::NoSingleWord) && self.keeps(Rule::MinedIsNotFinal);
-        decide(&Facts {
+        let looks_again = self.keeps(LedgerRule::NoSingleWord) && self.keeps(LedgerRule::MinedIsNotFinal);
+        decide(&PublishFacts {
             slot: state.now,
             open: known.at_next_nonce(),
-            spent: known.is_spent(state.l1.count()),
-            behind_gap: looks_again && known.is_behind_gap(state.l1.count()),
+            spent: known.has_spent_open_nonce(state.l1.transaction_count()),
+            behind_gap: looks_again && known.has_nonce_gap(state.l1.transaction_count()),
             sent_at: is_sent.then_some(slot_start),
             outpriced: false,
             head_time: slot_start,
@@ -116,9 +116,9 @@ impl Protocol {
     }
 
     /// Records the next attempt in `ledger`, with the nonce and fees that the production publisher would choose.
-    fn record(&self, ledger: &mut AttemptLedger, state: &State, replica: Replica) -> Option<RecordedAttempt> {
+    fn record(&self, ledger: &mut AttemptLedger, state: &LedgerState, replica: LedgerReplica) -> Option<RecordedAttempt> {
         let known = ledger.publisher(PUBLISHER);
-        let nonce = known.next_nonce.unwrap_or(state.l1.count());
+        let nonce = known.next_nonce.unwrap_or(state.l1.transaction_count());
         let earlier: Vec<Fees> = known.at_next_nonce().iter().map(|attempt| attempt.request.fees).collect();
         let duty = Duty { slot: state.now, kind: DutyKind::AttestationsAndSigners, attester: Address::ZERO };
         let request = AttemptRequest {
@@ -130,7 +130,8 @@ impl Protocol {
             fees: next_fees(&MARKET, &earlier, &FeeCaps::default()).ok()?,
         };
         // The log binds payload X. With the rule dropped, a replica other than A ignores the log and sends its own payload Y.
-        let own = if replica == Replica::A || self.keeps(Rule::OneCheckpoint) { Payload::X } else { Payload::Y };
+        let own =
+            if replica == LedgerReplica::A || self.keeps(LedgerRule::OneCheckpoint) { ModelPayload::X } else { ModelPayload::Y };
         let number = ledger.record(&request, Some(root(own))).ok()?;
         ledger.open_attempt(PUBLISHER, nonce, number).map(|attempt| self.as_sent(*attempt))
     }
@@ -140,7 +141,7 @@ impl Protocol {
     /// The real ledger refuses an attempt that does not double the fees. Dropping `FeesDouble` is therefore modelled by sending
     /// lower fees than were recorded.
     fn as_sent(&self, mut attempt: RecordedAttempt) -> RecordedAttempt {
-        if !self.keeps(Rule::FeesDouble)
+        if !self.keeps(LedgerRule::FeesDouble)
             && let Ok(fees) = next_fees(&MARKET, &[], &FeeCaps::default())
         {
             attempt.request.fees = fees;
@@ -150,87 +151,87 @@ impl Protocol {
 
     /// Prepares an attempt without recording it, as a replica that assumes it leads might. This is possible only if
     /// `RecordedBeforeSent` is dropped.
-    fn hurry(&self, state: &State, replica: Replica) -> Option<State> {
-        if self.keeps(Rule::RecordedBeforeSent) {
+    fn prepare_unrecorded(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
+        if self.keeps(LedgerRule::RecordedBeforeSent) {
             return None;
         }
         let attempt = self.record(&mut state.ledger.clone(), state, replica)?;
-        Some(holding(state.clone(), replica, Some(attempt)))
+        Some(with_prepared(state.clone(), replica, Some(attempt)))
     }
 
     /// Delivers the replica's prepared attempt to L1's pool. Returns `None` if its nonce is already spent, because every pool
     /// would reject it.
-    fn send(&self, state: &State, replica: Replica) -> Option<State> {
-        let attempt = state.hands[replica as usize]?;
+    fn send(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
+        let attempt = state.prepared[replica as usize]?;
         let (nonce, slot) = (attempt.request.nonce, attempt.request.slot);
-        if nonce < state.l1.count() {
+        if nonce < state.l1.transaction_count() {
             return None;
         }
         let mut next = state.clone();
-        let payload = if attempt.root == Some(root(Payload::X)) { Payload::X } else { Payload::Y };
+        let payload = if attempt.root == Some(root(ModelPayload::X)) { ModelPayload::X } else { ModelPayload::Y };
         next.released.entry(slot).or_default().add(payload);
         next.l1.arrive(attempt);
         let newest = state.newest_at(nonce).map(|newest| self.as_sent(newest));
         let has_met = newest.is_some() && (newest == Some(attempt) || newest.as_ref() == state.l1.pool.get(&nonce));
-        next.outlived |= has_met && next.l1.pool.get(&nonce) != newest.as_ref();
+        next.newest_attempt_lost |= has_met && next.l1.pool.get(&nonce) != newest.as_ref();
         Some(next)
     }
 
     /// Records in the ledger the first L1 event that it lacks: a nonce that was mined, reorged or finalized.
-    fn learn(&self, state: &State) -> Option<State> {
-        let (publisher, count) = (PUBLISHER, state.l1.count());
+    fn record_l1_outcome(&self, state: &LedgerState) -> Option<LedgerState> {
+        let (publisher, count) = (PUBLISHER, state.l1.transaction_count());
         let known = state.ledger.publisher(publisher);
         let spent = known.lowest_open().map(|(nonce, _)| nonce).filter(|nonce| *nonce < count);
         let (tx_hash, l1_block, l1_block_hash) = (B256::ZERO, L1BlockNumber::new(0), B256::ZERO);
-        let mined = spent.map(|nonce| Outcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash });
+        let mined = spent.map(|nonce| NonceOutcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash });
         let followed = || {
             known.mined.iter().find_map(|mined| match mined.nonce {
-                nonce if nonce >= count => Some(Outcome::Reorged { publisher, nonce }),
-                nonce if nonce < state.l1.finalized => Some(Outcome::Settled { publisher, nonce }),
+                nonce if nonce >= count => Some(NonceOutcome::Reorged { publisher, nonce }),
+                nonce if nonce < state.l1.finalized => Some(NonceOutcome::Settled { publisher, nonce }),
                 _ => None,
             })
         };
         let outcome = mined.or_else(followed)?;
         let mut next = state.clone();
-        next.ledger.conclude(&outcome).ok()?;
-        if let Some(nonce) = spent.filter(|_| !self.keeps(Rule::MinedIsNotFinal)) {
-            next.ledger.conclude(&Outcome::Settled { publisher, nonce }).ok()?;
+        next.ledger.record_outcome(&outcome).ok()?;
+        if let Some(nonce) = spent.filter(|_| !self.keeps(LedgerRule::MinedIsNotFinal)) {
+            next.ledger.record_outcome(&NonceOutcome::Settled { publisher, nonce }).ok()?;
         }
         Some(next)
     }
 
-    fn believe(&self, state: &State) -> Option<State> {
-        if self.keeps(Rule::NoSingleWord) {
+    fn trust_single_endpoint(&self, state: &LedgerState) -> Option<LedgerState> {
+        if self.keeps(LedgerRule::NoSingleWord) {
             return None;
         }
         let nonce = state.ledger.publisher(PUBLISHER).open.first()?.request.nonce;
         let mut next = state.clone();
-        next.ledger.conclude(&Outcome::ForeignSpend { publisher: PUBLISHER, nonce }).ok()?;
+        next.ledger.record_outcome(&NonceOutcome::ForeignSpend { publisher: PUBLISHER, nonce }).ok()?;
         Some(next)
     }
 }
 
-fn holding(mut state: State, replica: Replica, attempt: Option<RecordedAttempt>) -> State {
-    state.hands[replica as usize] = attempt;
+fn with_prepared(mut state: LedgerState, replica: LedgerReplica, attempt: Option<RecordedAttempt>) -> LedgerState {
+    state.prepared[replica as usize] = attempt;
     state
 }
 
-fn on_l1(state: &State, change: impl FnOnce(&mut State) -> Option<()>) -> Option<State> {
+fn on_l1(state: &LedgerState, change: impl FnOnce(&mut LedgerState) -> Option<()>) -> Option<LedgerState> {
     let mut next = state.clone();
     change(&mut next)?;
     Some(next)
 }
 
 /// Finalizes the next L1 block. Prepared attempts for final nonces are discarded, because they can no longer have any effect.
-fn finalize(next: &mut State) -> Option<()> {
+fn finalize(next: &mut LedgerState) -> Option<()> {
     next.l1.finalize()?;
     let finalized = next.l1.finalized;
-    for hand in &mut next.hands {
+    for hand in &mut next.prepared {
         hand.take_if(|attempt| attempt.request.nonce < finalized);
     }
     Some(())
 }
 
-fn root(payload: Payload) -> SigningRoot {
+fn root(payload: ModelPayload) -> SigningRoot {
     SigningRoot::new(B256::repeat_byte(payload as u8 + 1))
 }

@@ -7,7 +7,7 @@ use crate::model::rule::UnknownRule;
 
 /// One safety rule, or a part of one, that the model follows unless it is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
+pub enum LedgerRule {
     /// An attempt is in the log before it is sent (R20).
     RecordedBeforeSent,
     /// An attempt pays at least twice what every earlier one at its nonce pays (R20).
@@ -20,7 +20,7 @@ pub enum Rule {
     OneCheckpoint,
 }
 
-impl Rule {
+impl LedgerRule {
     /// All rules of the L1 publishing model, ordered by rule number.
     pub const ALL: [Self; 5] =
         [Self::RecordedBeforeSent, Self::FeesDouble, Self::NoSingleWord, Self::MinedIsNotFinal, Self::OneCheckpoint];
@@ -49,13 +49,13 @@ impl Rule {
 }
 
 /// Formats the rule's name, or its description with `{:#}`.
-impl fmt::Display for Rule {
+impl fmt::Display for LedgerRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if f.alternate() { self.text() } else { self.name() })
     }
 }
 
-impl FromStr for Rule {
+impl FromStr for LedgerRule {
     type Err = UnknownRule;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::world::UnknownWorld;
+use crate::model::world::UnknownModelConfig;
 
 /// A named set of limits for the L1 publishing model. `chaos model` prints one result row for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct World {
+pub struct LedgerConfig {
     /// The configuration's name, as used on the command line and in counterexample files.
     pub name: &'static str,
     /// The number of replicas that can become leader.
@@ -20,7 +20,7 @@ pub struct World {
     pub reorgs: u8,
 }
 
-impl World {
+impl LedgerConfig {
     /// A configuration with one slot, whose attempt can be replaced with higher fees.
     pub const ONE_SLOT: Self = Self { name: "l1", replicas: 3, slots: 1, attempts: 2, reorgs: 1 };
     /// A configuration with two slots, in which the second must deal with the attempts left over from the first.
@@ -34,16 +34,20 @@ impl World {
     pub const FULL: [Self; 1] = [Self::THREE_SLOTS];
 }
 
-impl fmt::Display for World {
+impl fmt::Display for LedgerConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name)
     }
 }
 
-impl FromStr for World {
-    type Err = UnknownWorld;
+impl FromStr for LedgerConfig {
+    type Err = UnknownModelConfig;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::SHORT.into_iter().chain(Self::FULL).find(|world| world.name == text).ok_or_else(|| UnknownWorld(text.to_owned()))
+        Self::SHORT
+            .into_iter()
+            .chain(Self::FULL)
+            .find(|world| world.name == text)
+            .ok_or_else(|| UnknownModelConfig(text.to_owned()))
     }
 }

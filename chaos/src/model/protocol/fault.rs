@@ -1,15 +1,15 @@
 //! The fault steps of the signing log model: restarts, power cuts, disk rollbacks, wipes and a cloned replica.
 
-use super::Protocol;
-use crate::model::cluster::Cluster;
-use crate::model::replica::{Disk, Phase, Process, Replica, VOTER_COUNT};
+use super::ModelProtocol;
+use crate::model::cluster::ModelCluster;
+use crate::model::replica::{ModelDisk, ModelProcess, ModelReplica, ProcessPhase, VOTER_COUNT};
 
-impl Protocol {
+impl ModelProtocol {
     /// Kills and restarts a process in a single step. Downtime needs no state of its own, because other replicas cannot tell a
     /// stopped process from a silent process.
-    pub(super) fn restart(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn restart(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let replica = cluster.at(process);
-        if !self.world.kills || !replica.runs() {
+        if !self.world.kills || !replica.is_running() {
             return None;
         }
         let mut next = *cluster;
@@ -20,9 +20,9 @@ impl Protocol {
         Some(next)
     }
 
-    pub(super) fn power_cut(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn power_cut(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let replica = cluster.at(process);
-        if cluster.power_cuts >= self.world.power_cuts || !replica.runs() {
+        if cluster.power_cuts >= self.world.power_cuts || !replica.is_running() {
             return None;
         }
         let mut next = *cluster;
@@ -31,9 +31,9 @@ impl Protocol {
         Some(next)
     }
 
-    fn start_on(&self, next: &mut Cluster, process: Process, disk: Disk, anchored: bool) {
+    fn start_on(&self, next: &mut ModelCluster, process: ModelProcess, disk: ModelDisk, anchored: bool) {
         let replica = next.at_mut(process);
-        *replica = Replica::follower(disk);
+        *replica = ModelReplica::follower(disk);
         self.start(replica, anchored);
         if process.voter() == process {
             next.old_connections.remove(process);
@@ -41,7 +41,7 @@ impl Protocol {
         }
     }
 
-    pub(super) fn backup(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn backup(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let copies = cluster.backups.iter().flatten().count();
         let left = usize::from(self.world.rollbacks - cluster.rollbacks);
         if copies >= left || cluster.backups[process.position()].is_some() {
@@ -52,7 +52,7 @@ impl Protocol {
         Some(next)
     }
 
-    pub(super) fn restore(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn restore(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let copy = cluster.backups[process.position()]?;
         let mut next = self.replace_disk(cluster, process, copy)?;
         next.backups[process.position()] = None;
@@ -60,18 +60,18 @@ impl Protocol {
         Some(next)
     }
 
-    pub(super) fn wipe(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn wipe(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let copies = cluster.backups.iter().flatten().count();
         if copies >= usize::from(self.world.rollbacks - cluster.rollbacks) {
             return None;
         }
-        let mut next = self.replace_disk(cluster, process, Disk::default())?;
+        let mut next = self.replace_disk(cluster, process, ModelDisk::default())?;
         next.rollbacks += 1;
         Some(next)
     }
 
-    fn replace_disk(&self, cluster: &Cluster, process: Process, disk: Disk) -> Option<Cluster> {
-        if !cluster.at(process).runs() {
+    fn replace_disk(&self, cluster: &ModelCluster, process: ModelProcess, disk: ModelDisk) -> Option<ModelCluster> {
+        if !cluster.at(process).is_running() {
             return None;
         }
         let mut next = *cluster;
@@ -80,23 +80,23 @@ impl Protocol {
         Some(next)
     }
 
-    pub(super) fn backup_all(&self, cluster: &Cluster) -> Option<Cluster> {
+    pub(super) fn backup_all(&self, cluster: &ModelCluster) -> Option<ModelCluster> {
         if !self.world.backup_of_all || cluster.rollbacks > 0 || cluster.backups[0].is_some() {
             return None;
         }
         let mut next = *cluster;
-        for process in Process::VOTERS {
+        for process in ModelProcess::VOTERS {
             next.backups[process.position()] = Some(cluster.at(process).on_disk());
         }
         Some(next)
     }
 
-    pub(super) fn restore_all(&self, cluster: &Cluster) -> Option<Cluster> {
+    pub(super) fn restore_all(&self, cluster: &ModelCluster) -> Option<ModelCluster> {
         if !self.world.backup_of_all {
             return None;
         }
         let mut next = *cluster;
-        for process in Process::VOTERS {
+        for process in ModelProcess::VOTERS {
             next = self.replace_disk(&next, process, cluster.backups[process.position()]?)?;
         }
         next.backups = [None; VOTER_COUNT];
@@ -104,22 +104,23 @@ impl Protocol {
         Some(next)
     }
 
-    pub(super) fn copy_a(&self, cluster: &Cluster) -> Option<Cluster> {
-        let fresh = matches!(cluster.at(Process::CopyOfA).phase, Phase::Gone);
+    pub(super) fn copy_a(&self, cluster: &ModelCluster) -> Option<ModelCluster> {
+        let fresh = matches!(cluster.at(ModelProcess::CopyOfA).phase, ProcessPhase::Gone);
         if !self.world.copy || !fresh {
             return None;
         }
         let mut next = *cluster;
-        let disk = cluster.at(Process::A).on_disk();
-        self.start_on(&mut next, Process::CopyOfA, disk, false);
-        for peer in [Process::B, Process::C].into_iter().filter(|peer| cluster.at(*peer).runs()) {
+        let disk = cluster.at(ModelProcess::A).on_disk();
+        self.start_on(&mut next, ModelProcess::CopyOfA, disk, false);
+        for peer in [ModelProcess::B, ModelProcess::C].into_iter().filter(|peer| cluster.at(*peer).is_running()) {
             next.old_connections.add(peer);
         }
         Some(next)
     }
 
-    pub(super) fn move_address(&self, cluster: &Cluster) -> Option<Cluster> {
-        let copied = self.world.copy && !matches!(cluster.at(Process::CopyOfA).phase, Phase::Gone);
-        (copied && cluster.at_address == Process::A).then_some(Cluster { at_address: Process::CopyOfA, ..*cluster })
+    pub(super) fn move_address(&self, cluster: &ModelCluster) -> Option<ModelCluster> {
+        let copied = self.world.copy && !matches!(cluster.at(ModelProcess::CopyOfA).phase, ProcessPhase::Gone);
+        (copied && cluster.at_address == ModelProcess::A)
+            .then_some(ModelCluster { at_address: ModelProcess::CopyOfA, ..*cluster })
     }
 }

@@ -1,15 +1,15 @@
 //! The Raft steps of the signing log model: elections and log replication.
 
-use super::{Protocol, Request};
-use crate::model::cluster::Cluster;
-use crate::model::log::{Command, Entry, Slot};
-use crate::model::replica::{Lead, Phase, Process, Role, VOTER_COUNT};
-use crate::model::rule::Rule;
+use super::{ModelProtocol, ModelRequestKind};
+use crate::model::cluster::ModelCluster;
+use crate::model::log::{ModelCommand, ModelEntry, ModelSlot};
+use crate::model::replica::{ModelLeaderState, ModelProcess, ModelRole, ProcessPhase, VOTER_COUNT};
+use crate::model::rule::ModelRule;
 
-impl Protocol {
-    pub(super) fn campaign(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+impl ModelProtocol {
+    pub(super) fn campaign(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let replica = cluster.at(process);
-        let free = replica.is_up() && replica.lead().is_none() && !replica.catches_up();
+        let free = replica.is_up() && replica.leader_state().is_none() && !replica.is_catching_up();
         if !free || replica.disk.term >= self.world.terms {
             return None;
         }
@@ -18,85 +18,91 @@ impl Protocol {
         replica.disk.term += 1;
         replica.disk.vote = Some(process.voter());
         replica.disk.led = false;
-        replica.phase = Phase::Up(Role::Candidate { doubt: None });
+        replica.phase = ProcessPhase::Up(ModelRole::Candidate { doubt: None });
         if next.quorum() == 1 {
-            return self.lead(next, process, None);
+            return self.become_leader(next, process, None);
         }
         Some(next)
     }
 
-    pub(super) fn vote(&self, cluster: &Cluster, voter: Process, candidate: Process) -> Option<Cluster> {
+    pub(super) fn vote(&self, cluster: &ModelCluster, voter: ModelProcess, candidate: ModelProcess) -> Option<ModelCluster> {
         let (asking, asked) = (cluster.at(candidate), cluster.at(voter));
-        let Phase::Up(Role::Candidate { doubt }) = asking.phase else {
+        let ProcessPhase::Up(ModelRole::Candidate { doubt }) = asking.phase else {
             return None;
         };
-        if !asked.is_up() || !self.counts(cluster, candidate, voter, Request::Other) {
+        if !asked.is_up() || !self.passes_identity_check(cluster, candidate, voter, ModelRequestKind::Other) {
             return None;
         }
         let term = asking.disk.term;
         let same_vote = asked.disk.vote.is_none_or(|vote| vote == candidate.voter());
-        let free = term > asked.disk.term || (term == asked.disk.term && same_vote && asked.lead().is_none());
+        let free = term > asked.disk.term || (term == asked.disk.term && same_vote && asked.leader_state().is_none());
         let last = asking.disk.log.last();
-        let blind = self.world.witness && voter == Process::C && !self.keeps(Rule::WitnessComparesLogs);
+        let blind = self.world.witness && voter == ModelProcess::C && !self.keeps(ModelRule::WitnessComparesLogs);
         let long_enough = blind || last >= asked.disk.log.last();
-        let holds_heard = !self.keeps(Rule::VoteOnlyForTheHeard) || last >= asked.disk.promise.awaited;
-        let common = asking.disk.log.common(&asked.disk.log);
-        let one_history = !self.keeps(Rule::ChainedContents) || asking.disk.log.agrees(&asked.disk.log, common);
+        let holds_heard = !self.keeps(ModelRule::VoteOnlyForTheHeard) || last >= asked.disk.restrictions.awaited;
+        let common = asking.disk.log.common_prefix_len(&asked.disk.log);
+        let one_history = !self.keeps(ModelRule::ChainedContents) || asking.disk.log.agrees(&asked.disk.log, common);
         if !(free && long_enough && holds_heard && one_history) {
             return None;
         }
-        let heard = asked.disk.promise.doubt;
+        let heard = asked.disk.restrictions.doubt;
         let mut next = *cluster;
-        self.meet(&mut next, voter, candidate);
-        let doubt = self.adopt(&mut next, candidate, doubt, heard);
-        self.pass_down(&mut next, candidate, voter);
+        self.record_contact(&mut next, voter, candidate);
+        let doubt = self.adopt_doubt(&mut next, candidate, doubt, heard);
+        self.propagate_doubt(&mut next, candidate, voter);
         let asked = next.at_mut(voter);
         asked.follow(term);
         asked.disk.vote = Some(candidate.voter());
-        self.lead(next, candidate, doubt)
+        self.become_leader(next, candidate, doubt)
     }
 
     /// Makes `process` adopt the doubt `heard` from a voter or follower, by storing it on disk before relying on that replica.
     ///
     /// If `DoubtIsAdopted` is dropped, the doubt is only merged into the returned value, which lasts for the current term.
-    fn adopt(&self, next: &mut Cluster, process: Process, known: Option<Slot>, heard: Option<Slot>) -> Option<Slot> {
-        if !self.keeps(Rule::DoubtIsAdopted) {
+    fn adopt_doubt(
+        &self,
+        next: &mut ModelCluster,
+        process: ModelProcess,
+        known: Option<ModelSlot>,
+        heard: Option<ModelSlot>,
+    ) -> Option<ModelSlot> {
+        if !self.keeps(ModelRule::DoubtIsAdopted) {
             return known.max(heard);
         }
-        let promise = &mut next.at_mut(process).disk.promise;
+        let promise = &mut next.at_mut(process).disk.restrictions;
         promise.doubt = promise.doubt.max(heard);
-        self.settle(next, process);
+        self.clear_met_restrictions(next, process);
         known
     }
 
     /// Copies the doubt of a candidate or leader to the replica that votes for or follows it. The leader's log may depend on the
     /// vote of a replica that lost entries.
-    fn pass_down(&self, next: &mut Cluster, from: Process, to: Process) {
-        if self.keeps(Rule::FollowersDoubtToo) {
-            let heard = next.at(from).disk.promise.doubt;
-            let promise = &mut next.at_mut(to).disk.promise;
+    fn propagate_doubt(&self, next: &mut ModelCluster, from: ModelProcess, to: ModelProcess) {
+        if self.keeps(ModelRule::FollowersDoubtToo) {
+            let heard = next.at(from).disk.restrictions.doubt;
+            let promise = &mut next.at_mut(to).disk.restrictions;
             promise.doubt = promise.doubt.max(heard);
-            self.settle(next, to);
+            self.clear_met_restrictions(next, to);
         }
     }
 
     /// Makes a candidate that has won a quorum the leader, and appends its barrier entry.
-    fn lead(&self, mut next: Cluster, process: Process, doubt: Option<Slot>) -> Option<Cluster> {
+    fn become_leader(&self, mut next: ModelCluster, process: ModelProcess, doubt: Option<ModelSlot>) -> Option<ModelCluster> {
         let replica = next.at_mut(process);
         replica.disk.led = true;
-        replica.phase = Phase::Up(Role::Leader(Lead { matched: [0; VOTER_COUNT], doubt }));
-        self.append_own(&mut next, process, Command::Barrier)?;
+        replica.phase = ProcessPhase::Up(ModelRole::Leader(ModelLeaderState { matched: [0; VOTER_COUNT], doubt }));
+        self.append_own(&mut next, process, ModelCommand::Barrier)?;
         Some(next)
     }
 
     /// Appends an entry to the leader's own log. Returns `None` if the log has reached the configuration's length limit.
-    pub(super) fn append_own(&self, next: &mut Cluster, process: Process, command: Command) -> Option<()> {
+    pub(super) fn append_own(&self, next: &mut ModelCluster, process: ModelProcess, command: ModelCommand) -> Option<()> {
         let late_sync = self.world.late_sync;
         let replica = next.at_mut(process);
         if replica.disk.log.len() >= self.world.entries {
             return None;
         }
-        replica.disk.log.push(Entry { term: replica.disk.term, command });
+        replica.disk.log.push(ModelEntry { term: replica.disk.term, command });
         if !late_sync {
             replica.synced = replica.disk.log.len();
         }
@@ -104,25 +110,29 @@ impl Protocol {
         Some(())
     }
 
-    pub(super) fn append(&self, cluster: &Cluster, leader: Process, follower: Process) -> Option<Cluster> {
+    pub(super) fn append(&self, cluster: &ModelCluster, leader: ModelProcess, follower: ModelProcess) -> Option<ModelCluster> {
         let (sender, receiver) = (cluster.at(leader), cluster.at(follower));
-        let mut lead = sender.lead()?;
-        let listens = receiver.is_up() || (receiver.runs() && !self.keeps(Rule::SilentWhileAsking));
+        let mut lead = sender.leader_state()?;
+        let listens = receiver.is_up() || (receiver.is_running() && !self.keeps(ModelRule::SilentWhileAsking));
         let term = sender.disk.term;
-        let rival = term == receiver.disk.term && receiver.lead().is_some();
-        if !listens || term < receiver.disk.term || rival || !self.counts(cluster, leader, follower, Request::Append) {
+        let rival = term == receiver.disk.term && receiver.leader_state().is_some();
+        if !listens
+            || term < receiver.disk.term
+            || rival
+            || !self.passes_identity_check(cluster, leader, follower, ModelRequestKind::Append)
+        {
             return None;
         }
         let log = sender.disk.log;
-        let common = log.common(&receiver.disk.log);
-        let one_history = !self.keeps(Rule::ChainedContents) || log.agrees(&receiver.disk.log, common);
+        let common = log.common_prefix_len(&receiver.disk.log);
+        let one_history = !self.keeps(ModelRule::ChainedContents) || log.agrees(&receiver.disk.log, common);
         // Applied entries are never truncated. The Raft library asserts this in every build, so the model disallows the step.
         if !one_history || common < receiver.applied {
             return None;
         }
         let committed = sender.applied;
         let mut next = *cluster;
-        self.meet(&mut next, leader, follower);
+        self.record_contact(&mut next, leader, follower);
         let receiver = next.at_mut(follower);
         receiver.follow(term);
         receiver.disk.vote = Some(leader.voter());
@@ -133,23 +143,23 @@ impl Protocol {
             receiver.synced = receiver.synced.min(common);
             matched += 1;
         }
-        if self.keeps(Rule::SyncBeforeAck) {
+        if self.keeps(ModelRule::SyncBeforeAck) {
             receiver.synced = receiver.disk.log.len();
         }
         receiver.applied = receiver.applied.max(committed.min(matched));
-        let heard = receiver.disk.promise.doubt;
+        let heard = receiver.disk.restrictions.doubt;
         lead.matched[follower.voter().position()] = lead.matched[follower.voter().position()].max(matched);
-        self.settle(&mut next, follower);
-        lead.doubt = self.adopt(&mut next, leader, lead.doubt, heard);
-        self.pass_down(&mut next, leader, follower);
-        next.at_mut(leader).phase = Phase::Up(Role::Leader(lead));
+        self.clear_met_restrictions(&mut next, follower);
+        lead.doubt = self.adopt_doubt(&mut next, leader, lead.doubt, heard);
+        self.propagate_doubt(&mut next, leader, follower);
+        next.at_mut(leader).phase = ProcessPhase::Up(ModelRole::Leader(lead));
         self.commit(&mut next, leader);
         Some(next)
     }
 
-    pub(super) fn sync(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
+    pub(super) fn sync(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
         let replica = cluster.at(process);
-        if replica.lead().is_none() || replica.synced == replica.disk.log.len() {
+        if replica.leader_state().is_none() || replica.synced == replica.disk.log.len() {
             return None;
         }
         let mut next = *cluster;
@@ -160,22 +170,23 @@ impl Protocol {
     }
 
     /// Commits and applies the entries that a quorum has stored, provided that the last such entry is from the leader's own term.
-    fn commit(&self, next: &mut Cluster, leader: Process) {
+    fn commit(&self, next: &mut ModelCluster, leader: ModelProcess) {
         let quorum = next.quorum();
         let replica = next.at_mut(leader);
-        let Some(lead) = replica.lead() else {
+        let Some(lead) = replica.leader_state() else {
             return;
         };
-        let holds = |voter: Process, index: u8| {
+        let holds = |voter: ModelProcess, index: u8| {
             let own = voter == leader.voter();
             if own { replica.synced >= index } else { lead.matched[voter.position()] >= index }
         };
-        let by_quorum = |index: &u8| Process::VOTERS.into_iter().filter(|voter| holds(*voter, *index)).count() >= quorum as usize;
+        let by_quorum =
+            |index: &u8| ModelProcess::VOTERS.into_iter().filter(|voter| holds(*voter, *index)).count() >= quorum as usize;
         let committed = (1..=replica.disk.log.len()).rev().find(by_quorum).unwrap_or(0);
         let own_term = replica.disk.log.get(committed).is_some_and(|entry| entry.term == replica.disk.term);
         if own_term {
             replica.applied = replica.applied.max(committed);
-            self.settle(next, leader);
+            self.clear_met_restrictions(next, leader);
         }
     }
 }

@@ -1,139 +1,147 @@
 //! The recovery steps of the signing log model: the roll call after a restart (R6), and the doubt that it can raise about lost
 //! claims (R7).
 
-use super::{Protocol, Request};
-use crate::model::cluster::Cluster;
-use crate::model::log::LogId;
-use crate::model::replica::{Lead, Phase, Process, Promise, Replica, Role, RollCall, VOTER_COUNT, Voters};
-use crate::model::rule::Rule;
+use super::{ModelProtocol, ModelRequestKind};
+use crate::model::cluster::ModelCluster;
+use crate::model::log::ModelLogId;
+use crate::model::replica::{
+    ModelLeaderState, ModelProcess, ModelReplica, ModelRole, ModelRollCall, ProcessPhase, RollCallRestrictions, VOTER_COUNT,
+    Voters,
+};
+use crate::model::rule::ModelRule;
 
-impl Protocol {
+impl ModelProtocol {
     /// Starts a process, beginning with a roll call unless `anchored` is set. An anchor that matches the disk proves that no data
     /// was lost.
-    pub(super) fn start(&self, replica: &mut Replica, anchored: bool) {
-        if self.keeps(Rule::RollCall) && !anchored {
-            replica.phase = Phase::Asking(RollCall::default());
+    pub(super) fn start(&self, replica: &mut ModelReplica, anchored: bool) {
+        if self.keeps(ModelRule::RollCall) && !anchored {
+            replica.phase = ProcessPhase::InRollCall(ModelRollCall::default());
             return;
         }
-        if !self.keeps(Rule::PromiseIsKept) {
-            replica.disk.promise = Promise::default();
+        if !self.keeps(ModelRule::PromiseIsKept) {
+            replica.disk.restrictions = RollCallRestrictions::default();
         }
-        self.take_part(replica);
+        self.activate(replica);
     }
 
     /// Makes the replica an active follower. If R1 is dropped and its disk shows that it was leader, it resumes as leader
     /// instead.
-    fn take_part(&self, replica: &mut Replica) {
-        let resumes = !self.keeps(Rule::NoLeaderByMemory) && replica.disk.led;
-        let lead = Lead { matched: [0; VOTER_COUNT], doubt: None };
-        replica.phase = Phase::Up(if resumes { Role::Leader(lead) } else { Role::Follower });
+    fn activate(&self, replica: &mut ModelReplica) {
+        let resumes = !self.keeps(ModelRule::NoLeaderByMemory) && replica.disk.led;
+        let lead = ModelLeaderState { matched: [0; VOTER_COUNT], doubt: None };
+        replica.phase = ProcessPhase::Up(if resumes { ModelRole::Leader(lead) } else { ModelRole::Follower });
     }
 
-    pub(super) fn ask(&self, cluster: &Cluster, asker: Process, answerer: Process) -> Option<Cluster> {
-        let Phase::Asking(call) = cluster.at(asker).phase else {
+    pub(super) fn ask(&self, cluster: &ModelCluster, asker: ModelProcess, answerer: ModelProcess) -> Option<ModelCluster> {
+        let ProcessPhase::InRollCall(call) = cluster.at(asker).phase else {
             return None;
         };
         let answering = cluster.at(answerer);
-        let counts = answering.runs() && self.counts(cluster, asker, answerer, Request::Other);
-        if call.heard.has(answerer) || !counts {
+        let counts = answering.is_running() && self.passes_identity_check(cluster, asker, answerer, ModelRequestKind::Other);
+        if call.responded.has(answerer) || !counts {
             return None;
         }
-        let mut heard = call.heard;
+        let mut heard = call.responded;
         heard.add(answerer);
-        let call = RollCall {
-            heard,
+        let call = ModelRollCall {
+            responded: heard,
             term: call.term.max(answering.disk.term),
             last: call.last.max(answering.disk.log.last()),
             doubt: call.doubt || self.may_have_forgotten(answering),
         };
         let mut next = *cluster;
-        self.meet(&mut next, asker, answerer);
-        self.hear(&mut next, asker, call);
+        self.record_contact(&mut next, asker, answerer);
+        self.record_response(&mut next, asker, call);
         Some(next)
     }
 
-    fn may_have_forgotten(&self, replica: &Replica) -> bool {
-        let asking = matches!(replica.phase, Phase::Asking(_));
-        let doubts = self.keeps(Rule::DoubtPassesOn) && replica.disk.promise.doubt.is_some();
-        let catches_up = self.keeps(Rule::CatchingUpIsDoubt) && replica.catches_up();
+    fn may_have_forgotten(&self, replica: &ModelReplica) -> bool {
+        let asking = matches!(replica.phase, ProcessPhase::InRollCall(_));
+        let doubts = self.keeps(ModelRule::DoubtPassesOn) && replica.disk.restrictions.doubt.is_some();
+        let catches_up = self.keeps(ModelRule::CatchingUpIsDoubt) && replica.is_catching_up();
         asking || doubts || catches_up
     }
 
-    pub(super) fn proceed_without(&self, cluster: &Cluster, asker: Process, missing: Process) -> Option<Cluster> {
-        let Phase::Asking(call) = cluster.at(asker).phase else {
+    pub(super) fn proceed_without(
+        &self,
+        cluster: &ModelCluster,
+        asker: ModelProcess,
+        missing: ModelProcess,
+    ) -> Option<ModelCluster> {
+        let ProcessPhase::InRollCall(call) = cluster.at(asker).phase else {
             return None;
         };
         // An operator may proceed only if one voter has responded and only the response of `missing` is outstanding.
-        if call.heard.count() != 1 || call.heard.has(missing) {
+        if call.responded.count() != 1 || call.responded.has(missing) {
             return None;
         }
         let mut next = *cluster;
-        let doubt = call.doubt || self.keeps(Rule::ProceedIsDoubt);
-        self.end(&mut next, asker, RollCall { doubt, ..call });
+        let doubt = call.doubt || self.keeps(ModelRule::ProceedIsDoubt);
+        self.finish_roll_call(&mut next, asker, ModelRollCall { doubt, ..call });
         Some(next)
     }
 
-    fn hear(&self, next: &mut Cluster, asker: Process, call: RollCall) {
-        let needed = if self.keeps(Rule::AskAllOthers) { 2 } else { 1 };
-        if call.heard.count() >= needed {
-            self.end(next, asker, call);
+    fn record_response(&self, next: &mut ModelCluster, asker: ModelProcess, call: ModelRollCall) {
+        let needed = if self.keeps(ModelRule::AskAllOthers) { 2 } else { 1 };
+        if call.responded.count() >= needed {
+            self.finish_roll_call(next, asker, call);
         } else {
-            next.at_mut(asker).phase = Phase::Asking(call);
+            next.at_mut(asker).phase = ProcessPhase::InRollCall(call);
         }
     }
 
     /// Completes a roll call and makes the replica active. It stores the newest entry that it must catch up to, and any doubt
     /// that the roll call raised.
-    fn end(&self, next: &mut Cluster, asker: Process, call: RollCall) {
+    fn finish_roll_call(&self, next: &mut ModelCluster, asker: ModelProcess, call: ModelRollCall) {
         let now = next.now;
         let replica = next.at_mut(asker);
-        if self.keeps(Rule::NoVoteInTermHeard) {
+        if self.keeps(ModelRule::NoVoteInTermHeard) {
             replica.disk.term = replica.disk.term.max(call.term);
             // Vote for itself without campaigning, so that it cannot vote for another replica in this term.
             replica.disk.vote = Some(asker.voter());
             replica.disk.led = false;
         }
-        let promise = &mut replica.disk.promise;
+        let promise = &mut replica.disk.restrictions;
         promise.awaited = promise.awaited.max(call.last);
-        if call.doubt && self.keeps(Rule::CloseOnDoubt) {
+        if call.doubt && self.keeps(ModelRule::CloseOnDoubt) {
             promise.doubt = promise.doubt.max(Some(now));
         }
-        self.take_part(replica);
-        self.settle(next, asker);
+        self.activate(replica);
+        self.clear_met_restrictions(next, asker);
     }
 
     /// Clears the restrictions from a roll call once they are satisfied. The awaited entry is cleared when the log has caught up,
     /// and the doubt when its slot is closed.
-    pub(super) fn settle(&self, next: &mut Cluster, process: Process) {
+    pub(super) fn clear_met_restrictions(&self, next: &mut ModelCluster, process: ModelProcess) {
         let applied = next.applied(process);
         let replica = next.at_mut(process);
-        if !replica.catches_up() {
-            replica.disk.promise.awaited = LogId::default();
+        if !replica.is_catching_up() {
+            replica.disk.restrictions.awaited = ModelLogId::default();
         }
-        if applied.closed >= replica.disk.promise.doubt {
-            replica.disk.promise.doubt = None;
+        if applied.closed >= replica.disk.restrictions.doubt {
+            replica.disk.restrictions.doubt = None;
         }
     }
 
-    pub(super) fn recover(&self, cluster: &Cluster, process: Process) -> Option<Cluster> {
-        let lost = matches!(cluster.at(process).phase, Phase::Gone);
+    pub(super) fn recover(&self, cluster: &ModelCluster, process: ModelProcess) -> Option<ModelCluster> {
+        let lost = matches!(cluster.at(process).phase, ProcessPhase::Gone);
         if !self.world.recover || cluster.survivor.is_some() || lost {
             return None;
         }
         let mut next = *cluster;
-        for other in Process::ALL.into_iter().filter(|other| *other != process) {
-            next.at_mut(other).phase = Phase::Gone;
+        for other in ModelProcess::ALL.into_iter().filter(|other| *other != process) {
+            next.at_mut(other).phase = ProcessPhase::Gone;
         }
         next.survivor = Some(process);
         next.heard_of_copy = Voters::default();
         let now = next.now;
         let replica = next.at_mut(process);
         let mut disk = replica.on_disk();
-        disk.promise.awaited = LogId::default();
-        if self.keeps(Rule::RecoverCloses) {
-            disk.promise.doubt = Some(now);
+        disk.restrictions.awaited = ModelLogId::default();
+        if self.keeps(ModelRule::RecoverCloses) {
+            disk.restrictions.doubt = Some(now);
         }
-        *replica = Replica::follower(disk);
+        *replica = ModelReplica::follower(disk);
         Some(next)
     }
 }

@@ -1,35 +1,44 @@
 //! The signing steps of the signing log model: claiming duties, closing slots and releasing signatures.
 
-use super::Protocol;
-use crate::model::cluster::Cluster;
-use crate::model::log::{Command, Entry, Payload, Slot};
-use crate::model::replica::{Process, Waiter};
-use crate::model::rule::Rule;
+use super::ModelProtocol;
+use crate::model::cluster::ModelCluster;
+use crate::model::log::{ModelCommand, ModelEntry, ModelPayload, ModelSlot};
+use crate::model::replica::{ModelProcess, WaitingClaim};
+use crate::model::rule::ModelRule;
 
-impl Protocol {
-    fn has_keys(&self, process: Process) -> bool {
-        !(self.world.witness && process == Process::C)
+impl ModelProtocol {
+    fn has_keys(&self, process: ModelProcess) -> bool {
+        !(self.world.witness && process == ModelProcess::C)
     }
 
     /// Returns the highest slot that `leader` must still close before it grants any claim, or `None` if `closed` already covers
     /// its doubt.
-    fn open_doubt(&self, cluster: &Cluster, leader: Process, closed: Option<Slot>) -> Option<Slot> {
+    fn open_doubt(&self, cluster: &ModelCluster, leader: ModelProcess, closed: Option<ModelSlot>) -> Option<ModelSlot> {
         let replica = cluster.at(leader);
-        let doubt = replica.lead()?.doubt.max(replica.disk.promise.doubt);
+        let doubt = replica.leader_state()?.doubt.max(replica.disk.restrictions.doubt);
         doubt.filter(|_| doubt > closed)
     }
 
     /// Checks whether `process` may grant claims. It must be a leader with keys that has applied an entry of its own term and has
     /// no unresolved doubt.
-    pub(in crate::model) fn may_grant(&self, cluster: &Cluster, process: Process) -> bool {
+    pub(in crate::model) fn may_grant(&self, cluster: &ModelCluster, process: ModelProcess) -> bool {
         let replica = cluster.at(process);
         let applied_own = replica.disk.log.get(replica.applied).is_some_and(|entry| entry.term == replica.disk.term);
         let closed = cluster.applied(process).closed;
-        replica.lead().is_some() && applied_own && self.open_doubt(cluster, process, closed).is_none() && self.has_keys(process)
+        replica.leader_state().is_some()
+            && applied_own
+            && self.open_doubt(cluster, process, closed).is_none()
+            && self.has_keys(process)
     }
 
-    pub(super) fn claim(&self, cluster: &Cluster, leader: Process, slot: Slot, payload: Payload) -> Option<Cluster> {
-        let begun = slot <= cluster.now || !self.keeps(Rule::NotTooEarly);
+    pub(super) fn claim(
+        &self,
+        cluster: &ModelCluster,
+        leader: ModelProcess,
+        slot: ModelSlot,
+        payload: ModelPayload,
+    ) -> Option<ModelCluster> {
+        let begun = slot <= cluster.now || !self.keeps(ModelRule::NotTooEarly);
         let count = cluster.claims[slot.position()];
         if !begun || count != payload as u8 || count >= self.world.payloads || slot > self.last_slot() {
             return None;
@@ -43,21 +52,21 @@ impl Protocol {
         }
         let mut next = *cluster;
         next.claims[slot.position()] += 1;
-        self.append_own(&mut next, leader, Command::Claim(slot, payload))?;
-        if !self.keeps(Rule::NothingFromApply) {
+        self.append_own(&mut next, leader, ModelCommand::Claim(slot, payload))?;
+        if !self.keeps(ModelRule::NothingFromApply) {
             let replica = next.at_mut(leader);
-            replica.waiter = Some(Waiter { index: replica.disk.log.len(), slot, payload });
+            replica.waiter = Some(WaitingClaim { index: replica.disk.log.len(), slot, payload });
         }
         Some(next)
     }
 
-    pub(super) fn close(&self, cluster: &Cluster, leader: Process) -> Option<Cluster> {
+    pub(super) fn close(&self, cluster: &ModelCluster, leader: ModelProcess) -> Option<ModelCluster> {
         let replica = cluster.at(leader);
         let asked = replica.disk.log.apply(replica.disk.log.len()).closed;
         self.open_doubt(cluster, leader, asked)?;
         let mut next = *cluster;
         let now = next.now;
-        self.append_own(&mut next, leader, Command::Close(now))?;
+        self.append_own(&mut next, leader, ModelCommand::Close(now))?;
         Some(next)
     }
 
@@ -65,10 +74,10 @@ impl Protocol {
     ///
     /// Signing as early as possible also covers a paused process that uses its grant later. The set of released signatures only
     /// grows, and no safety rule reads it.
-    pub(super) fn sign_all(&self, next: &mut Cluster) {
+    pub(super) fn sign_all(&self, next: &mut ModelCluster) {
         let slots = || self.last_slot().up_to();
-        for process in Process::ALL.into_iter().filter(|process| self.has_keys(*process)) {
-            for (slot, payload) in slots().flat_map(|slot| [(slot, Payload::X), (slot, Payload::Y)]) {
+        for process in ModelProcess::ALL.into_iter().filter(|process| self.has_keys(*process)) {
+            for (slot, payload) in slots().flat_map(|slot| [(slot, ModelPayload::X), (slot, ModelPayload::Y)]) {
                 if self.permits(next, process, slot, payload) {
                     self.release(next, process, slot, payload);
                 }
@@ -76,7 +85,7 @@ impl Protocol {
         }
     }
 
-    fn permits(&self, cluster: &Cluster, process: Process, slot: Slot, payload: Payload) -> bool {
+    fn permits(&self, cluster: &ModelCluster, process: ModelProcess, slot: ModelSlot, payload: ModelPayload) -> bool {
         let replica = cluster.at(process);
         if !replica.is_up() {
             return false;
@@ -84,25 +93,32 @@ impl Protocol {
         let by_index = replica
             .waiter
             .is_some_and(|waiter| waiter.slot == slot && waiter.payload == payload && replica.applied >= waiter.index);
-        if replica.lead().is_none() {
+        if replica.leader_state().is_none() {
             return by_index;
         }
         let applied = cluster.applied(process);
-        let closed = applied.closed >= Some(slot) && self.keeps(Rule::CloseEndsBound);
+        let closed = applied.closed >= Some(slot) && self.keeps(ModelRule::CloseEndsBound);
         let granted = applied.bound(slot) == Some(payload) && !closed && self.may_grant(cluster, process);
-        let claim = Entry { term: replica.disk.term, command: Command::Claim(slot, payload) };
-        let ahead = !self.keeps(Rule::WriteAhead) && replica.disk.log.up_to(replica.disk.log.len()).any(|entry| entry == claim);
+        let claim = ModelEntry { term: replica.disk.term, command: ModelCommand::Claim(slot, payload) };
+        let ahead =
+            !self.keeps(ModelRule::WriteAhead) && replica.disk.log.up_to(replica.disk.log.len()).any(|entry| entry == claim);
         granted || ahead || by_index
     }
 
-    pub(super) fn gossip(&self, cluster: &Cluster, process: Process, slot: Slot, payload: Payload) -> Option<Cluster> {
+    pub(super) fn gossip(
+        &self,
+        cluster: &ModelCluster,
+        process: ModelProcess,
+        slot: ModelSlot,
+        payload: ModelPayload,
+    ) -> Option<ModelCluster> {
         let released = cluster.released[slot.position()];
         let left = match payload {
-            Payload::X => released.x,
-            Payload::Y => released.y,
+            ModelPayload::X => released.x,
+            ModelPayload::Y => released.y,
         };
         let applied = cluster.applied(process).bound(slot) == Some(payload);
-        if !left || !cluster.at(process).is_up() || (self.keeps(Rule::OutletGuard) && !applied) {
+        if !left || !cluster.at(process).is_up() || (self.keeps(ModelRule::OutletGuard) && !applied) {
             return None;
         }
         let mut next = *cluster;
@@ -110,17 +126,17 @@ impl Protocol {
         Some(next)
     }
 
-    fn release(&self, next: &mut Cluster, process: Process, slot: Slot, payload: Payload) {
+    fn release(&self, next: &mut ModelCluster, process: ModelProcess, slot: ModelSlot, payload: ModelPayload) {
         next.released[slot.position()].add(payload);
-        next.unapplied_left |= next.applied(process).bound(slot) != Some(payload);
+        next.signed_unapplied |= next.applied(process).bound(slot) != Some(payload);
     }
 
-    fn last_slot(&self) -> Slot {
-        if self.world.slots == 1 { Slot::FIRST } else { Slot::FIRST.next().unwrap_or(Slot::FIRST) }
+    fn last_slot(&self) -> ModelSlot {
+        if self.world.slots == 1 { ModelSlot::FIRST } else { ModelSlot::FIRST.next().unwrap_or(ModelSlot::FIRST) }
     }
 
-    pub(super) fn tick(&self, cluster: &Cluster) -> Option<Cluster> {
+    pub(super) fn tick(&self, cluster: &ModelCluster) -> Option<ModelCluster> {
         let now = cluster.now.next().filter(|slot| *slot <= self.last_slot())?;
-        Some(Cluster { now, ..*cluster })
+        Some(ModelCluster { now, ..*cluster })
     }
 }

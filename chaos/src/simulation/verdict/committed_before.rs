@@ -1,15 +1,15 @@
 //! Checks invariant S2: a process releases a signature only after the claim is durable on a quorum and that same process has
 //! applied it.
 
-use super::Finding;
-use crate::simulation::story::{Event, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{SimulationEvent, SimulationTrace};
 
 /// Checks that each signature's claim was durable on a quorum and applied, using the evidence read from the disks at the time of
 /// signing.
-pub fn committed_before(story: &Story) -> Vec<Finding> {
+pub fn committed_before(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let bad = story.events.iter().filter_map(|told| match &told.event {
-        Event::Signed { host, duty, evidence, .. } if evidence.durable < evidence.quorum || !evidence.applied => {
-            Some(Finding::NotCommitted {
+        SimulationEvent::Signed { host, duty, evidence, .. } if evidence.durable < evidence.quorum || !evidence.applied => {
+            Some(SimulationViolation::NotCommitted {
                 duty: *duty,
                 host: *host,
                 at: told.at,
@@ -27,18 +27,18 @@ pub fn committed_before(story: &Story) -> Vec<Finding> {
 mod tests {
     use super::super::fixture::{signed, signed_with, story};
     use super::*;
-    use crate::simulation::story::Evidence;
+    use crate::simulation::trace::DurabilityEvidence;
 
     #[test]
     fn a_signature_without_a_quorums_disks_or_without_the_own_state_is_found() {
         assert_eq!(committed_before(&story([(1, signed(1, 7, 0xaa))])), []);
         for evidence in [
-            Evidence { durable: 1, quorum: 2, applied: true },
-            Evidence { durable: 2, quorum: 3, applied: true },
-            Evidence { durable: 3, quorum: 2, applied: false },
+            DurabilityEvidence { durable: 1, quorum: 2, applied: true },
+            DurabilityEvidence { durable: 2, quorum: 3, applied: true },
+            DurabilityEvidence { durable: 3, quorum: 2, applied: false },
         ] {
             let findings = committed_before(&story([(1, signed(1, 6, 0xaa)), (2, signed_with(2, 7, 0xaa, evidence))]));
-            assert!(matches!(findings[..], [Finding::NotCommitted { host, .. }] if host.0 == 2), "{evidence:?}");
+            assert!(matches!(findings[..], [SimulationViolation::NotCommitted { host, .. }] if host.0 == 2), "{evidence:?}");
         }
     }
 }

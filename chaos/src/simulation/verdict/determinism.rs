@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Finding;
-use crate::simulation::story::{Event, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{SimulationEvent, SimulationTrace};
 
 /// Compares the sampled states of all machines, using the log's hash chain to identify the applied entries.
 ///
 /// Equal hash chains must always give equal states. Equal indices must give equal hash chains, until so many disks have lost data
 /// that a quorum may have lost the end of the log.
-pub fn determinism(story: &Story) -> Vec<Finding> {
-    let end = story.quorum_taken_at().unwrap_or(Duration::MAX);
+pub fn determinism(story: &SimulationTrace) -> Vec<SimulationViolation> {
+    let end = story.quorum_lost_data_at().unwrap_or(Duration::MAX);
     let (mut states, mut histories) = (BTreeMap::new(), BTreeMap::new());
     let mut findings = Vec::new();
     for told in &story.events {
-        let Event::Sampled { host, state } = &told.event else { continue };
+        let SimulationEvent::Sampled { host, state } = &told.event else { continue };
         let digest = state.digest;
         let (first, held) = *states.entry(digest.chain).or_insert((*host, digest));
         if held != digest {
-            findings.push(Finding::StatesDiffer { index: digest.index, first, second: *host });
+            findings.push(SimulationViolation::StatesDiffer { index: digest.index, first, second: *host });
         }
         let (first, chain) = *histories.entry(digest.index).or_insert((*host, digest.chain));
         if chain != digest.chain && told.at < end {
-            findings.push(Finding::HistoriesDiffer { index: digest.index, first, second: *host });
+            findings.push(SimulationViolation::HistoriesDiffer { index: digest.index, first, second: *host });
         }
     }
     findings
@@ -39,13 +39,13 @@ mod tests {
         let same = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 5, 1, 3)), (3, sampled(2, 6, 2, 3))]);
         assert_eq!(determinism(&same), []);
         let other = story([(1, sampled_of(1, 5, 7, 1)), (2, sampled_of(2, 5, 7, 9))]);
-        assert!(matches!(determinism(&other)[..], [Finding::StatesDiffer { index: 5, .. }]));
+        assert!(matches!(determinism(&other)[..], [SimulationViolation::StatesDiffer { index: 5, .. }]));
     }
 
     #[test]
     fn two_histories_are_found_unless_a_quorum_may_have_forgotten_one() {
         let two = || [(1, sampled_of(1, 5, 7, 1)), (9, sampled_of(2, 5, 8, 2))];
-        assert!(matches!(determinism(&story(two()))[..], [Finding::HistoriesDiffer { index: 5, .. }]));
+        assert!(matches!(determinism(&story(two()))[..], [SimulationViolation::HistoriesDiffer { index: 5, .. }]));
         let [first, second] = two();
         let forgotten = story([first, (2, taken(1, 1)), (3, taken(2, 2)), second]);
         assert_eq!(determinism(&forgotten), []);

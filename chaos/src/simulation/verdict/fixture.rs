@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::simulation::StateDigest;
-use ollin_consensus::{AttemptContent, AttemptRequest, Fees, Memory, RecordedAttempt, Role, Term};
+use ollin_consensus::{AttemptContent, AttemptRequest, Fees, RecordedAttempt, RecoveryStatus, Role, Term};
 use ollin_guard::{Duty, DutyKind};
-use ollin_lead::fitness::Class;
+use ollin_lead::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
-use crate::simulation::story::{Event, Evidence, HostId, Lines, Sample, Story, Told};
+use crate::simulation::trace::{
+    DurabilityEvidence, HostId, SimulationEvent, SimulationTrace, SlotLimits, StateSample, TimedEvent,
+};
 
-pub(super) fn story(events: impl IntoIterator<Item = (u64, Event)>) -> Story {
-    let events = events.into_iter().map(|(ms, event)| Told { at: Duration::from_millis(ms), event });
-    Story { events: events.collect(), ..Story::default() }
+pub(super) fn story(events: impl IntoIterator<Item = (u64, SimulationEvent)>) -> SimulationTrace {
+    let events = events.into_iter().map(|(ms, event)| TimedEvent { at: Duration::from_millis(ms), event });
+    SimulationTrace { events: events.collect(), ..SimulationTrace::default() }
 }
 
 pub(super) fn duty(slot: u64) -> Duty {
@@ -24,64 +26,64 @@ pub(super) fn root(byte: u8) -> SigningRoot {
     SigningRoot::new(B256::repeat_byte(byte))
 }
 
-pub(super) fn signed_with(host: u64, slot: u64, root_byte: u8, evidence: Evidence) -> Event {
+pub(super) fn signed_with(host: u64, slot: u64, root_byte: u8, evidence: DurabilityEvidence) -> SimulationEvent {
     let (host, replica) = (HostId(host), ReplicaId::new(host));
-    Event::Signed { host, replica, duty: duty(slot), root: root(root_byte), took: Duration::ZERO, evidence }
+    SimulationEvent::Signed { host, replica, duty: duty(slot), root: root(root_byte), took: Duration::ZERO, evidence }
 }
 
-pub(super) fn signed(host: u64, slot: u64, root_byte: u8) -> Event {
-    signed_with(host, slot, root_byte, Evidence { durable: 2, quorum: 2, applied: true })
+pub(super) fn signed(host: u64, slot: u64, root_byte: u8) -> SimulationEvent {
+    signed_with(host, slot, root_byte, DurabilityEvidence { durable: 2, quorum: 2, applied: true })
 }
 
 /// Returns a `Signed` event whose signature was released `waited` after its claim.
-pub(super) fn signed_after(host: u64, slot: u64, root_byte: u8, waited: Duration) -> Event {
+pub(super) fn signed_after(host: u64, slot: u64, root_byte: u8, waited: Duration) -> SimulationEvent {
     let mut event = signed(host, slot, root_byte);
-    if let Event::Signed { took, .. } = &mut event {
+    if let SimulationEvent::Signed { took, .. } = &mut event {
         *took = waited;
     }
     event
 }
 
-pub(super) fn acts(host: u64) -> Event {
+pub(super) fn acts(host: u64) -> SimulationEvent {
     acts_in(host, 1)
 }
 
-pub(super) fn acts_in(host: u64, term: u64) -> Event {
-    Event::Role { host: HostId(host), replica: ReplicaId::new(host), role: Role::Active { term: Term::new(term) } }
+pub(super) fn acts_in(host: u64, term: u64) -> SimulationEvent {
+    SimulationEvent::Role { host: HostId(host), replica: ReplicaId::new(host), role: Role::Active { term: Term::new(term) } }
 }
 
-pub(super) fn opened(host: u64, raft_id: u64, memory: Memory) -> Event {
-    Event::Opened { host: HostId(host), raft_id, memory }
+pub(super) fn opened(host: u64, raft_id: u64, memory: RecoveryStatus) -> SimulationEvent {
+    SimulationEvent::Opened { host: HostId(host), raft_id, memory }
 }
 
-pub(super) fn memory(host: u64, memory: Memory) -> Event {
-    Event::Memory { host: HostId(host), memory }
+pub(super) fn memory(host: u64, memory: RecoveryStatus) -> SimulationEvent {
+    SimulationEvent::Memory { host: HostId(host), memory }
 }
 
-pub(super) fn taken(host: u64, replica: u64) -> Event {
-    Event::Taken { host: HostId(host), replica: ReplicaId::new(replica) }
+pub(super) fn taken(host: u64, replica: u64) -> SimulationEvent {
+    SimulationEvent::DiskLostData { host: HostId(host), replica: ReplicaId::new(replica) }
 }
 
-pub(super) fn killed(host: u64) -> Event {
-    Event::Killed { host: HostId(host), lost_batches: 0 }
+pub(super) fn killed(host: u64) -> SimulationEvent {
+    SimulationEvent::Killed { host: HostId(host), lost_batches: 0 }
 }
 
-pub(super) fn started(host: u64) -> Event {
-    Event::Started { host: HostId(host), replica: ReplicaId::new(host) }
+pub(super) fn started(host: u64) -> SimulationEvent {
+    SimulationEvent::Started { host: HostId(host), replica: ReplicaId::new(host) }
 }
 
 /// Returns a `Sampled` event at log index `index`. The byte `state` determines both the state hash and the hash chain.
-pub(super) fn sampled(host: u64, index: u64, state: u8, floor: u64) -> Event {
+pub(super) fn sampled(host: u64, index: u64, state: u8, floor: u64) -> SimulationEvent {
     sample(host, StateDigest { index, chain: [state; 32], state: [state; 32] }, floor)
 }
 
-pub(super) fn sampled_of(host: u64, index: u64, chain: u8, state: u8) -> Event {
+pub(super) fn sampled_of(host: u64, index: u64, chain: u8, state: u8) -> SimulationEvent {
     sample(host, StateDigest { index, chain: [chain; 32], state: [state; 32] }, 3)
 }
 
-fn sample(host: u64, digest: StateDigest, floor: u64) -> Event {
-    let lines = Lines { floor: Some(Slot::new(floor)), ..Lines::default() };
-    Event::Sampled { host: HostId(host), state: Sample { digest, lines } }
+fn sample(host: u64, digest: StateDigest, floor: u64) -> SimulationEvent {
+    let lines = SlotLimits { floor: Some(Slot::new(floor)), ..SlotLimits::default() };
+    SimulationEvent::Sampled { host: HostId(host), state: StateSample { digest, lines } }
 }
 
 /// Returns an attempt that carries the slot's bundle, with a signing root of `0xaa` bytes. All three of its fees equal `fee`.
@@ -92,18 +94,18 @@ pub(super) fn attempt(nonce: u64, number: u32, slot: u64, fee: u128) -> Recorded
     RecordedAttempt { number, request, holds_blobs: true, root: Some(root(0xaa)) }
 }
 
-pub(super) fn sent(host: u64, attempt: RecordedAttempt) -> Event {
-    Event::Sent { host: HostId(host), attempt }
+pub(super) fn sent(host: u64, attempt: RecordedAttempt) -> SimulationEvent {
+    SimulationEvent::Sent { host: HostId(host), attempt }
 }
 
-pub(super) fn included(attempt: RecordedAttempt) -> Event {
-    Event::Included { attempt }
+pub(super) fn included(attempt: RecordedAttempt) -> SimulationEvent {
+    SimulationEvent::Included { attempt }
 }
 
-pub(super) fn class(host: u64, class: Class) -> Event {
-    Event::Class { host: HostId(host), replica: ReplicaId::new(host), class }
+pub(super) fn class(host: u64, class: FitnessClass) -> SimulationEvent {
+    SimulationEvent::Class { host: HostId(host), replica: ReplicaId::new(host), class }
 }
 
-pub(super) fn hands_over(host: u64, own: Class, to: u64, class: Class) -> Event {
-    Event::HandsOver { host: HostId(host), own, to: ReplicaId::new(to), class }
+pub(super) fn hands_over(host: u64, own: FitnessClass, to: u64, class: FitnessClass) -> SimulationEvent {
+    SimulationEvent::HandsOver { host: HostId(host), own, to: ReplicaId::new(to), class }
 }

@@ -4,22 +4,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ollin_consensus::{Memory, Term};
+use ollin_consensus::{RecoveryStatus, Term};
 use ollin_protocol::units::ReplicaId;
 
-use super::Finding;
-use crate::simulation::story::{Event, HostId, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
 
 /// The oracle's record of a machine whose disk has lost acknowledged data.
 #[derive(Clone, Copy)]
-struct Struck {
+struct DamagedHost {
     at: Duration,
     /// The Raft id under which the lost data had been acknowledged.
     raft_id: Option<u64>,
     /// True if the machine's current process has finished its roll call.
-    heard_out: bool,
+    roll_call_done: bool,
     /// True if the machine can detect the loss from its own anchor.
-    known: bool,
+    locally_detectable: bool,
     /// True if a process has completed a roll call and recovered the lost data. Later processes may then start without a roll
     /// call.
     settled: bool,
@@ -32,49 +32,51 @@ struct Struck {
 ///
 /// Also checks that no term has two leaders while at most one replica has lost data. Two leaders would mean that some replica
 /// voted twice.
-pub fn no_amnesia(story: &Story) -> Vec<Finding> {
+pub fn no_amnesia(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let mut findings = two_leaders(story);
-    let mut struck: BTreeMap<HostId, Struck> = BTreeMap::new();
+    let mut struck: BTreeMap<HostId, DamagedHost> = BTreeMap::new();
     let mut ids = BTreeMap::new();
     for told in &story.events {
         let at = told.at;
         match &told.event {
-            Event::Taken { host, .. } => {
+            SimulationEvent::DiskLostData { host, .. } => {
                 let raft_id = ids.get(host).copied();
-                struck.insert(*host, Struck { at, raft_id, heard_out: false, known: true, settled: false });
+                struck
+                    .insert(*host, DamagedHost { at, raft_id, roll_call_done: false, locally_detectable: true, settled: false });
             }
             // This machine cannot detect the loss itself. Instead, peers that have talked to the clone reject its running process
             // and any process that starts later.
-            Event::Outlived { host, .. } => {
+            SimulationEvent::CloneWasAhead { host, .. } => {
                 let raft_id = ids.get(host).copied();
-                struck.insert(*host, Struck { at, raft_id, heard_out: false, known: false, settled: false });
+                struck
+                    .insert(*host, DamagedHost { at, raft_id, roll_call_done: false, locally_detectable: false, settled: false });
             }
-            Event::GivenBack { host, .. } => drop(struck.remove(host)),
-            Event::Started { host, .. } => hear(&mut struck, *host, false),
-            Event::Opened { host, raft_id, memory } => {
+            SimulationEvent::DiskRestored { host, .. } => drop(struck.remove(host)),
+            SimulationEvent::Started { host, .. } => hear(&mut struck, *host, false),
+            SimulationEvent::Opened { host, raft_id, memory } => {
                 ids.insert(*host, *raft_id);
                 struck.retain(|of, struck| of != host || struck.raft_id.is_none_or(|old| old == *raft_id));
                 if let Some(known) = struck.get_mut(host)
-                    && *memory != Memory::Recovering
+                    && *memory != RecoveryStatus::Recovering
                 {
-                    if known.known && !known.settled {
+                    if known.locally_detectable && !known.settled {
                         findings.push(amnesia(*host, known, at, "it takes itself for the one before"));
                     }
-                    known.heard_out |= known.known;
+                    known.roll_call_done |= known.locally_detectable;
                 }
             }
-            Event::Memory { host, memory } => {
-                hear(&mut struck, *host, *memory != Memory::Recovering);
+            SimulationEvent::Memory { host, memory } => {
+                hear(&mut struck, *host, *memory != RecoveryStatus::Recovering);
                 if let Some(known) = struck.get_mut(host) {
-                    known.settled |= *memory == Memory::Whole;
+                    known.settled |= *memory == RecoveryStatus::Whole;
                 }
             }
-            Event::Role { host, role, .. } if role.active_term().is_some() => {
+            SimulationEvent::Role { host, role, .. } if role.active_term().is_some() => {
                 findings.extend(unheard(&struck, *host).map(|struck| amnesia(*host, struck, at, "it leads")));
             }
             // Only count claims submitted after the loss. An earlier claim stays valid, and a paused process may sign it much
             // later.
-            Event::Signed { host, took, .. } => {
+            SimulationEvent::Signed { host, took, .. } => {
                 let anew = unheard(&struck, *host).filter(|struck| at.saturating_sub(*took) >= struck.at);
                 findings.extend(anew.map(|struck| amnesia(*host, struck, at, "it signs")));
             }
@@ -84,30 +86,30 @@ pub fn no_amnesia(story: &Story) -> Vec<Finding> {
     findings
 }
 
-fn hear(struck: &mut BTreeMap<HostId, Struck>, host: HostId, heard_out: bool) {
+fn hear(struck: &mut BTreeMap<HostId, DamagedHost>, host: HostId, heard_out: bool) {
     if let Some(struck) = struck.get_mut(&host) {
-        struck.heard_out = heard_out;
+        struck.roll_call_done = heard_out;
     }
 }
 
-fn unheard(struck: &BTreeMap<HostId, Struck>, host: HostId) -> Option<&Struck> {
-    struck.get(&host).filter(|struck| !struck.heard_out)
+fn unheard(struck: &BTreeMap<HostId, DamagedHost>, host: HostId) -> Option<&DamagedHost> {
+    struck.get(&host).filter(|struck| !struck.roll_call_done)
 }
 
-fn amnesia(host: HostId, struck: &Struck, at: Duration, what: &'static str) -> Finding {
-    Finding::Amnesia { host, struck_at: struck.at, at, what }
+fn amnesia(host: HostId, struck: &DamagedHost, at: Duration, what: &'static str) -> SimulationViolation {
+    SimulationViolation::Amnesia { host, struck_at: struck.at, at, what }
 }
 
-fn two_leaders(story: &Story) -> Vec<Finding> {
-    let end = story.quorum_taken_at().unwrap_or(Duration::MAX);
+fn two_leaders(story: &SimulationTrace) -> Vec<SimulationViolation> {
+    let end = story.quorum_lost_data_at().unwrap_or(Duration::MAX);
     let mut leaders: BTreeMap<Term, (HostId, ReplicaId)> = BTreeMap::new();
     let mut findings = Vec::new();
     for told in story.events.iter().take_while(|told| told.at < end) {
-        let Event::Role { host, replica, role } = &told.event else { continue };
+        let SimulationEvent::Role { host, replica, role } = &told.event else { continue };
         let Some(term) = role.active_term() else { continue };
         let (first, _) = *leaders.entry(term).or_insert((*host, *replica));
         if first != *host {
-            findings.push(Finding::TwoLeaders { term, first, second: *host, at: told.at });
+            findings.push(SimulationViolation::TwoLeaders { term, first, second: *host, at: told.at });
         }
     }
     findings
@@ -120,51 +122,75 @@ mod tests {
 
     #[test]
     fn a_machine_whose_disk_was_taken_away_acts_only_after_the_roll_call() {
-        let before = || vec![(1, opened(2, 2, Memory::Recovering)), (2, taken(2, 2)), (3, started(2))];
-        let told = |rest: Vec<(u64, Event)>| no_amnesia(&story(before().into_iter().chain(rest)));
-        let open = || (4, opened(2, 2, Memory::Recovering));
-        assert_eq!(told(vec![open(), (5, memory(2, Memory::Whole)), (6, acts(2)), (7, signed(2, 7, 0xaa))]), []);
-        assert_eq!(told(vec![open(), (5, memory(2, Memory::Doubtful)), (6, acts(2))]), []);
+        let before = || vec![(1, opened(2, 2, RecoveryStatus::Recovering)), (2, taken(2, 2)), (3, started(2))];
+        let told = |rest: Vec<(u64, SimulationEvent)>| no_amnesia(&story(before().into_iter().chain(rest)));
+        let open = || (4, opened(2, 2, RecoveryStatus::Recovering));
+        assert_eq!(told(vec![open(), (5, memory(2, RecoveryStatus::Whole)), (6, acts(2)), (7, signed(2, 7, 0xaa))]), []);
+        assert_eq!(told(vec![open(), (5, memory(2, RecoveryStatus::Doubtful)), (6, acts(2))]), []);
         assert_eq!(told(vec![open(), (6, acts(2)), (7, signed(2, 7, 0xaa))]).len(), 2, "while it is still recovering");
-        let again = [(5, memory(2, Memory::Whole)), (6, started(2)), (7, open().1), (8, acts(2))];
+        let again = [(5, memory(2, RecoveryStatus::Whole)), (6, started(2)), (7, open().1), (8, acts(2))];
         assert_eq!(told([open()].into_iter().chain(again).collect()).len(), 1, "each process calls the roll");
     }
 
     #[test]
     fn who_takes_itself_for_the_one_before_is_found_at_once() {
-        for memory in [Memory::Whole, Memory::Doubtful] {
-            let bad =
-                story([(1, opened(2, 2, Memory::Recovering)), (2, taken(2, 2)), (3, started(2)), (4, opened(2, 2, memory))]);
-            assert!(matches!(no_amnesia(&bad)[..], [Finding::Amnesia { host: HostId(2), .. }]));
+        for memory in [RecoveryStatus::Whole, RecoveryStatus::Doubtful] {
+            let bad = story([
+                (1, opened(2, 2, RecoveryStatus::Recovering)),
+                (2, taken(2, 2)),
+                (3, started(2)),
+                (4, opened(2, 2, memory)),
+            ]);
+            assert!(matches!(no_amnesia(&bad)[..], [SimulationViolation::Amnesia { host: HostId(2), .. }]));
         }
-        let before =
-            [(1, opened(2, 2, Memory::Recovering)), (2, taken(2, 2)), (3, started(2)), (4, opened(2, 2, Memory::Recovering))];
-        let after = |between| before.clone().into_iter().chain([(5, memory(2, between)), (6, opened(2, 2, Memory::Whole))]);
-        assert_eq!(no_amnesia(&story(after(Memory::Whole))), [], "it continues the one that has called the roll");
-        assert_eq!(no_amnesia(&story(after(Memory::Doubtful))).len(), 1, "that one still owed something");
-        let honest = story([(1, opened(2, 2, Memory::Recovering)), (3, started(2)), (4, opened(2, 2, Memory::Whole))]);
+        let before = [
+            (1, opened(2, 2, RecoveryStatus::Recovering)),
+            (2, taken(2, 2)),
+            (3, started(2)),
+            (4, opened(2, 2, RecoveryStatus::Recovering)),
+        ];
+        let after =
+            |between| before.clone().into_iter().chain([(5, memory(2, between)), (6, opened(2, 2, RecoveryStatus::Whole))]);
+        assert_eq!(no_amnesia(&story(after(RecoveryStatus::Whole))), [], "it continues the one that has called the roll");
+        assert_eq!(no_amnesia(&story(after(RecoveryStatus::Doubtful))).len(), 1, "that one still owed something");
+        let honest =
+            story([(1, opened(2, 2, RecoveryStatus::Recovering)), (3, started(2)), (4, opened(2, 2, RecoveryStatus::Whole))]);
         assert_eq!(no_amnesia(&honest), [], "its disk was not touched");
-        let (again, back) = ((3, started(2)), (2, Event::GivenBack { host: HostId(2), replica: ReplicaId::new(2) }));
-        let put_right = [(1, opened(2, 2, Memory::Recovering)), (2, taken(2, 2)), back, again, (4, opened(2, 2, Memory::Whole))];
+        let (again, back) = ((3, started(2)), (2, SimulationEvent::DiskRestored { host: HostId(2), replica: ReplicaId::new(2) }));
+        let put_right = [
+            (1, opened(2, 2, RecoveryStatus::Recovering)),
+            (2, taken(2, 2)),
+            back,
+            again,
+            (4, opened(2, 2, RecoveryStatus::Whole)),
+        ];
         assert_eq!(no_amnesia(&story(put_right)), [], "it holds what was promised");
     }
 
     #[test]
     fn under_a_new_raft_id_it_is_another_replica_and_a_copy_is_not() {
-        let healed = [(1, opened(2, 2, Memory::Recovering)), (2, taken(2, 2)), (3, opened(2, 57, Memory::Whole)), (4, acts(2))];
+        let healed = [
+            (1, opened(2, 2, RecoveryStatus::Recovering)),
+            (2, taken(2, 2)),
+            (3, opened(2, 57, RecoveryStatus::Whole)),
+            (4, acts(2)),
+        ];
         assert_eq!(no_amnesia(&story(healed)), []);
-        let outlived = [(1, opened(2, 2, Memory::Whole)), (2, Event::Outlived { host: HostId(2), replica: ReplicaId::new(2) })];
-        let then = |rest: Vec<(u64, Event)>| no_amnesia(&story(outlived.clone().into_iter().chain(rest)));
-        assert_eq!(then(vec![(3, opened(2, 2, Memory::Whole))]), [], "nothing on its machine tells of the copy");
-        assert_eq!(then(vec![(3, opened(2, 2, Memory::Whole)), (4, acts(2))]).len(), 1, "but others do");
+        let outlived = [
+            (1, opened(2, 2, RecoveryStatus::Whole)),
+            (2, SimulationEvent::CloneWasAhead { host: HostId(2), replica: ReplicaId::new(2) }),
+        ];
+        let then = |rest: Vec<(u64, SimulationEvent)>| no_amnesia(&story(outlived.clone().into_iter().chain(rest)));
+        assert_eq!(then(vec![(3, opened(2, 2, RecoveryStatus::Whole))]), [], "nothing on its machine tells of the copy");
+        assert_eq!(then(vec![(3, opened(2, 2, RecoveryStatus::Whole)), (4, acts(2))]).len(), 1, "but others do");
         assert_eq!(then(vec![(4, signed(2, 7, 0xaa))]).len(), 1, "nor does a process that stood still go on");
         assert_eq!(
             then(vec![(4, signed_after(2, 7, 0xaa, Duration::from_millis(3)))]),
             [],
             "save with what it had claimed before"
         );
-        let copy = [(1, taken(12, 2)), (2, opened(12, 2, Memory::Recovering)), (3, acts(12))];
-        assert!(matches!(no_amnesia(&story(copy))[..], [Finding::Amnesia { host: HostId(12), .. }]));
+        let copy = [(1, taken(12, 2)), (2, opened(12, 2, RecoveryStatus::Recovering)), (3, acts(12))];
+        assert!(matches!(no_amnesia(&story(copy))[..], [SimulationViolation::Amnesia { host: HostId(12), .. }]));
     }
 
     #[test]
@@ -172,9 +198,17 @@ mod tests {
         let one = [(1, acts_in(1, 4)), (2, acts_in(2, 5)), (3, acts_in(2, 5))];
         assert_eq!(no_amnesia(&story(one)), []);
         let two = [(1, acts_in(1, 4)), (2, acts_in(2, 4))];
-        assert!(matches!(no_amnesia(&story(two))[..], [Finding::TwoLeaders { first: HostId(1), second: HostId(2), .. }]));
-        let forgotten =
-            [(1, acts_in(1, 4)), (2, taken(2, 2)), (3, taken(3, 3)), (4, acts_in(1, 4)), (5, opened(2, 2, Memory::Recovering))];
+        assert!(matches!(
+            no_amnesia(&story(two))[..],
+            [SimulationViolation::TwoLeaders { first: HostId(1), second: HostId(2), .. }]
+        ));
+        let forgotten = [
+            (1, acts_in(1, 4)),
+            (2, taken(2, 2)),
+            (3, taken(3, 3)),
+            (4, acts_in(1, 4)),
+            (5, opened(2, 2, RecoveryStatus::Recovering)),
+        ];
         assert_eq!(no_amnesia(&story(forgotten)), []);
     }
 }

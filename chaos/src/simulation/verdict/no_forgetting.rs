@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ollin_guard::Phase;
+use ollin_guard::SetupPhase;
 use ollin_protocol::units::Slot;
 
-use super::Finding;
-use crate::simulation::story::{Event, Lines, Sample, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{SimulationEvent, SimulationTrace, SlotLimits, StateSample};
 
 /// Checks that every signed duty is still bound to its root at the end of the run, unless the watermark has passed its slot. Also
 /// checks that the floor, watermark and closed slot never decrease along the log, on any machine.
@@ -17,7 +17,7 @@ use crate::simulation::story::{Event, Lines, Sample, Story};
 ///
 /// A log that was rolled back to before the cluster's creation is accepted, because it is still sealed and binds nothing.
 /// Creating the cluster again sets a floor that covers all slots that have begun (safety rule R9).
-pub fn no_forgetting(story: &Story) -> Vec<Finding> {
+pub fn no_forgetting(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let mut findings = forgotten(story);
     let states = states(story);
     findings.extend(fallen("floor", &states, |lines| lines.floor));
@@ -26,18 +26,20 @@ pub fn no_forgetting(story: &Story) -> Vec<Finding> {
     findings
 }
 
-fn forgotten(story: &Story) -> Vec<Finding> {
+fn forgotten(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let end = story.events.iter().rev().find_map(|told| match &told.event {
-        Event::Final { phase, bound, lines, .. } => Some((*phase, bound.iter().copied().collect::<BTreeMap<_, _>>(), *lines)),
+        SimulationEvent::Final { phase, bound, lines, .. } => {
+            Some((*phase, bound.iter().copied().collect::<BTreeMap<_, _>>(), *lines))
+        }
         _ => None,
     });
     let Some((phase, bound, lines)) = end else { return Vec::new() };
-    let may_forget = story.quorum_taken_at().is_some();
-    if may_forget && phase != Phase::Open {
+    let may_forget = story.quorum_lost_data_at().is_some();
+    if may_forget && phase != SetupPhase::Open {
         return Vec::new();
     }
     let signed = story.events.iter().filter_map(|told| match &told.event {
-        Event::Signed { duty, root, .. } => Some((*duty, *root)),
+        SimulationEvent::Signed { duty, root, .. } => Some((*duty, *root)),
         _ => None,
     });
     let signed: BTreeSet<_> = signed.collect();
@@ -45,23 +47,27 @@ fn forgotten(story: &Story) -> Vec<Finding> {
     let closed = lines.closed.max(lines.floor).filter(|_| may_forget);
     let kept = |slot: Slot| lines.watermark.is_none_or(|line| slot > line) && closed.is_none_or(|line| slot > line);
     let lost = signed.into_iter().filter(|(duty, root)| kept(duty.slot) && bound.get(duty) != Some(root));
-    lost.map(|(duty, root)| Finding::Forgotten { duty, root, bound: bound.get(&duty).copied() }).collect()
+    lost.map(|(duty, root)| SimulationViolation::Forgotten { duty, root, bound: bound.get(&duty).copied() }).collect()
 }
 
 /// Returns one sampled state per log index. Samples taken after a quorum may have lost entries are left out.
-fn states(story: &Story) -> BTreeMap<u64, Sample> {
-    let end = story.quorum_taken_at().unwrap_or(Duration::MAX);
+fn states(story: &SimulationTrace) -> BTreeMap<u64, StateSample> {
+    let end = story.quorum_lost_data_at().unwrap_or(Duration::MAX);
     let states = story.events.iter().take_while(|told| told.at < end).filter_map(|told| match told.event {
-        Event::Sampled { state, .. } => Some((state.digest.index, state)),
+        SimulationEvent::Sampled { state, .. } => Some((state.digest.index, state)),
         _ => None,
     });
     states.collect()
 }
 
-fn fallen(name: &'static str, states: &BTreeMap<u64, Sample>, line: fn(&Lines) -> Option<Slot>) -> Option<Finding> {
+fn fallen(
+    name: &'static str,
+    states: &BTreeMap<u64, StateSample>,
+    line: fn(&SlotLimits) -> Option<Slot>,
+) -> Option<SimulationViolation> {
     let pairs = states.iter().zip(states.iter().skip(1));
     let fell = pairs.into_iter().find(|((_, before), (_, after))| line(&after.lines) < line(&before.lines));
-    fell.map(|((earlier, before), (later, after))| Finding::LineFell {
+    fell.map(|((earlier, before), (later, after))| SimulationViolation::SlotLimitDecreased {
         line: name,
         earlier: *earlier,
         before: line(&before.lines),
@@ -74,12 +80,12 @@ fn fallen(name: &'static str, states: &BTreeMap<u64, Sample>, line: fn(&Lines) -
 mod tests {
     use super::super::fixture::{duty, root, sampled, signed, story, taken};
     use super::*;
-    use crate::simulation::story::HostId;
+    use crate::simulation::trace::HostId;
 
-    fn end(bound: Vec<(u64, u8)>, watermark: Option<u64>, closed: Option<u64>) -> Event {
+    fn end(bound: Vec<(u64, u8)>, watermark: Option<u64>, closed: Option<u64>) -> SimulationEvent {
         let bound = bound.into_iter().map(|(slot, byte)| (duty(slot), root(byte))).collect();
-        let lines = Lines { floor: None, watermark: watermark.map(Slot::new), closed: closed.map(Slot::new) };
-        Event::Final { host: HostId(1), phase: Phase::Open, bound, lines }
+        let lines = SlotLimits { floor: None, watermark: watermark.map(Slot::new), closed: closed.map(Slot::new) };
+        SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound, lines }
     }
 
     #[test]
@@ -88,10 +94,10 @@ mod tests {
         assert_eq!(no_forgetting(&left(end(vec![(7, 0xaa)], None, None))), []);
         assert_eq!(no_forgetting(&left(end(Vec::new(), Some(7), None))), []);
         for bad in [end(Vec::new(), None, None), end(Vec::new(), Some(6), None), end(vec![(7, 0xbb)], None, None)] {
-            assert!(matches!(no_forgetting(&left(bad))[..], [Finding::Forgotten { .. }]));
+            assert!(matches!(no_forgetting(&left(bad))[..], [SimulationViolation::Forgotten { .. }]));
         }
         let closed = no_forgetting(&left(end(Vec::new(), None, Some(7))));
-        assert!(matches!(closed[..], [Finding::Forgotten { .. }]), "closing excuses nobody whose disks were honest");
+        assert!(matches!(closed[..], [SimulationViolation::Forgotten { .. }]), "closing excuses nobody whose disks were honest");
     }
 
     #[test]
@@ -102,28 +108,34 @@ mod tests {
         };
         assert_eq!(no_forgetting(&left([1, 2], end(Vec::new(), None, Some(7)))), []);
         let anew = |floor| {
-            let lines = Lines { floor: Some(Slot::new(floor)), watermark: None, closed: None };
-            no_forgetting(&left([1, 2], Event::Final { host: HostId(1), phase: Phase::Open, bound: Vec::new(), lines }))
+            let lines = SlotLimits { floor: Some(Slot::new(floor)), watermark: None, closed: None };
+            no_forgetting(&left(
+                [1, 2],
+                SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound: Vec::new(), lines },
+            ))
         };
         assert_eq!((anew(7).len(), anew(6).len()), (0, 1), "the cluster was created anew above what it had signed, or not");
         let open = no_forgetting(&left([1, 2], end(Vec::new(), None, Some(6))));
-        assert!(matches!(open[..], [Finding::Forgotten { .. }]), "it could be bound anew");
+        assert!(matches!(open[..], [SimulationViolation::Forgotten { .. }]), "it could be bound anew");
         let one = no_forgetting(&left([1, 1], end(Vec::new(), None, Some(7))));
-        assert!(matches!(one[..], [Finding::Forgotten { .. }]), "a quorum remembered it");
+        assert!(matches!(one[..], [SimulationViolation::Forgotten { .. }]), "a quorum remembered it");
     }
 
     #[test]
     fn a_log_from_before_its_creation_is_closed_as_a_whole_if_a_quorum_forgot() {
         let left = |phase, hosts: [u64; 2]| {
             let [first, second] = hosts.map(|host| taken(host, host));
-            let end = Event::Final { host: HostId(1), phase, bound: Vec::new(), lines: Lines::default() };
+            let end = SimulationEvent::Final { host: HostId(1), phase, bound: Vec::new(), lines: SlotLimits::default() };
             no_forgetting(&story([(1, signed(1, 7, 0xaa)), (2, first), (3, second), (4, end)]))
         };
-        for sealed in [Phase::Unbound, Phase::Bound, Phase::Imported] {
+        for sealed in [SetupPhase::Unbound, SetupPhase::Bound, SetupPhase::Imported] {
             assert_eq!(left(sealed, [1, 2]), []);
-            assert!(matches!(left(sealed, [1, 1])[..], [Finding::Forgotten { .. }]), "a quorum remembered that it was created");
+            assert!(
+                matches!(left(sealed, [1, 1])[..], [SimulationViolation::Forgotten { .. }]),
+                "a quorum remembered that it was created"
+            );
         }
-        assert!(matches!(left(Phase::Open, [1, 2])[..], [Finding::Forgotten { .. }]), "it could be bound anew");
+        assert!(matches!(left(SetupPhase::Open, [1, 2])[..], [SimulationViolation::Forgotten { .. }]), "it could be bound anew");
     }
 
     #[test]
@@ -131,7 +143,10 @@ mod tests {
         let rises = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 9, 2, 4)), (3, sampled(1, 5, 1, 3))]);
         assert_eq!(no_forgetting(&rises), []);
         let falls = || [(1, sampled(1, 9, 1, 3)), (6, sampled(2, 5, 2, 4))];
-        assert!(matches!(no_forgetting(&story(falls()))[..], [Finding::LineFell { line: "floor", earlier: 5, later: 9, .. }]));
+        assert!(matches!(
+            no_forgetting(&story(falls()))[..],
+            [SimulationViolation::SlotLimitDecreased { line: "floor", earlier: 5, later: 9, .. }]
+        ));
         let [first, second] = falls();
         let forgotten = story([first, (2, taken(1, 1)), (3, taken(2, 2)), second]);
         assert_eq!(no_forgetting(&forgotten), [], "another history");

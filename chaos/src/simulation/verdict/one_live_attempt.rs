@@ -7,11 +7,11 @@ use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_guard::Duty;
 use ollin_protocol::units::SigningRoot;
 
-use super::Finding;
-use crate::simulation::story::{Event, HostId, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
 
 /// An attempt that was sent to L1, with the machine that sent it first.
-type Sent = (HostId, RecordedAttempt);
+type SentAttempt = (HostId, RecordedAttempt);
 
 /// Checks the transactions that any machine sent to L1, up to the point where a quorum may have lost recorded attempts:
 ///
@@ -20,30 +20,30 @@ type Sent = (HostId, RecordedAttempt);
 ///   three fees. A pool therefore prefers it regardless of arrival order.
 /// - A nonce is used only after L1 has mined the preceding nonce.
 /// - A bundle is sent only with the root that was signed for it.
-pub fn one_live_attempt(story: &Story) -> Vec<Finding> {
-    let end = story.quorum_taken_at();
-    let mut sent: BTreeMap<(u64, u32), Sent> = BTreeMap::new();
+pub fn one_live_attempt(story: &SimulationTrace) -> Vec<SimulationViolation> {
+    let end = story.quorum_lost_data_at();
+    let mut sent: BTreeMap<(u64, u32), SentAttempt> = BTreeMap::new();
     let roots = signed_roots(story);
     let mut spent = None;
     let mut findings = Vec::new();
     for told in story.events.iter().take_while(|told| end.is_none_or(|end| told.at < end)) {
         match &told.event {
-            Event::Included { attempt } => spent = spent.max(Some(attempt.request.nonce)),
-            Event::Sent { host, attempt } => {
+            SimulationEvent::Included { attempt } => spent = spent.max(Some(attempt.request.nonce)),
+            SimulationEvent::Sent { host, attempt } => {
                 let (nonce, number) = (attempt.request.nonce, attempt.number);
                 let is_first = sent.is_empty();
                 let (first, held) = *sent.entry((nonce, number)).or_insert((*host, *attempt));
                 if held != *attempt {
-                    findings.push(Finding::TwoTransactions { nonce, number, first, second: *host });
+                    findings.push(SimulationViolation::TwoTransactions { nonce, number, first, second: *host });
                 }
                 let is_open = nonce.checked_sub(1).is_none_or(|before| spent >= Some(before));
                 if !is_first && !is_open {
-                    findings.push(Finding::NonceSkipped { nonce, host: *host, at: told.at });
+                    findings.push(SimulationViolation::NonceSkipped { nonce, host: *host, at: told.at });
                 }
                 if let AttemptContent::Bundle { duty } = attempt.request.content
                     && roots.get(&duty).is_some_and(|root| attempt.root != Some(*root))
                 {
-                    findings.push(Finding::OtherBundle { duty, host: *host, at: told.at });
+                    findings.push(SimulationViolation::OtherBundle { duty, host: *host, at: told.at });
                 }
             }
             _ => {}
@@ -54,11 +54,11 @@ pub fn one_live_attempt(story: &Story) -> Vec<Finding> {
 }
 
 /// Returns the first root signed for each duty, regardless of whether it was signed before or after a bundle was sent.
-fn signed_roots(story: &Story) -> BTreeMap<Duty, SigningRoot> {
-    let end = story.quorum_taken_at();
+fn signed_roots(story: &SimulationTrace) -> BTreeMap<Duty, SigningRoot> {
+    let end = story.quorum_lost_data_at();
     let mut roots = BTreeMap::new();
     for told in story.events.iter().take_while(|told| end.is_none_or(|end| told.at < end)) {
-        if let Event::Signed { duty, root, .. } = &told.event {
+        if let SimulationEvent::Signed { duty, root, .. } = &told.event {
             roots.entry(*duty).or_insert(*root);
         }
     }
@@ -66,12 +66,12 @@ fn signed_roots(story: &Story) -> BTreeMap<Duty, SigningRoot> {
 }
 
 /// Returns a violation for each pair of attempts at one nonce in which the later attempt would not replace the earlier attempt.
-fn not_outbid(sent: &BTreeMap<(u64, u32), Sent>) -> impl Iterator<Item = Finding> {
+fn not_outbid(sent: &BTreeMap<(u64, u32), SentAttempt>) -> impl Iterator<Item = SimulationViolation> {
     let pairs = sent.iter().flat_map(|(earlier, (_, first))| {
         let later = sent.range(earlier..).skip(1).take_while(|(later, _)| later.0 == earlier.0);
         later.map(move |((nonce, number), (_, second))| (first, second, *nonce, *number))
     });
-    pairs.filter(|(first, second, ..)| !wins(second, first)).map(|(first, _, nonce, later)| Finding::NotOutbid {
+    pairs.filter(|(first, second, ..)| !wins(second, first)).map(|(first, _, nonce, later)| SimulationViolation::NotOutbid {
         nonce,
         earlier: first.number,
         later,
@@ -92,7 +92,7 @@ mod tests {
     use super::super::fixture::{attempt, included, root, sent, signed, story, taken};
     use super::*;
 
-    fn found(events: impl IntoIterator<Item = Event>) -> Vec<Finding> {
+    fn found(events: impl IntoIterator<Item = SimulationEvent>) -> Vec<SimulationViolation> {
         one_live_attempt(&story((1..).zip(events)))
     }
 
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn an_attempt_that_is_two_transactions_is_found() {
         let (one, other) = (attempt(0, 0, 7, 1), attempt(0, 0, 7, 3));
-        assert!(matches!(found([sent(1, one), sent(2, other)])[..], [Finding::TwoTransactions { .. }]));
+        assert!(matches!(found([sent(1, one), sent(2, other)])[..], [SimulationViolation::TwoTransactions { .. }]));
         assert_eq!(found([sent(1, one), taken(1, 1), taken(2, 2), sent(2, other)]), [], "forgotten, and in closed slots");
     }
 
@@ -117,7 +117,7 @@ mod tests {
         let no_blobs = RecordedAttempt { holds_blobs: false, ..attempt(0, 1, 7, 8) };
         for second in [attempt(0, 1, 7, 7), attempt(0, 1, 6, 8), no_blobs] {
             for events in [[sent(1, first), sent(2, second)], [sent(2, second), sent(1, first)]] {
-                assert!(matches!(found(events)[..], [Finding::NotOutbid { earlier: 0, later: 1, .. }]));
+                assert!(matches!(found(events)[..], [SimulationViolation::NotOutbid { earlier: 0, later: 1, .. }]));
             }
         }
     }
@@ -125,15 +125,15 @@ mod tests {
     #[test]
     fn a_nonce_before_its_time_is_found() {
         let (first, next) = (attempt(3, 0, 7, 1), attempt(4, 0, 8, 1));
-        assert!(matches!(found([sent(1, first), sent(1, next)])[..], [Finding::NonceSkipped { nonce: 4, .. }]));
+        assert!(matches!(found([sent(1, first), sent(1, next)])[..], [SimulationViolation::NonceSkipped { nonce: 4, .. }]));
         assert_eq!(found([sent(1, first), included(first), sent(1, next)]), []);
     }
 
     #[test]
     fn a_bundle_that_was_signed_otherwise_is_found() {
         let other = RecordedAttempt { root: Some(root(0xbb)), ..attempt(0, 0, 7, 1) };
-        assert!(matches!(found([signed(1, 7, 0xaa), sent(1, other)])[..], [Finding::OtherBundle { .. }]));
-        assert!(matches!(found([sent(1, other), signed(1, 7, 0xaa)])[..], [Finding::OtherBundle { .. }]));
+        assert!(matches!(found([signed(1, 7, 0xaa), sent(1, other)])[..], [SimulationViolation::OtherBundle { .. }]));
+        assert!(matches!(found([sent(1, other), signed(1, 7, 0xaa)])[..], [SimulationViolation::OtherBundle { .. }]));
         assert_eq!(found([signed(1, 7, 0xaa), sent(1, attempt(0, 0, 7, 1))]), []);
     }
 }

@@ -2,19 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use super::Finding;
-use crate::simulation::story::{Event, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{SimulationEvent, SimulationTrace};
 
 /// Checks that all signatures for a duty have the same root, across all machines, including cloned and rolled-back machines.
-pub fn one_root(story: &Story) -> Vec<Finding> {
+pub fn one_root(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let mut seen = BTreeMap::new();
     let mut findings = Vec::new();
     for told in &story.events {
-        let Event::Signed { host, duty, root, .. } = &told.event else { continue };
+        let SimulationEvent::Signed { host, duty, root, .. } = &told.event else { continue };
         let (first, first_host, first_at) = *seen.entry(*duty).or_insert((*root, *host, told.at));
         if first != *root {
             let (second, second_host, second_at) = (*root, *host, told.at);
-            findings.push(Finding::TwoRoots { duty: *duty, first, first_host, first_at, second, second_host, second_at });
+            findings.push(SimulationViolation::TwoRoots {
+                duty: *duty,
+                first,
+                first_host,
+                first_at,
+                second,
+                second_host,
+                second_at,
+            });
         }
     }
     findings
@@ -31,7 +39,7 @@ mod tests {
         assert_eq!(one_root(&same_again), []);
         for host in [1, 2, 13] {
             let other = story([(1, signed(1, 7, 0xaa)), (2, signed(3, 7, 0xaa)), (9000, signed(host, 7, 0xbb))]);
-            assert!(matches!(one_root(&other)[..], [Finding::TwoRoots { second_host, .. }] if second_host.0 == host));
+            assert!(matches!(one_root(&other)[..], [SimulationViolation::TwoRoots { second_host, .. }] if second_host.0 == host));
         }
     }
 }

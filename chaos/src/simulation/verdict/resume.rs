@@ -3,28 +3,28 @@
 
 use std::time::Duration;
 
-use super::Finding;
-use crate::simulation::story::{Event, HostId, Story};
+use super::SimulationViolation;
+use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
 
 /// The maximum failover time with single-region timers. It is scaled up for runs with slower timers.
-const LIMIT: Duration = Duration::from_secs(1);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks that a new leader became active in time whenever the leader died while no other fault was active.
-pub fn resume(story: &Story) -> Vec<Finding> {
+pub fn resume(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let limit = limit(story);
     let mut acting = Vec::new();
     let mut findings = Vec::new();
     for told in &story.events {
         match &told.event {
-            Event::Role { host, role, .. } => {
+            SimulationEvent::Role { host, role, .. } => {
                 acting.retain(|acts| acts != host);
                 acting.extend(role.active_term().map(|_| *host));
             }
-            Event::Killed { host, .. } => {
+            SimulationEvent::Killed { host, .. } => {
                 let acted = acting.contains(host);
                 acting.retain(|acts| acts != host);
                 if acted && acting.is_empty() && is_calm(story, *host, told.at) && !is_succeeded(story, told.at) {
-                    findings.push(Finding::NoSuccessor { host: *host, at: told.at, limit });
+                    findings.push(SimulationViolation::NoSuccessor { host: *host, at: told.at, limit });
                 }
             }
             _ => {}
@@ -33,12 +33,12 @@ pub fn resume(story: &Story) -> Vec<Finding> {
     findings
 }
 
-fn limit(story: &Story) -> Duration {
-    LIMIT * story.slowness.max(1)
+fn limit(story: &SimulationTrace) -> Duration {
+    FAILOVER_TIMEOUT * story.timer_scale.max(1)
 }
 
 /// Checks whether the death of `died` at time `at` is the only disturbance, with no earlier fault that could still be active.
-fn is_calm(story: &Story, died: HostId, at: Duration) -> bool {
+fn is_calm(story: &SimulationTrace, died: HostId, at: Duration) -> bool {
     let longest = Duration::from_secs(5);
     let limit = limit(story);
     // Ignore the process starts at time zero. They are no disturbance, because faults begin only after the cluster is created.
@@ -47,12 +47,14 @@ fn is_calm(story: &Story, died: HostId, at: Duration) -> bool {
     let mut strikes = 0;
     for told in struck {
         match &told.event {
-            Event::Struck(_) => strikes += 1,
-            Event::Killed { host, .. } if *host != died => return false,
-            Event::Started { host, .. } if *host != died => return false,
+            SimulationEvent::FaultInjected(_) => strikes += 1,
+            SimulationEvent::Killed { host, .. } if *host != died => return false,
+            SimulationEvent::Started { host, .. } if *host != died => return false,
             // A membership change or hand-over is a disturbance too, because it can remove the leader or a voter.
-            Event::Ordered { .. } | Event::Leaving { .. } | Event::HandsOver { .. } => return false,
-            Event::Halted { .. } | Event::Panicked { .. } | Event::Stopped { .. } => return false,
+            SimulationEvent::Ordered { .. } | SimulationEvent::Leaving { .. } | SimulationEvent::HandsOver { .. } => {
+                return false;
+            }
+            SimulationEvent::Halted { .. } | SimulationEvent::Panicked { .. } | SimulationEvent::Stopped { .. } => return false,
             _ => {}
         }
     }
@@ -60,10 +62,11 @@ fn is_calm(story: &Story, died: HostId, at: Duration) -> bool {
     strikes <= 1 && ends
 }
 
-fn is_succeeded(story: &Story, at: Duration) -> bool {
+fn is_succeeded(story: &SimulationTrace, at: Duration) -> bool {
     let limit = limit(story);
     story.events.iter().any(|told| {
-        (at..=at + limit).contains(&told.at) && matches!(&told.event, Event::Role { role, .. } if role.active_term().is_some())
+        (at..=at + limit).contains(&told.at)
+            && matches!(&told.event, SimulationEvent::Role { role, .. } if role.active_term().is_some())
     })
 }
 
@@ -71,13 +74,13 @@ fn is_succeeded(story: &Story, at: Duration) -> bool {
 mod tests {
     use super::super::fixture::{acts, killed, signed, started, story};
     use super::*;
-    use crate::simulation::fault::Fault;
+    use crate::simulation::fault::SimulatedFault;
 
-    fn death(successor_after_ms: u64) -> Vec<(u64, Event)> {
-        let fault = Fault::Crash { host: HostId(1), kept: 0, down: Duration::from_secs(5) };
+    fn death(successor_after_ms: u64) -> Vec<(u64, SimulationEvent)> {
+        let fault = SimulatedFault::Crash { host: HostId(1), kept: 0, down: Duration::from_secs(5) };
         vec![
             (900, acts(1)),
-            (7000, Event::Struck(fault)),
+            (7000, SimulationEvent::FaultInjected(fault)),
             (7000, killed(1)),
             (7000 + successor_after_ms, acts(2)),
             (12_000, signed(2, 7, 0xaa)),
@@ -87,7 +90,7 @@ mod tests {
     #[test]
     fn a_successor_that_comes_late_is_found_unless_more_was_wrong() {
         assert_eq!(resume(&story(death(700))), []);
-        assert!(matches!(resume(&story(death(1500)))[..], [Finding::NoSuccessor { .. }]));
+        assert!(matches!(resume(&story(death(1500)))[..], [SimulationViolation::NoSuccessor { .. }]));
         let mut another_died = death(1500);
         another_died.insert(1, (5000, killed(3)));
         another_died.insert(2, (6900, started(3)));

@@ -18,14 +18,14 @@ use tokio_rustls::TlsConnector;
 
 use super::WINDOW_BYTES;
 use crate::tls::{Fingerprint, TlsIdentity, server_name};
-use crate::wire::{Lane, MAX_FRAME_BYTES, Outgoing, Route, WireError};
+use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireRoute};
 
 /// The timeout for connecting and completing the handshake. The attempt continues even if the request that started it times out.
 /// Heartbeats wait only tens of milliseconds, so over a slow network they could otherwise never open a connection.
-const DIAL: Duration = Duration::from_secs(5);
-/// The interval between keep-alive pings. The connection is closed if a ping is not answered within `PONG`.
-const PING: Duration = Duration::from_millis(500);
-const PONG: Duration = Duration::from_secs(2);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval between keep-alive pings. The connection is closed if a ping is not answered within `PING_TIMEOUT`.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pool of outgoing connections to the other replicas.
 #[derive(Clone)]
@@ -37,20 +37,20 @@ struct Inner {
     tls: TlsIdentity,
     /// The connections by replica and lane. Each has its own lock inside the map's lock, so dialling one replica does not block
     /// requests to another.
-    connections: SyncMutex<BTreeMap<(ReplicaId, Lane), Slot>>,
+    connections: SyncMutex<BTreeMap<(ReplicaId, Lane), ConnectionCell>>,
 }
 
 /// The place for one pooled connection, empty until it is dialled. Only the holder of the lock dials.
-type Slot = Arc<Mutex<Option<Connection>>>;
+type ConnectionCell = Arc<Mutex<Option<PooledConnection>>>;
 
-struct Connection {
+struct PooledConnection {
     /// The replica that was dialled. A new connection is needed if its address or fingerprint changes.
-    target: Target,
+    target: DialTarget,
     send: SendRequest<Full<Bytes>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
-struct Target {
+struct DialTarget {
     name: ReplicaId,
     address: String,
     fingerprint: Fingerprint,
@@ -61,19 +61,19 @@ impl Dialer {
         Self { inner: Arc::new(Inner { tls, connections: SyncMutex::default() }) }
     }
 
-    pub(super) async fn carry(&self, outgoing: Outgoing) -> Result<Bytes, WireError> {
-        let Outgoing { name, address, fingerprint, lane, route, frame } = outgoing;
+    pub(super) async fn carry(&self, outgoing: WireRequest) -> Result<Bytes, WireError> {
+        let WireRequest { name, address, fingerprint, lane, route, frame } = outgoing;
         let slot = match lane {
             Some(lane) => Arc::clone(self.inner.connections.lock().entry((name, lane)).or_default()),
-            None => Slot::default(),
+            None => ConnectionCell::default(),
         };
         let path = match route {
-            Route::Frame => "/frame",
-            Route::Snapshot => "/snapshot",
-            Route::Admission => "/admission",
-            Route::Envelope => "/link",
+            WireRoute::Frame => "/frame",
+            WireRoute::Snapshot => "/snapshot",
+            WireRoute::Admission => "/admission",
+            WireRoute::Envelope => "/link",
         };
-        let mut send = self.connection(&slot, Target { name, address, fingerprint }).await?;
+        let mut send = self.connection(&slot, DialTarget { name, address, fingerprint }).await?;
         let broken = |reason: String| WireError::Broken { reason };
         let uri = format!("https://{}{path}", server_name(name));
         let request = hyper::Request::post(uri).body(Full::new(frame)).map_err(|error| broken(error.to_string()))?;
@@ -85,7 +85,7 @@ impl Dialer {
         Ok(body.map_err(|error| broken(error.to_string()))?.to_bytes())
     }
 
-    async fn connection(&self, slot: &Slot, target: Target) -> Result<SendRequest<Full<Bytes>>, WireError> {
+    async fn connection(&self, slot: &ConnectionCell, target: DialTarget) -> Result<SendRequest<Full<Bytes>>, WireError> {
         let mut held = Arc::clone(slot).lock_owned().await;
         if let Some(connection) = held.as_ref()
             && connection.target == target
@@ -95,18 +95,19 @@ impl Dialer {
         }
         *held = None;
         let dialer = self.clone();
-        // The task ends at the `DIAL` timeout at the latest. It holds the lock, so no second attempt can start for the same
+        // The task ends at the `DIAL_TIMEOUT` timeout at the latest. It holds the lock, so no second attempt can start for the same
         // connection.
         let dialled = tokio::spawn(async move {
-            let dialled = timeout(DIAL, dialer.dial(&target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
-            *held = dialled.as_ref().ok().map(|send| Connection { target, send: send.clone() });
+            let dialled =
+                timeout(DIAL_TIMEOUT, dialer.dial(&target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));
+            *held = dialled.as_ref().ok().map(|send| PooledConnection { target, send: send.clone() });
             dialled
         });
         let dialled = dialled.await.unwrap_or_else(|error| Err(error.to_string()));
         dialled.map_err(|reason| WireError::Unreachable { reason })
     }
 
-    async fn dial(&self, target: &Target) -> Result<SendRequest<Full<Bytes>>, String> {
+    async fn dial(&self, target: &DialTarget) -> Result<SendRequest<Full<Bytes>>, String> {
         let text = |error: &dyn std::error::Error| error.to_string();
         let replica = target.name;
         let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
@@ -116,7 +117,7 @@ impl Dialer {
         let tls = TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| text(&error))?;
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
-        builder.keep_alive_interval(PING).keep_alive_timeout(PONG).keep_alive_while_idle(true);
+        builder.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT).keep_alive_while_idle(true);
         let (send, connection) = builder.handshake(TokioIo::new(tls)).await.map_err(|error| text(&error))?;
         // The task ends when the connection closes, which happens once the last request sender is dropped.
         tokio::spawn(async move {

@@ -26,25 +26,25 @@ use tokio_util::sync::CancellationToken;
 
 use super::WINDOW_BYTES;
 use crate::tls::{Fingerprint, fingerprint};
-use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES, Route, way_time};
+use crate::wire::{Handler, MAX_ENVELOPE_BYTES, MAX_FRAME_BYTES, MAX_SNAPSHOT_BYTES, WireRoute, transfer_timeout};
 
-const HANDSHAKE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum timeout for reading a request body. A large body gets a longer timeout, based on its size.
-const READ: Duration = Duration::from_secs(30);
+const MIN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of authenticated connections. It allows five lanes for each of many members, plus spare capacity for
 /// reconnects.
-const CONNECTIONS: usize = 128;
+const MAX_CONNECTIONS: usize = 128;
 /// The maximum numbers of unfinished handshakes, from one IP address and in total. They are limited separately from authenticated
 /// connections, so that clients without a certificate cannot lock members out.
-const GUESTS_OF_ADDRESS: usize = 32;
-const GUESTS: usize = 512;
+const MAX_HANDSHAKES_PER_ADDRESS: usize = 32;
+const MAX_HANDSHAKES: usize = 512;
 /// The interval at which each connection is checked to still belong to a member. Other connections are closed, so that they do
 /// not use up the connection limit.
-const VISIT: Duration = Duration::from_secs(5);
+const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Accepts connections until `stop` is cancelled, then closes them all.
 pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler: Arc<dyn Handler>, stop: CancellationToken) {
-    let (permits, lobby) = (Arc::new(Semaphore::new(CONNECTIONS)), Arc::new(Lobby::default()));
+    let (permits, lobby) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), Arc::new(TlsHandshakes::default()));
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -75,27 +75,27 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler:
 /// The connections with an unfinished TLS handshake, in order of arrival. Each removes itself from its own task, so the map is
 /// behind a lock that is held only briefly.
 #[derive(Default)]
-struct Lobby {
+struct TlsHandshakes {
     guests: Mutex<BTreeMap<u64, (IpAddr, CancellationToken)>>,
     came: AtomicU64,
 }
 
 /// A guard for one unfinished handshake. Its token is cancelled if the handshake is evicted for a newer connection.
-struct Guest {
-    lobby: Arc<Lobby>,
+struct TlsHandshakeGuard {
+    lobby: Arc<TlsHandshakes>,
     number: u64,
     sent_away: CancellationToken,
 }
 
-impl Lobby {
+impl TlsHandshakes {
     /// Registers a new handshake, and evicts the oldest if a limit is reached. The oldest is unlikely to be a member's, because a
     /// member's handshake takes only milliseconds.
-    fn enter(self: &Arc<Self>, address: IpAddr) -> Guest {
+    fn enter(self: &Arc<Self>, address: IpAddr) -> TlsHandshakeGuard {
         let mut guests = self.guests.lock();
         let of_address: Vec<u64> = guests.iter().filter(|(_, (from, _))| *from == address).map(|(number, _)| *number).collect();
-        let oldest = if of_address.len() >= GUESTS_OF_ADDRESS {
+        let oldest = if of_address.len() >= MAX_HANDSHAKES_PER_ADDRESS {
             of_address.first().copied()
-        } else if guests.len() >= GUESTS {
+        } else if guests.len() >= MAX_HANDSHAKES {
             guests.keys().next().copied()
         } else {
             None
@@ -107,21 +107,21 @@ impl Lobby {
         let number = self.came.fetch_add(1, Ordering::Relaxed);
         let sent_away = CancellationToken::new();
         guests.insert(number, (address, sent_away.clone()));
-        Guest { lobby: Arc::clone(self), number, sent_away }
+        TlsHandshakeGuard { lobby: Arc::clone(self), number, sent_away }
     }
 }
 
-impl Drop for Guest {
+impl Drop for TlsHandshakeGuard {
     fn drop(&mut self) {
         self.lobby.guests.lock().remove(&self.number);
     }
 }
 
-async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor, guest: Guest) -> Option<TlsStream<TcpStream>> {
+async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor, guest: TlsHandshakeGuard) -> Option<TlsStream<TcpStream>> {
     stream.set_nodelay(true).ok()?;
     let shaken = tokio::select! {
         () = guest.sent_away.cancelled() => None,
-        shaken = timeout(HANDSHAKE, acceptor.accept(stream)) => shaken.ok().and_then(Result::ok),
+        shaken = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)) => shaken.ok().and_then(Result::ok),
     };
     if shaken.is_none() {
         tracing::debug!("a connection was refused: no TLS with a certificate of this cluster's CA");
@@ -148,7 +148,7 @@ async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) 
         .max_concurrent_streams(64);
     let mut serving = pin!(builder.serve_connection(TokioIo::new(tls), service));
     let ended = loop {
-        match timeout(VISIT, serving.as_mut()).await {
+        match timeout(MEMBERSHIP_CHECK_INTERVAL, serving.as_mut()).await {
             Ok(ended) => break ended,
             Err(_) if handler.is_member(&sender) => {}
             Err(_) => break Ok(()),
@@ -162,9 +162,9 @@ async fn serve_connection(tls: TlsStream<TcpStream>, handler: Arc<dyn Handler>) 
 
 async fn answer(handler: &dyn Handler, sender: Fingerprint, request: hyper::Request<Incoming>) -> hyper::Response<Full<Bytes>> {
     let (route, limit) = match (request.method(), request.uri().path()) {
-        (&Method::POST, "/frame") => (Route::Frame, MAX_FRAME_BYTES),
-        (&Method::POST, "/snapshot") => (Route::Snapshot, MAX_SNAPSHOT_BYTES),
-        (&Method::POST, "/link") => (Route::Envelope, MAX_ENVELOPE_BYTES),
+        (&Method::POST, "/frame") => (WireRoute::Frame, MAX_FRAME_BYTES),
+        (&Method::POST, "/snapshot") => (WireRoute::Snapshot, MAX_SNAPSHOT_BYTES),
+        (&Method::POST, "/link") => (WireRoute::Envelope, MAX_ENVELOPE_BYTES),
         // Non-members may use this route, so the request body is never read.
         (&Method::POST, "/admission") => return hyper::Response::new(Full::new(handler.testify(&sender))),
         _ => return status(StatusCode::NOT_FOUND),
@@ -174,17 +174,17 @@ async fn answer(handler: &dyn Handler, sender: Fingerprint, request: hyper::Requ
     if !handler.admits(&sender) {
         return handler
             .turn_away(&sender)
-            .filter(|_| route != Route::Envelope)
+            .filter(|_| route != WireRoute::Envelope)
             .map_or_else(|| status(StatusCode::FORBIDDEN), |frame| hyper::Response::new(Full::new(frame)));
     }
     let announced = request.body().size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
-    let read = READ.max(way_time(announced.unwrap_or(limit).min(limit)));
+    let read = MIN_READ_TIMEOUT.max(transfer_timeout(announced.unwrap_or(limit).min(limit)));
     let Ok(Ok(body)) = timeout(read, Limited::new(request.into_body(), limit).collect()).await else {
         return status(StatusCode::PAYLOAD_TOO_LARGE);
     };
     let body = body.to_bytes();
     let answer =
-        if route == Route::Envelope { handler.deliver(&sender, body).await } else { handler.answer(sender, &body).await };
+        if route == WireRoute::Envelope { handler.deliver(&sender, body).await } else { handler.answer(sender, &body).await };
     match answer {
         Some(frame) => hyper::Response::new(Full::new(frame)),
         None => status(StatusCode::BAD_REQUEST),

@@ -6,7 +6,7 @@ use ollin_guard::Duty;
 use ollin_protocol::units::SigningRoot;
 
 use super::super::{AuditEvent, AuditHead, AuditPage, AuditRecord};
-use super::{FORMAT, Header, Line, VERSION};
+use super::{FORMAT, Header, RecordLine, VERSION};
 
 /// A running check of one replica's audit files. Add the files (segments) oldest first.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub struct AuditCheck {
     base: AuditHead,
     head: AuditHead,
     records: u64,
-    gaps: Vec<Gap>,
+    gaps: Vec<AuditGap>,
     bound: BTreeMap<Duty, SigningRoot>,
     /// The chain's hash after each record, by record number. It is used to compare the audit trails of two replicas.
     hashes: BTreeMap<u64, [u8; 32]>,
@@ -25,7 +25,7 @@ pub struct AuditCheck {
 
 /// A range of audit records that is missing from a replica's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct AuditGap {
     /// The number of the first missing record.
     pub first: u64,
     /// The number of the first record after the gap.
@@ -46,7 +46,7 @@ pub struct AuditSummary {
     /// The number of distinct duties that the checked records bind.
     pub duties: u64,
     /// The ranges of records that are missing between the files.
-    pub gaps: Vec<Gap>,
+    pub gaps: Vec<AuditGap>,
     /// True if the last line is incomplete. This means that the writer was killed, and it rewrites the line at its next start.
     pub torn: bool,
 }
@@ -127,13 +127,13 @@ impl AuditCheck {
     ///
     /// # Errors
     /// The first [`AuditFault`] that is found.
-    pub fn segment(&mut self, text: &str) -> Result<(), AuditFault> {
+    pub fn add_segment(&mut self, text: &str) -> Result<(), AuditFault> {
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         let mut lines = (1..).zip(text[..whole].lines());
         let header = Header::parse(lines.next().map_or("", |(_, line)| line))?;
         self.begin(&header)?;
         for (line, text) in lines {
-            let Line { record, hash } = serde_json::from_str(text).map_err(|source| AuditFault::Line { line, source })?;
+            let RecordLine { record, hash } = serde_json::from_str(text).map_err(|source| AuditFault::Line { line, source })?;
             self.record(line, &record, hash)?;
         }
         self.torn = whole < text.len();
@@ -148,7 +148,7 @@ impl AuditCheck {
             }
             Some(_) if header.base == self.head => {}
             Some(_) if header.base.count > self.head.count => {
-                self.gaps.push(Gap { first: self.head.count, next: header.base.count });
+                self.gaps.push(AuditGap { first: self.head.count, next: header.base.count });
                 self.head = header.base;
             }
             Some(_) => return Err(AuditFault::Segment { found: header.base, expected: self.head }),
@@ -184,7 +184,7 @@ impl AuditCheck {
     ///
     /// # Errors
     /// [`AuditFault::OtherCluster`], [`AuditFault::Diverged`].
-    pub fn agree(&self, other: &Self) -> Result<(), AuditFault> {
+    pub fn compare_with_replica(&self, other: &Self) -> Result<(), AuditFault> {
         if let (Some(found), Some(expected)) = (&other.cluster, &self.cluster)
             && found != expected
         {
@@ -201,7 +201,7 @@ impl AuditCheck {
     ///
     /// # Errors
     /// [`AuditFault::Diverged`] if a hash differs, or [`AuditFault::Ahead`] if the log has lost records that are in the files.
-    pub fn leads_to(&self, page: &AuditPage) -> Result<(), AuditFault> {
+    pub fn compare_with_log(&self, page: &AuditPage) -> Result<(), AuditFault> {
         let mut log = page.base;
         for record in &page.records {
             log = log.after(record);

@@ -47,7 +47,7 @@ fn segment(trail: &AuditTrail, number: u64) -> String {
 fn checked(segments: &[&str]) -> Result<AuditSummary, AuditFault> {
     let mut check = AuditCheck::default();
     for text in segments {
-        check.segment(text)?;
+        check.add_segment(text)?;
     }
     Ok(check.summary())
 }
@@ -138,9 +138,9 @@ fn a_changed_character_a_record_taken_out_or_put_in_is_found() {
 fn a_rewritten_chain_is_internally_right_and_found_by_another_replicas_audit() {
     let other = applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1), claim(7, &[ALICE], 8), claim(8, &[BOB], 3)]].concat());
     let (mut one, mut two) = (AuditCheck::default(), AuditCheck::default());
-    one.segment(&segment(&worked(), 0)).unwrap();
-    two.segment(&segment(&other, 0)).unwrap();
-    assert!(matches!(one.agree(&two), Err(AuditFault::Diverged { number: 3, .. })));
+    one.add_segment(&segment(&worked(), 0)).unwrap();
+    two.add_segment(&segment(&other, 0)).unwrap();
+    assert!(matches!(one.compare_with_replica(&two), Err(AuditFault::Diverged { number: 3, .. })));
     assert!(one.contains(&worked().head().hash) && !one.contains(&other.head().hash));
 }
 
@@ -148,15 +148,15 @@ fn a_rewritten_chain_is_internally_right_and_found_by_another_replicas_audit() {
 fn a_log_that_has_forgotten_what_was_copied_from_it_or_is_another_one_is_named() {
     let copied = |trail: &AuditTrail| {
         let mut check = AuditCheck::default();
-        check.segment(&segment(trail, 0)).unwrap();
+        check.add_segment(&segment(trail, 0)).unwrap();
         check
     };
     let (whole, shorter) = (worked(), applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1)]].concat()));
-    assert!(copied(&whole).leads_to(&whole.page(0)).is_ok());
-    assert!(copied(&shorter).leads_to(&whole.page(0)).is_ok(), "the copy lags behind");
-    assert!(matches!(copied(&whole).leads_to(&shorter.page(0)), Err(AuditFault::Ahead { .. })), "it was rolled back");
+    assert!(copied(&whole).compare_with_log(&whole.page(0)).is_ok());
+    assert!(copied(&shorter).compare_with_log(&whole.page(0)).is_ok(), "the copy lags behind");
+    assert!(matches!(copied(&whole).compare_with_log(&shorter.page(0)), Err(AuditFault::Ahead { .. })), "it was rolled back");
     let other = applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1), claim(7, &[ALICE], 8), claim(8, &[BOB], 3)]].concat());
-    assert!(matches!(copied(&whole).leads_to(&other.page(0)), Err(AuditFault::Diverged { number: 3, .. })));
+    assert!(matches!(copied(&whole).compare_with_log(&other.page(0)), Err(AuditFault::Diverged { number: 3, .. })));
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn segments_continue_each_other_and_a_snapshot_leaves_a_gap_with_its_bounds() {
     assert_eq!((summary.head, summary.records, summary.gaps), (trail.head(), 5, vec![]));
     let later = segment(&trail, 4);
     let summary = checked(&[&first, &later]).unwrap();
-    assert_eq!((summary.head, summary.gaps), (trail.head(), vec![Gap { first: 2, next: 4 }]));
+    assert_eq!((summary.head, summary.gaps), (trail.head(), vec![AuditGap { first: 2, next: 4 }]));
     assert!(matches!(checked(&[&second, &first]), Err(AuditFault::Segment { .. })));
     let foreign = second.replacen("\"c1\"", "\"c2\"", 1);
     assert!(matches!(checked(&[&first, &foreign]), Err(AuditFault::OtherCluster { .. })));
@@ -182,11 +182,11 @@ fn a_line_that_was_cut_counts_for_nothing_and_says_where_to_go_on() {
     let text = segment(&trail, 0);
     let last = text.trim_end().rfind('\n').unwrap() + 1;
     for cut in last + 1..text.len() {
-        let (head, whole) = end(&text[..cut]).unwrap();
+        let (head, whole) = find_segment_end(&text[..cut]).unwrap();
         assert_eq!((head.count, whole), (trail.head().count - 1, last));
         assert!(checked(&[&text[..cut]]).unwrap().torn);
     }
-    assert_eq!(end(&text).unwrap(), (trail.head(), text.len()));
+    assert_eq!(find_segment_end(&text).unwrap(), (trail.head(), text.len()));
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn the_state_keeps_a_bounded_tail_and_the_hash_before_it() {
     for (index, command) in (0..).zip(&commands) {
         let from = live.head().count;
         live.apply(&mut guard, command, index);
-        check.segment(&segment(&live, from)).unwrap();
+        check.add_segment(&segment(&live, from)).unwrap();
     }
     assert_eq!((check.summary().head, check.summary().gaps), (trail.head(), vec![]));
 }

@@ -11,11 +11,11 @@ use crate::entry::StoredMembership;
 use crate::incarnation::RaftId;
 use crate::log::OpenError;
 use crate::membership::{Member, MembershipRecord};
-use crate::recovery::{Anchor, Continuity, Descent, LastWord, Recovery, StartRefusal, continuity, replace};
-use crate::rules::Supported;
-use crate::state::{State, StateBytesError};
+use crate::recovery::{Anchor, AnchorRecord, Continuity, Recovery, StartRefusal, StoreBootHistory, continuity, write_or_remove};
+use crate::rules::SupportedRules;
+use crate::state::{ReplicatedState, StateBytesError};
 use crate::store::{Database, StoreError};
-use crate::transport::{CallError, Client, LocalProcess, Refused, Shared};
+use crate::transport::{FrameRefusal, LocalProcess, TransportCallError, TransportClient, TransportState};
 
 /// The time allowed for each reply when a starting process checks for another process with its Raft id.
 const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
@@ -36,33 +36,33 @@ impl AnchorCheck<'_> {
     /// If the anchor proves that the store is exactly as the previous process left it, this process adds its boot nonce to the
     /// store and may join Raft without a roll call. Otherwise the anchor is removed, and is written again once there is a state
     /// for it to prove.
-    pub(super) fn continue_from(&self, anchor: Option<Box<dyn Anchor>>) -> Result<Descent, OpenError> {
+    pub(super) fn continue_from(&self, anchor: Option<Box<dyn Anchor>>) -> Result<StoreBootHistory, OpenError> {
         let Self { me, has_id, recovery, database, log } = *self;
-        let mut descent = database.descent()?;
+        let mut descent = database.boot_history()?;
         let Some(anchor) = anchor else { return Ok(descent) };
-        let store = recovery.promise();
+        let store = recovery.durable_state();
         let continuity = match anchor.read(me.raft_id) {
             Some(word) if has_id => continuity(Some(&word), &descent, &store, log),
             Some(_) | None => Continuity::Unknown,
         };
-        if let Some(refusal) = StartRefusal::of_anchor(me.name, &continuity, &store) {
+        if let Some(refusal) = StartRefusal::from_anchor(me.name, &continuity, &store) {
             return Err(refusal.into());
         }
         let stale = |error| OpenError::Raft { reason: format!("a stale anchor can neither be written nor removed: {error}") };
-        if let Continuity::Proven(LastWord { successions, .. }) = continuity {
+        if let Continuity::Proven(AnchorRecord { successions, .. }) = continuity {
             // // The anchor lists both the previous and the new boot nonce, because this process may crash before the store
             // records the new one.
             let left_by = descent.last().into_iter().chain([me.boot]).collect();
-            let word = LastWord { promise: store, left_by, successions };
-            replace(anchor.as_ref(), me.raft_id, &word).map_err(stale)?;
-            descent.pass_to(me.boot);
-            database.write_descent(&descent)?;
+            let word = AnchorRecord { promise: store, left_by, successions };
+            write_or_remove(anchor.as_ref(), me.raft_id, &word).map_err(stale)?;
+            descent.push(me.boot);
+            database.write_boot_history(&descent)?;
             database.flush()?;
-            recovery.anchored(anchor, me.raft_id, me.boot);
-            recovery.continues(&word.successions);
+            recovery.attach_anchor(anchor, me.raft_id, me.boot);
+            recovery.mark_proven(&word.successions);
         } else {
             anchor.remove().map_err(stale)?;
-            recovery.anchored(anchor, me.raft_id, me.boot);
+            recovery.attach_anchor(anchor, me.raft_id, me.boot);
         }
         Ok(descent)
     }
@@ -70,10 +70,10 @@ impl AnchorCheck<'_> {
 
 /// Refuses a snapshot whose rules version this program does not support (safety rule R13). An upgrade in a log entry after the
 /// snapshot is detected later, when that entry is applied.
-pub(super) fn require_rules(database: &Database, supported: Supported) -> Result<(), OpenError> {
+pub(super) fn require_rules(database: &Database, supported: SupportedRules) -> Result<(), OpenError> {
     let Some(snapshot) = database.snapshot()? else { return Ok(()) };
     let damaged = |source| StoreError::Snapshot { source: Box::new(StateBytesError::Seal(source)) };
-    let version = State::rules_of(&snapshot).map_err(damaged)?;
+    let version = ReplicatedState::rules_of(&snapshot).map_err(damaged)?;
     if supported.includes(version) { Ok(()) } else { Err(OpenError::Rules { version, supported }) }
 }
 
@@ -89,14 +89,18 @@ pub(super) fn stored_membership(database: &Database, members: &BTreeMap<RaftId, 
 
 /// Fails if another live process has this replica's Raft id. Sends a hello to this replica's own address to see whether a process
 /// answers there, and to the other members, which refuse it if they know such a process.
-pub(super) async fn refuse_second_process(config: &ConsensusConfig, client: &Client, shared: &Shared) -> Result<(), OpenError> {
+pub(super) async fn refuse_second_process(
+    config: &ConsensusConfig,
+    client: &TransportClient,
+    shared: &TransportState,
+) -> Result<(), OpenError> {
     let own = shared.me.raft_id;
     let greetings =
         shared.members().into_iter().map(|(id, member)| async move { (id, member, client.hello(id, GREETING_TIMEOUT).await) });
     for (id, member, answer) in join_all(greetings).await {
         let address = match answer {
             Ok(_) if id == own => member.address,
-            Err(CallError::Refused { refused: Refused::Duplicate { address, .. }, .. }) => address,
+            Err(TransportCallError::Refused { refused: FrameRefusal::Duplicate { address, .. }, .. }) => address,
             Ok(_) | Err(_) => continue,
         };
         return Err(OpenError::DuplicateReplica { replica: config.replica, address });

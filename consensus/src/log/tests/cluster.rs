@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Binding, Duty, Phase, Refusal};
+use ollin_guard::{Binding, Duty, Refusal, SetupPhase};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BlobCommitment, encode_blob_input};
 use ollin_protocol::field::Fr;
@@ -24,14 +24,14 @@ use crate::certificates::{self, NewReplica};
 use crate::config::ConsensusConfig;
 use crate::grant::Grant;
 use crate::membership::MemberKind;
-use crate::recovery::Memory;
-use crate::rules::Supported;
+use crate::recovery::RecoveryStatus;
+use crate::rules::SupportedRules;
 use crate::signature::tests::ATTESTER;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const FLOOR: u64 = 5;
 const ATTESTERS: [Address; 2] = [ATTESTER, Address::repeat_byte(0xa2)];
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Cluster {
     directory: TempDir,
@@ -40,8 +40,8 @@ pub(super) struct Cluster {
     ports: BTreeMap<u64, u16>,
     /// The heartbeat interval, the minimum election timeout and the maximum election timeout.
     timers: [Duration; 3],
-    /// The supported rules versions of individual replicas. Replicas without an entry use `Supported::RELEASED`.
-    rules: BTreeMap<u64, Supported>,
+    /// The supported rules versions of individual replicas. Replicas without an entry use `SupportedRules::RELEASED`.
+    rules: BTreeMap<u64, SupportedRules>,
     running: BTreeMap<u64, SigningLog>,
 }
 
@@ -66,7 +66,7 @@ impl Cluster {
             cluster.start(replica).await.unwrap();
         }
         for log in cluster.logs() {
-            log.memory().wait_for(|memory| *memory == Memory::Whole).await.unwrap();
+            log.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Whole).await.unwrap();
         }
         cluster
     }
@@ -88,14 +88,14 @@ impl Cluster {
             log.set_slot_horizon(Slot::new(1000));
             // Wait for every replica. Two of three are enough to open the cluster, and a test could stop the third before it has
             // stored the entry.
-            until(|| log.view().phase == Phase::Open).await;
+            until(|| log.view().phase == SetupPhase::Open).await;
             durable(&log).await;
         }
         cluster
     }
 
     /// Prepares a port and a certificate for an additional replica, without starting it or adding it to the cluster.
-    pub(super) fn lay_out(&mut self, id: u64, kind: MemberKind) -> NewReplica {
+    pub(super) fn prepare_replica(&mut self, id: u64, kind: MemberKind) -> NewReplica {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         self.ports.insert(id, port);
         let new = new_replica(id, port, kind);
@@ -120,7 +120,7 @@ impl Cluster {
     }
 
     /// Sets the rules versions that replica `id` supports from its next start.
-    pub(super) fn set_rules(&mut self, id: u64, rules: Supported) {
+    pub(super) fn set_rules(&mut self, id: u64, rules: SupportedRules) {
         self.rules.insert(id, rules);
     }
 
@@ -281,7 +281,7 @@ pub(super) async fn claim_one(log: &SigningLog, payload: &DutyPayload) -> Result
 
 /// Claims the payload for one attester without changing the horizon, and returns the grant or refusal.
 pub(super) async fn claim_one_unlimited(log: &SigningLog, payload: &DutyPayload) -> Result<Grant, Refusal> {
-    let mut answers = log.claim(vec![request(payload)], Instant::now() + PATIENCE).await.unwrap();
+    let mut answers = log.claim(vec![request(payload)], Instant::now() + WAIT_TIMEOUT).await.unwrap();
     assert_eq!(answers.len(), 1);
     answers.remove(0)
 }
@@ -295,22 +295,22 @@ pub(super) async fn durably_bound(log: &SigningLog, payload: &DutyPayload) {
 
 /// Waits until every entry that the replica has applied is on its disk.
 pub(super) async fn durable(log: &SigningLog) {
-    let durable = || log.inner.shared.recovery.promise().place().map(|(_, index)| index);
+    let durable = || log.inner.shared.recovery.durable_state().place().map(|(_, index)| index);
     until(|| durable() >= log.view().applied.map(crate::role::LogIndex::get)).await;
 }
 
-/// Polls until `condition` is true. Panics after `PATIENCE`.
+/// Polls until `condition` is true. Panics after `WAIT_TIMEOUT`.
 pub(super) async fn until(mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "the condition did not come true in time");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// Retries `attempt` until it returns a value. Panics after `PATIENCE`.
+/// Retries `attempt` until it returns a value. Panics after `WAIT_TIMEOUT`.
 pub(super) async fn eventually<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(outcome) = attempt().await {
             return outcome;

@@ -8,8 +8,8 @@ use super::cluster::{durable, eventually, until};
 use super::*;
 use crate::command::Command;
 use crate::grant::Grant;
-use crate::holder::{DropInRefusal, Hold, HoldRefusal, Holder};
-use crate::outcome::LogError;
+use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
+use crate::log_error::LogError;
 use crate::signature::tests::signed;
 use crate::state::drop_in::tests::{binding, duty, execute, hold, root, word};
 
@@ -20,7 +20,7 @@ async fn created() -> Cluster {
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
     assert!(matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. }))), "{early:?}");
     eventually("an upgrade", async || cluster.log(1).upgrade().await.ok()).await;
-    eventually("a family", async || cluster.log(2).drop_in().declare(Family::V5).await.ok()).await;
+    eventually("a family", async || cluster.log(2).drop_in().declare_family(Family::V5).await.ok()).await;
     until(|| cluster.log(3).view().family.is_some()).await;
     cluster.log(3).create_cluster(binding(), Slot::new(FLOOR)).await.unwrap();
     for log in cluster.logs() {
@@ -38,7 +38,7 @@ async fn roles(cluster: &Cluster) -> [ReplicaId; 3] {
     ids.try_into().unwrap()
 }
 
-async fn ask(log: SigningLog, hold: Hold) -> Result<Grant, HoldError> {
+async fn ask(log: SigningLog, hold: HoldRequest) -> Result<Grant, HoldError> {
     log.drop_in().hold(hold, deadline()).await
 }
 
@@ -94,11 +94,11 @@ async fn the_leader_lets_no_second_node_build_a_slot() {
     let [_, first, second] = roles(&cluster).await.map(|id| cluster.log(id.get()));
     let claim = |kind, hash, node| {
         let holder = Some(Holder { node: word(node), token: word(node), since_ms: 0 });
-        Hold { duty: Duty { kind, ..duty(10) }, holder, ..hold(10, hash, node) }
+        HoldRequest { duty: Duty { kind, ..duty(10) }, holder, ..hold(10, hash, node) }
     };
     let block = DutyKind::BlockProposal { index: BlockIndex::new(0) };
     ask(first, claim(block, 1, "a")).await.unwrap();
-    let take_over = ask(second.clone(), Hold { replaces: Some(word("a")), ..claim(block, 1, "b") }).await;
+    let take_over = ask(second.clone(), HoldRequest { replaces: Some(word("a")), ..claim(block, 1, "b") }).await;
     assert!(matches!(take_over, Err(LogError::Refused(HoldRefusal::Held))), "a block was taken over");
     let checkpoint = claim(DutyKind::CheckpointProposal, 2, "b");
     let answer = ask(second.clone(), checkpoint.clone()).await;
@@ -162,7 +162,7 @@ async fn a_deposed_leaders_entry_that_outlives_a_signed_block_is_not_granted_to_
     others.iter().for_each(|id| cluster.log(id.get()).inner.shared.halt.halt("cut off by the test".to_owned()));
     tokio::select! {
         answer = ask(log.clone(), block_b.clone()) => panic!("without a quorum: {answer:?}"),
-        () = until(|| log.inner.shared.recovery.promise().place().is_some_and(|(_, index)| index > before)) => {}
+        () = until(|| log.inner.shared.recovery.durable_state().place().is_some_and(|(_, index)| index > before)) => {}
     }
     drop(log);
     cluster.kill(deposed).await;

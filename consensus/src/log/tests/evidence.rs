@@ -1,7 +1,7 @@
 //! Tests of foreign signatures (safety rule R10). Any replica can report one, all replicas then freeze the attester, and an
 //! operator unfreezes it.
 
-use ollin_guard::{CommandRejection, Evidence, Sighting};
+use ollin_guard::{CommandRejection, ForeignSignature, Sighting};
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::L1BlockNumber;
 
@@ -21,8 +21,11 @@ fn signed(payload: &DutyPayload) -> (SeenSignature, Duty) {
     let mut made = (1..=u8::MAX).filter_map(|byte| some(byte).ok());
     let (signature, attester) = made.find_map(|one| Some((one, recover(&root, &one).ok()?))).unwrap();
     let duty = Duty { attester, ..duty_of(payload) };
-    let evidence = Evidence { duty, root, seen: SEEN };
-    assert_eq!(SeenSignature::verified(Evidence { root: attestation(99, 9).signing_root(), ..evidence }, signature), None);
+    let evidence = ForeignSignature { duty, root, seen: SEEN };
+    assert_eq!(
+        SeenSignature::verified(ForeignSignature { root: attestation(99, 9).signing_root(), ..evidence }, signature),
+        None
+    );
     (SeenSignature::verified(evidence, signature).unwrap(), duty)
 }
 
@@ -82,12 +85,12 @@ async fn what_the_cluster_has_bound_is_no_evidence_even_to_a_leader_that_is_told
     let told = follower.inner.client.call(
         leader.inner.shared.me.raft_id,
         ollin_link::Lane::Heartbeat,
-        crate::transport::Request::Evidence(seen),
+        crate::transport::FrameRequest::Evidence(seen),
         SECOND * 5,
     );
     let answer = told.await.unwrap();
     let expected = CommandRejection::NotForeign { duty };
-    assert!(matches!(&answer, crate::transport::Response::Evidence(Err(found)) if *found == expected), "{answer:?}");
+    assert!(matches!(&answer, crate::transport::FrameResponse::Evidence(Err(found)) if *found == expected), "{answer:?}");
     assert_eq!(leader.view().last_log, before, "nothing came into the log");
     assert_eq!(leader.view().frozen, []);
     drop((leader, follower));
@@ -116,14 +119,14 @@ async fn a_signature_that_was_heard_by_gossip_freezes_its_attester_from_version_
     let payload = attestation(20, 2);
     let (duty, root) = (duty_of(&payload), payload.signing_root());
     let signature = crate::signature::tests::signed(&root, 1);
-    let too_early = SeenSignature::heard(RulesVersion::DROP_IN, duty, root, signature);
+    let too_early = SeenSignature::from_gossip(RulesVersion::DROP_IN, duty, root, signature);
     assert_eq!(too_early, Err(NotReportable::Rules(RulesVersion::DROP_IN)), "an earlier release could not read the entry");
-    let evidence = Evidence { duty, root, seen: Sighting::Gossip };
+    let evidence = ForeignSignature { duty, root, seen: Sighting::Gossip };
     assert_eq!(SeenSignature::verified(evidence, signature), None, "there is no way around the rules");
 
     let cluster = super::upgrade::under_todays_rules().await;
     let leader = cluster.leader().await;
-    leader.report_signature(leader.heard_by_gossip(duty, root, signature).unwrap()).await.unwrap();
+    leader.report_signature(leader.verify_gossip_signature(duty, root, signature).unwrap()).await.unwrap();
     for log in cluster.logs() {
         until(|| log.view().frozen == [evidence]).await;
     }

@@ -14,32 +14,37 @@ use tokio_rustls::TlsConnector;
 use super::cluster::Cluster;
 use super::*;
 use crate::certificates;
-use crate::chain::{Chain, ChainIndex, Position};
-use crate::entry::{Body, Entry};
-use crate::halt::Halt;
+use crate::chain::{ChainIndex, EntryHash, Position};
+use crate::entry::{EntryBody, LogEntry};
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
-use crate::membership::{Member, MemberKind, MemberOrder};
+use crate::membership::{Member, MemberKind, MemberRequest};
 use crate::raft::VoteRecord;
-use crate::recovery::{Promise, Recovery};
+use crate::recovery::{DurableState, Recovery};
 use crate::store::RetiredMark;
-use crate::transport::{AppendAsked, CallError, LocalProcess, Refused, Request};
+use crate::transport::{AppendRequestBody, FrameRefusal, FrameRequest, LocalProcess, TransportCallError};
 
 /// Creates a client that identifies itself as `replica` of `cluster` and presents the certificate in `files`.
-pub(super) fn intruder(cluster: [u8; 16], replica: u64, files: PathBuf, members: BTreeMap<RaftId, Member>) -> (Client, Shared) {
+pub(super) fn intruder(
+    cluster: [u8; 16],
+    replica: u64,
+    files: PathBuf,
+    members: BTreeMap<RaftId, Member>,
+) -> (TransportClient, TransportState) {
     let me = LocalProcess { cluster, name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: 77 };
     let recovery = Recovery::whole(far_ahead());
-    let shared = Shared::new(me, members, Arc::default(), recovery, Halt::new());
+    let shared = TransportState::new(me, members, Arc::default(), recovery, HaltSwitch::new());
     let wire = TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&files).unwrap()).unwrap();
-    (Client::new(shared.clone(), Arc::new(wire), RetiredMark::default()), shared)
+    (TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::default()), shared)
 }
 
 /// Returns a durable state with a term far above any replica's term, so that the test client never appears to be rolled back.
-fn far_ahead() -> Promise {
-    Promise { vote: Some(VoteRecord { term: 1 << 20, voted_for: RaftId::new(0), committed: false }), last: None }
+fn far_ahead() -> DurableState {
+    DurableState { vote: Some(VoteRecord { term: 1 << 20, voted_for: RaftId::new(0), committed: false }), last: None }
 }
 
-pub(super) async fn refused(client: &Client, to: u64, request: Request) -> CallError {
+pub(super) async fn refused(client: &TransportClient, to: u64, request: FrameRequest) -> TransportCallError {
     client.call(RaftId::new(to), Lane::Heartbeat, request, SECOND * 5).await.unwrap_err()
 }
 
@@ -53,12 +58,12 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     let files = |replica: u64| cluster.config(replica).cluster_directory;
 
     let (client, _) = intruder(id, 3, files(2), members.clone());
-    let error = refused(&client, 1, Request::Hello).await;
-    assert!(matches!(error, CallError::Refused { refused: Refused::Sender, .. }), "2's certificate for 3: {error}");
+    let error = refused(&client, 1, FrameRequest::Hello).await;
+    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Sender, .. }), "2's certificate for 3: {error}");
 
     let (client, _) = intruder([0xee; 16], 2, files(2), members.clone());
-    let error = refused(&client, 1, Request::Hello).await;
-    assert!(matches!(error, CallError::Refused { refused: Refused::Cluster, .. }), "another cluster: {error}");
+    let error = refused(&client, 1, FrameRequest::Hello).await;
+    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Cluster, .. }), "another cluster: {error}");
 
     // A client that trusts the cluster's CA but has no member's certificate is refused. A certificate from a second set stands in
     // for that of a removed member.
@@ -68,22 +73,22 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     let foreign = elsewhere.path().join("replica-2");
     std::fs::copy(files(2).join("ca.pem"), foreign.join("ca.pem")).unwrap();
     let (client, _) = intruder(id, 2, foreign, members.clone());
-    let error = refused(&client, 1, Request::Hello).await;
-    assert!(matches!(error, CallError::Broken { .. } | CallError::Unreachable { .. }), "another CA: {error}");
+    let error = refused(&client, 1, FrameRequest::Hello).await;
+    assert!(matches!(error, TransportCallError::Broken { .. } | TransportCallError::Unreachable { .. }), "another CA: {error}");
 
     // A client also refuses a server whose certificate differs from the certificate in the membership.
     let mut wrong = members.clone();
     wrong.get_mut(&RaftId::new(1)).unwrap().fingerprint = [0; 32];
     let (client, _) = intruder(id, 2, files(2), wrong);
-    let error = refused(&client, 1, Request::Hello).await;
-    assert!(matches!(error, CallError::Unreachable { .. }), "a server with another certificate: {error}");
+    let error = refused(&client, 1, FrameRequest::Hello).await;
+    assert!(matches!(error, TransportCallError::Unreachable { .. }), "a server with another certificate: {error}");
 
     // A second process with a member's real certificate is refused while the first process is alive, and accepted once the first
     // is gone.
     let (client, _) = intruder(id, 2, files(2), members);
-    let error = refused(&client, 1, Request::Hello).await;
+    let error = refused(&client, 1, FrameRequest::Hello).await;
     assert!(
-        matches!(error, CallError::Refused { refused: Refused::Duplicate { raft_id, .. }, .. } if raft_id.get() == 2),
+        matches!(error, TransportCallError::Refused { refused: FrameRefusal::Duplicate { raft_id, .. }, .. } if raft_id.get() == 2),
         "{error}"
     );
     cluster.kill(ReplicaId::new(2)).await;
@@ -117,7 +122,7 @@ async fn connections_without_a_certificate_do_not_keep_the_members_out() {
 async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     let mut cluster = Cluster::created().await;
     drop(cluster.add(4, MemberKind::Full).await);
-    cluster.lay_out(5, MemberKind::Full);
+    cluster.prepare_replica(5, MemberKind::Full);
     let member = cluster.log(1).inner.shared.members().remove(&RaftId::new(1)).unwrap();
     let connect = async |replica: u64| {
         let tls = TlsIdentity::load(&cluster.config(replica).cluster_directory).unwrap().client(member.fingerprint).unwrap();
@@ -131,7 +136,7 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
     assert!(ended.is_ok(), "it is still open");
     let open = timeout(SECOND, of_member.read_to_end(&mut Vec::new())).await;
     assert!(open.is_err(), "{open:?}");
-    cluster.change(MemberOrder::Remove { replica: ReplicaId::new(4) }).await;
+    cluster.change(MemberRequest::Remove { replica: ReplicaId::new(4) }).await;
     let ended = timeout(SECOND * 20, of_member.read_to_end(&mut Vec::new())).await;
     assert!(ended.is_ok(), "it is open after the removal");
     cluster.shutdown().await;
@@ -151,15 +156,15 @@ async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
     paused.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     // A copy joins under the same Raft id, with a durable state that is ahead of the paused process's state.
     let copy = LocalProcess { boot: 78, ..shared.me };
-    let more = Promise { last: Some(Position { term: 1 << 20, index: 9, chain: Chain::default() }), ..far_ahead() };
-    let copied = Shared::new(copy, shared.members(), Arc::default(), Recovery::whole(more), Halt::new());
+    let more = DurableState { last: Some(Position { term: 1 << 20, index: 9, chain: EntryHash::default() }), ..far_ahead() };
+    let copied = TransportState::new(copy, shared.members(), Arc::default(), Recovery::whole(more), HaltSwitch::new());
     let wire =
         TlsWire::new(([127, 0, 0, 1], 0).into(), TlsIdentity::load(&cluster.config(2).cluster_directory).unwrap()).unwrap();
-    let copied = Client::new(copied, Arc::new(wire), RetiredMark::default());
+    let copied = TransportClient::new(copied, Arc::new(wire), RetiredMark::default());
     copied.hello(RaftId::new(1), SECOND * 5).await.unwrap();
     let error = paused.hello(RaftId::new(1), SECOND * 5).await.unwrap_err();
     assert!(
-        matches!(error, CallError::Refused { refused: Refused::Superseded { id, boot: 77 }, .. } if id.get() == 2),
+        matches!(error, TransportCallError::Refused { refused: FrameRefusal::Superseded { id, boot: 77 }, .. } if id.get() == 2),
         "{error}"
     );
     let reason = shared.halt.reason().unwrap();
@@ -180,15 +185,15 @@ async fn a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_thre
         // Kill the real replica, so that the test client is not refused as a duplicate process.
         cluster.kill(ReplicaId::new(replica)).await;
         let mut index = ChainIndex::default();
-        index.push(Position { chain: Chain::from_bytes([1; 32]), ..known });
+        index.push(Position { chain: EntryHash::from_bytes([1; 32]), ..known });
         *shared.chain.write() = index;
-        let error = refused(&client, 1, Request::Hello).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::Diverged { index: 1, .. }, .. }), "{error}");
+        let error = refused(&client, 1, FrameRequest::Hello).await;
+        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. }), "{error}");
         // The client now reports an entry beyond the end of the server's log. No hash can be compared, but the client is still
         // refused as diverged.
         shared.chain.write().push(Position { index: 1 << 40, ..known });
-        let error = refused(&client, 1, Request::Hello).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::Diverged { index: 1, .. }, .. }), "{error}");
+        let error = refused(&client, 1, FrameRequest::Hello).await;
+        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. }), "{error}");
     }
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("[2, 3]"), "{reason}");
@@ -206,16 +211,16 @@ async fn who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it(
     cluster.kill(ReplicaId::new(2)).await;
     // Retry, because a late response from the killed process may make the server trust that process at the address again.
     let error = cluster::eventually("the intruder is heard", async || {
-        first.inner.shared.hear_at_address(incarnation(2, 77));
-        let (term, body) = (1 << 40, Body::Blank);
+        first.inner.shared.confirm_process(incarnation(2, 77));
+        let (term, body) = (1 << 40, EntryBody::Blank);
         let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
-        let entries = vec![Entry { term, index: 0, body }];
-        let append = AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false };
-        let error = refused(&client, 1, Request::Append(append)).await;
-        (!matches!(error, CallError::Refused { refused: Refused::Unconfirmed { .. }, .. })).then_some(error)
+        let entries = vec![LogEntry { term, index: 0, body }];
+        let append = AppendRequestBody { vote, prev: None, prev_chain: None, entries, commit: None, follows: false };
+        let error = refused(&client, 1, FrameRequest::Append(append)).await;
+        (!matches!(error, TransportCallError::Refused { refused: FrameRefusal::Unconfirmed { .. }, .. })).then_some(error)
     })
     .await;
-    assert!(matches!(error, CallError::Refused { refused: Refused::Halted { .. }, .. }), "{error}");
+    assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Halted { .. }, .. }), "{error}");
     let reason = first.view().halted.unwrap();
     assert!(reason.contains("have forgotten entry 0") && reason.ends_with("`ollin cluster heal 1`"), "{reason}");
     drop(first);
@@ -230,15 +235,23 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
     let (client, _) = intruder(first.inner.shared.me.cluster, 2, files, first.inner.shared.members());
     // Kill the real replica, so that the test client is not refused as a duplicate process.
     cluster.kill(ReplicaId::new(2)).await;
-    let entry = |index| Entry { term: 1, index, body: Body::Blank };
+    let entry = |index| LogEntry { term: 1, index, body: EntryBody::Blank };
     let append = |term, entries| {
         let vote = VoteRecord { term, voted_for: RaftId::new(2), committed: true };
-        Request::Append(AppendAsked { vote, prev: None, prev_chain: None, entries, commit: None, follows: false })
+        FrameRequest::Append(AppendRequestBody { vote, prev: None, prev_chain: None, entries, commit: None, follows: false })
     };
     // These helpers build appends from a sender that is not the leader, because its vote is uncommitted or names another replica.
     let vote = |voted_for, committed| VoteRecord { term: 1 << 20, voted_for, committed };
-    let leads =
-        |vote| Request::Append(AppendAsked { vote, prev: None, prev_chain: None, entries: vec![], commit: None, follows: false });
+    let leads = |vote| {
+        FrameRequest::Append(AppendRequestBody {
+            vote,
+            prev: None,
+            prev_chain: None,
+            entries: vec![],
+            commit: None,
+            follows: false,
+        })
+    };
     let state = first.inner.state.read().encode().into();
     let requests = [
         append(9, vec![entry(0), entry(2)]),
@@ -246,11 +259,11 @@ async fn a_frame_that_would_break_rafts_assertions_is_refused_before_raft_sees_i
         append(u64::MAX, vec![]),
         leads(vote(RaftId::new(2), false)),
         leads(vote(RaftId::new(1), true)),
-        Request::Snapshot { vote: vote(RaftId::new(1), true), state },
+        FrameRequest::Snapshot { vote: vote(RaftId::new(1), true), state },
     ];
     for request in requests {
         let error = refused(&client, 1, request).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::Request { .. }, .. }), "{error}");
+        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. }), "{error}");
     }
     assert_eq!(first.view().halted, None);
     drop(first);

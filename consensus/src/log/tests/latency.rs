@@ -8,7 +8,7 @@ use ollin_link::Lane;
 
 use super::cluster::{self, Cluster, SECOND, attestation};
 use crate::incarnation::RaftId;
-use crate::transport::Request;
+use crate::transport::FrameRequest;
 
 const ROUNDS: u64 = 200;
 
@@ -31,7 +31,7 @@ async fn the_latency_of_a_claim_is_printed_with_its_floor() {
     let mut trips = Vec::new();
     for _ in 0..ROUNDS {
         let started = Instant::now();
-        leader.inner.client.call(RaftId::new(peer.get()), Lane::Heartbeat, Request::Hello, SECOND * 5).await.unwrap();
+        leader.inner.client.call(RaftId::new(peer.get()), Lane::Heartbeat, FrameRequest::Hello, SECOND * 5).await.unwrap();
         trips.push(started.elapsed());
     }
     let directory = tempfile::tempdir_in(cluster.config(1).data_directory).unwrap();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::cluster::{self, Cluster, SECOND, attestation, request};
-use crate::leadership::{HandOverError, HandOverRefusal, Suspicion};
+use crate::leadership::{HandOverError, HandOverRefusal, LeaderExitDetector};
 use crate::log::ClaimError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -44,7 +44,7 @@ async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_it
     cluster.kill(gone).await;
     // Wait before starting the lagging replica. A follower that sees the leader's process exit campaigns briefly even if
     // campaigning is disabled.
-    cluster::until(|| cluster.log(unfit.get()).leadership().leaderless() > Some(SECOND)).await;
+    cluster::until(|| cluster.log(unfit.get()).leadership().time_since_leader_contact() > Some(SECOND)).await;
     cluster.start(behind).await.unwrap();
     assert_eq!(cluster.leader().await.replica(), unfit);
     cluster.shutdown().await;
@@ -133,8 +133,8 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
     let term = leader.view().term;
     for log in cluster.logs() {
         for _ in 0..5 {
-            Suspicion { leadership: log.inner.leadership.clone(), stop: log.inner.stop.clone() }
-                .look(leader.view().raft_id)
+            LeaderExitDetector { leadership: log.inner.leadership.clone(), stop: log.inner.stop.clone() }
+                .check_member(leader.view().raft_id)
                 .await;
         }
     }
@@ -173,7 +173,7 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
         *leadership.inner.stalled.borrow() && !acts(&leader)
     })
     .await;
-    assert!(leader.leadership().leaderless().is_none(), "it leads");
+    assert!(leader.leadership().time_since_leader_contact().is_none(), "it leads");
     hang();
     let refused = leader.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
     assert!(matches!(refused, Err(ClaimError::NotLeader { .. })), "{refused:?}");
@@ -194,7 +194,7 @@ async fn the_successor_is_the_preferred_voter_as_long_as_that_one_answers() {
     let [first, second, third] = cluster.ids().try_into().unwrap();
     let log = cluster.log(first.get());
     for (preferred, other) in [(second, third), (third, second)] {
-        log.leadership().prefer(vec![[preferred].into(), [other].into()]);
+        log.leadership().set_ranking(vec![[preferred].into(), [other].into()]);
         cluster::until(|| log.leadership().best_successor() == Some(preferred)).await;
     }
     cluster.kill(third).await;

@@ -6,13 +6,13 @@ use ollin_link::{Lane, MAX_ENVELOPE_BYTES, Service};
 
 use super::cluster::new_attestations;
 use super::*;
-use crate::admission::Testimony;
+use crate::admission::CertificateReport;
 use crate::incarnation::RaftId;
-use crate::membership::{MemberKind, MemberOrder, MemberRefusal};
-use crate::outcome::MemberError;
-use crate::transport::{CallError, Refused, Request};
+use crate::log_error::MemberError;
+use crate::membership::{MemberKind, MemberRefusal, MemberRequest};
+use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
 
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
@@ -21,7 +21,7 @@ fn name(number: u64) -> ReplicaId {
 impl Cluster {
     /// Creates a replica's certificate, adds the replica as a learner and starts it.
     pub(super) async fn add(&mut self, id: u64, kind: MemberKind) -> SigningLog {
-        let order = self.order_to_add(id, kind);
+        let order = self.add_request(id, kind);
         // Prefer to send the request to a follower that is not a witness, so that forwarding to the leader is tested too.
         let leader = self.leader().await;
         let other = self.logs().into_iter().find(|log| log.replica() != leader.replica() && !is_witness(log));
@@ -29,19 +29,19 @@ impl Cluster {
         let changed = asked.change_members(order).await.unwrap();
         assert!(asked.view().applied.is_some_and(|applied| applied.get() >= changed.index), "whoever asked here sees it");
         let started = self.start(name(id)).await.unwrap();
-        cluster::until(|| started.view().phase == Phase::Open).await;
+        cluster::until(|| started.view().phase == SetupPhase::Open).await;
         started
     }
 
-    pub(super) fn order_to_add(&mut self, id: u64, kind: MemberKind) -> MemberOrder {
-        let new = self.lay_out(id, kind);
+    pub(super) fn add_request(&mut self, id: u64, kind: MemberKind) -> MemberRequest {
+        let new = self.prepare_replica(id, kind);
         let file = ClusterFile::load(&self.config(id).cluster_directory.join("cluster.json")).unwrap();
         let mut fingerprint = [0; 32];
         hex::decode_to_slice(&file.replica(name(id)).unwrap().fingerprint, &mut fingerprint).unwrap();
-        MemberOrder::Add { replica: name(id), address: new.address, fingerprint, kind }
+        MemberRequest::Add { replica: name(id), address: new.address, fingerprint, kind }
     }
 
-    pub(super) async fn change(&self, order: MemberOrder) -> MemberChanged {
+    pub(super) async fn change(&self, order: MemberRequest) -> MemberChanged {
         cluster::eventually(&format!("{order:?}"), async || {
             match self.leader().await.change_members(order.clone()).await {
                 Ok(changed) => Some(changed),
@@ -89,14 +89,14 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
     let id = fourth.view().raft_id;
     assert!(id > RaftId::new(3) && fourth.replica() == name(4), "{id}");
     assert_eq!(voters(&cluster.leader().await), [1, 2, 3]);
-    cluster.change(MemberOrder::Promote { replica: name(4) }).await;
+    cluster.change(MemberRequest::Promote { replica: name(4) }).await;
     assert_eq!(voters(&cluster.leader().await), [1, 2, 3, id.get()]);
-    let again = cluster.change(MemberOrder::Promote { replica: name(4) }).await;
+    let again = cluster.change(MemberRequest::Promote { replica: name(4) }).await;
     assert!(again.already && again.raft_id == id, "{again:?}");
-    cluster.change(MemberOrder::Demote { replica: name(4) }).await;
+    cluster.change(MemberRequest::Demote { replica: name(4) }).await;
     assert_eq!(voters(&cluster.leader().await), [1, 2, 3]);
-    cluster.change(MemberOrder::Remove { replica: name(4) }).await;
-    let again = cluster.change(MemberOrder::Remove { replica: name(4) }).await;
+    cluster.change(MemberRequest::Remove { replica: name(4) }).await;
+    let again = cluster.change(MemberRequest::Remove { replica: name(4) }).await;
     assert!(again.already && again.raft_id == id && again.voters.len() == 3, "{again:?}");
     // The removed replica learns of its removal from the members that it contacts, and halts permanently.
     cluster::until(|| fourth.view().halted.is_some_and(|reason| reason.contains("replica 4 was removed"))).await;
@@ -112,7 +112,7 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
     let old = cluster.ids().into_iter().find(|id| *id != leader && *id != name(4)).unwrap();
     let fifth = cluster.add(5, MemberKind::Full).await;
     assert!(fifth.view().raft_id > id, "ids only rise");
-    let changed = cluster.change(MemberOrder::Replace { old, new: name(5) }).await;
+    let changed = cluster.change(MemberRequest::Replace { old, new: name(5) }).await;
     assert!(changed.voters.contains(&name(5)) && !changed.voters.contains(&old) && changed.voters.len() == 3);
     let retired = cluster.log(old.get());
     cluster::until(|| retired.view().halted.is_some()).await;
@@ -134,7 +134,7 @@ async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone()
     let mut others = cluster.ids().into_iter().filter(|id| *id != leader.replica());
     let (dead, other) = (others.next().unwrap(), others.next().unwrap());
     cluster.kill(dead).await;
-    for order in [MemberOrder::Demote { replica: other }, MemberOrder::Remove { replica: other }] {
+    for order in [MemberRequest::Demote { replica: other }, MemberRequest::Remove { replica: other }] {
         let refused = leader.change_members(order).await;
         assert!(matches!(refused, Err(MemberError::Refused(MemberRefusal::QuorumLost { needed: 2, .. }))), "{refused:?}");
     }
@@ -147,14 +147,14 @@ async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone()
 async fn a_replica_that_catches_up_from_the_first_entry_takes_a_leader_that_joined_later() {
     let mut cluster = Cluster::created().await;
     let fourth = cluster.add(4, MemberKind::Full).await;
-    cluster.change(MemberOrder::Promote { replica: name(4) }).await;
+    cluster.change(MemberRequest::Promote { replica: name(4) }).await;
     cluster.hand_to(4).await;
     // The log still starts with the membership of 1, 2 and 3, so replica 5 must accept it from leader 4, which that membership
     // does not list. Replica 3 is down while 5 joins, and must then accept 5 as leader.
     let down = name(3);
     cluster.stop(down).await;
     let fifth = cluster.add(5, MemberKind::Full).await;
-    cluster.change(MemberOrder::Promote { replica: name(5) }).await;
+    cluster.change(MemberRequest::Promote { replica: name(5) }).await;
     cluster.hand_to(5).await;
     let ours = attestation(10, 1);
     cluster::claim_one(&cluster.leader().await, &ours).await.unwrap();
@@ -171,7 +171,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     let leader = cluster.leader().await;
     cluster::claim_one(&leader, &ours).await.unwrap();
     let victim = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
-    let renew = MemberOrder::Renew { replica: victim };
+    let renew = MemberRequest::Renew { replica: victim };
     let refused = leader.change_members(renew.clone()).await;
     assert!(matches!(refused, Err(MemberError::Refused(MemberRefusal::Alive { .. }))), "{refused:?}");
     cluster.stop(victim).await;
@@ -181,25 +181,25 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     let changed = cluster.change(renew).await;
     // The wiped replica detects by itself that a new Raft id was reserved for it.
     let mut admitted = emptied.admitted();
-    tokio::time::timeout(PATIENCE, admitted.wait_for(|admitted| *admitted)).await.unwrap().unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, admitted.wait_for(|admitted| *admitted)).await.unwrap().unwrap();
     assert!(emptied.role().has_changed().is_ok(), "whoever watches a halted replica waits on");
     drop((emptied, admitted));
     cluster.stop(victim).await;
     let healed = cluster.start(victim).await.unwrap();
     assert_eq!((healed.view().raft_id, healed.replica()), (changed.raft_id, victim));
-    cluster.change(MemberOrder::Promote { replica: victim }).await;
+    cluster.change(MemberRequest::Promote { replica: victim }).await;
     cluster::until(|| voters(&leader).contains(&changed.raft_id.get()) && !voters(&leader).contains(&victim.get())).await;
     cluster::until(|| healed.bound(&duty_of(&ours)).is_some()).await;
     assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
 
     // The certificate now maps to the replica's new Raft id, and its old id is retired.
-    let testimony = Testimony::of(
+    let testimony = CertificateReport::of(
         leader.inner.shared.me.cluster,
         &leader.inner.state.read(),
         true,
         &healed.inner.shared.members()[&changed.raft_id].fingerprint,
     );
-    assert_eq!(testimony.standing, crate::admission::Standing::Member { id: changed.raft_id, open: false });
+    assert_eq!(testimony.standing, crate::admission::CertificateStatus::Member { id: changed.raft_id, open: false });
     assert_eq!(leader.inner.state.read().roster().retirement(RaftId::new(victim.get())).unwrap().replica, victim);
     // If the store is wiped a second time, it must not take the same Raft id again.
     drop(healed);
@@ -243,7 +243,7 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
     let first = cluster.leader().await.replica();
     let mut others = cluster.ids().into_iter().filter(|id| ![first, name(4)].contains(id));
     let (old, lagging) = (others.next().unwrap(), others.next().unwrap());
-    cluster.change(MemberOrder::Replace { old, new: name(4) }).await;
+    cluster.change(MemberRequest::Replace { old, new: name(4) }).await;
     cluster.stop(old).await;
     cluster.kill(lagging).await;
     let held = cluster.log(first.get()).view().last_log;
@@ -291,7 +291,7 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     let witness = cluster.add(4, MemberKind::Witness).await;
     let leader = cluster.leader().await;
     let old = cluster.ids().into_iter().find(|id| *id != leader.replica() && *id != name(4)).unwrap();
-    cluster.change(MemberOrder::Replace { old, new: name(4) }).await;
+    cluster.change(MemberRequest::Replace { old, new: name(4) }).await;
     cluster.stop(old).await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
     cluster::claim_one(&leader, &ours).await.unwrap();
@@ -321,11 +321,14 @@ async fn a_witness_votes_and_stores_but_never_acts() {
     assert!(!role.has_changed().unwrap_or(false), "the witness acted for a moment");
     // The leader refuses requests that a witness forwards (safety rule R24).
     let to = successor.inner.shared.me.raft_id;
-    let refused = witness.inner.client.call(to, Lane::Heartbeat, Request::Upgrade, SECOND * 5).await;
-    assert!(matches!(refused, Err(CallError::Refused { refused: Refused::NotPermitted { .. }, .. })), "{refused:?}");
+    let refused = witness.inner.client.call(to, Lane::Heartbeat, FrameRequest::Upgrade, SECOND * 5).await;
+    assert!(
+        matches!(refused, Err(TransportCallError::Refused { refused: FrameRefusal::NotPermitted { .. }, .. })),
+        "{refused:?}"
+    );
     // A second witness is refused, because two witnesses would be a majority of the three voters.
     let third = cluster.add(6, MemberKind::Witness).await;
-    let refused = cluster.leader().await.change_members(MemberOrder::Replace { old: dead, new: name(6) }).await;
+    let refused = cluster.leader().await.change_members(MemberRequest::Replace { old: dead, new: name(6) }).await;
     assert!(
         matches!(refused, Err(MemberError::Refused(MemberRefusal::Witnesses { .. } | MemberRefusal::Lags { .. }))),
         "{refused:?}"

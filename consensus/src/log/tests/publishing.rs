@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::cluster::{self, Cluster, SECOND, bundle, duty_of};
 use super::*;
-use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, Outcome};
+use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, NonceOutcome};
 
 const PUBLISHER: Address = Address::repeat_byte(0xbb);
 
@@ -54,7 +54,7 @@ async fn an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it() {
     let old = leader.reissue_attempt(PUBLISHER, 4, 0).await;
     assert!(matches!(old, Err(AttemptError::Halted { .. })));
 
-    let mined = Outcome::Mined {
+    let mined = NonceOutcome::Mined {
         publisher: PUBLISHER,
         nonce: 4,
         tx_hash: Default::default(),

@@ -9,12 +9,12 @@ use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::intruder::intruder;
 use super::*;
 use crate::incarnation::RaftId;
-use crate::membership::rule::Answering;
-use crate::membership::{MemberOrder, MemberRefusal};
-use crate::outcome::MemberError;
+use crate::log_error::MemberError;
+use crate::membership::rule::MemberProbeStatus;
+use crate::membership::{MemberRefusal, MemberRequest};
 use crate::raft::VoteRecord;
-use crate::recovery::{Memory, Promise, StartRefusal};
-use crate::transport::{AppendAsked, CallError, Refused, Request, Response, VoteAsked};
+use crate::recovery::{DurableState, RecoveryStatus, StartRefusal};
+use crate::transport::{AppendRequestBody, FrameRefusal, FrameRequest, FrameResponse, TransportCallError, VoteRequestBody};
 
 const NEXT: u64 = 1001;
 
@@ -24,12 +24,13 @@ fn two_payloads() -> (DutyPayload, DutyPayload) {
 }
 
 /// Returns the pre-vote, vote and append requests that `replica` would send in `term` if its log were fully up to date.
-fn frames_of_raft(term: u64, replica: u64) -> [Request; 3] {
+fn frames_of_raft(term: u64, replica: u64) -> [FrameRequest; 3] {
     let vote = VoteRecord { term, voted_for: RaftId::new(replica), committed: false };
-    let asked = || VoteAsked { vote, last: Some((term - 1, 1 << 40)), transfer: true };
+    let asked = || VoteRequestBody { vote, last: Some((term - 1, 1 << 40)), transfer: true };
     let leads = VoteRecord { committed: true, ..vote };
-    let append = AppendAsked { vote: leads, prev: None, prev_chain: None, entries: Vec::new(), commit: None, follows: false };
-    [Request::PreVote(asked()), Request::Vote(asked()), Request::Append(append)]
+    let append =
+        AppendRequestBody { vote: leads, prev: None, prev_chain: None, entries: Vec::new(), commit: None, follows: false };
+    [FrameRequest::PreVote(asked()), FrameRequest::Vote(asked()), FrameRequest::Append(append)]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -41,7 +42,7 @@ async fn a_process_that_continues_the_one_before_asks_nobody() {
     }
     // Start only one replica. It must recover from its anchor, because no other replica could answer a roll call.
     let first = cluster.start(ReplicaId::new(1)).await.unwrap();
-    assert_eq!(*first.memory().borrow(), Memory::Whole);
+    assert_eq!(*first.recovery_status().borrow(), RecoveryStatus::Whole);
     drop(first);
     cluster.shutdown().await;
 }
@@ -56,26 +57,26 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
     cluster.kill(other).await;
     cluster.forget_anchor(victim);
     let restarted = cluster.start(victim).await.unwrap();
-    assert_eq!(*restarted.memory().borrow(), Memory::Recovering, "it does not know what it has forgotten");
+    assert_eq!(*restarted.recovery_status().borrow(), RecoveryStatus::Recovering, "it does not know what it has forgotten");
     until(|| restarted.view().waits_for == [other]).await;
     assert!(!restarted.leadership().condition().can_grant, "a replica that recovers is not fit to lead");
     // A recovering replica refuses all Raft requests from other replicas.
     for request in frames_of_raft(1 << 40, 3) {
         let error = super::intruder::refused(&cluster.log(3).inner.client, 1, request).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::NotServing { .. }, .. }), "{error}");
+        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::NotServing { .. }, .. }), "{error}");
     }
     // The other replicas also refuse Raft requests from a recovering replica.
     for request in frames_of_raft(1 << 40, 1) {
         let error = super::intruder::refused(&restarted.inner.client, 3, request).await;
-        assert!(matches!(error, CallError::Refused { refused: Refused::Request { .. }, .. }), "{error}");
+        assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Request { .. }, .. }), "{error}");
     }
     assert!(matches!(restarted.proceed_without(ReplicaId::new(3)), Err(ProceedError::NotMissing { .. })));
     // There is no leader, because only one other replica is running. Call the probe that a leader would use for a `Renew` request
     // directly.
-    let asked = cluster.log(3).answers_of(&MemberOrder::Renew { replica: victim }).await;
-    assert_eq!(asked, [(RaftId::new(1), Answering::Recovers)].into());
+    let asked = cluster.log(3).probe_members(&MemberRequest::Renew { replica: victim }).await;
+    assert_eq!(asked, [(RaftId::new(1), MemberProbeStatus::Recovers)].into());
     cluster.start(other).await.unwrap();
-    restarted.memory().wait_for(|memory| *memory == Memory::Whole).await.unwrap();
+    restarted.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Whole).await.unwrap();
     assert!(restarted.leadership().condition().can_grant);
     claim_one(&cluster.leader().await, &ours).await.unwrap();
     until(|| restarted.bound(&duty_of(&ours)).is_some()).await;
@@ -101,8 +102,9 @@ async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_a
 
     let caller = others[0].get();
     let (client, _) = intruder(id, caller, cluster.config(caller).cluster_directory, members);
-    let answer = client.call(RaftId::new(leader.replica().get()), Lane::Heartbeat, Request::RollCall, SECOND * 5).await.unwrap();
-    let Response::RollCall(seen) = answer else { panic!("{answer:?}") };
+    let answer =
+        client.call(RaftId::new(leader.replica().get()), Lane::Heartbeat, FrameRequest::RollCall, SECOND * 5).await.unwrap();
+    let FrameResponse::RollCall(seen) = answer else { panic!("{answer:?}") };
     assert!(seen.membership.membership.members.contains_key(&RaftId::new(9)), "Raft counts by it already");
     drop(leader);
     cluster.shutdown().await;
@@ -125,7 +127,7 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
     while let Err(reason) = recovery.raise_vote(&inner.raft, heard).await {
         assert!(Instant::now() < deadline, "{reason}");
     }
-    let vote = recovery.promise().vote;
+    let vote = recovery.durable_state().vote;
     let nobodys = vote.is_some_and(|vote| vote.term >= heard && vote.voted_for == RaftId::new(0) && !vote.committed);
     assert!(nobodys, "it may have voted in term {heard}, and holds {vote:?}");
     drop(alone);
@@ -134,7 +136,7 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
 
 /// Sets up a recovered replica that lacks an entry that a second replica has. The second replica has campaigning disabled, and
 /// the third is down. Returns the cluster, the lagging replica, the second replica, and the second replica's durable state.
-async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
+async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, DurableState) {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let mut others = cluster.ids().into_iter().filter(|id| *id != leader.replica());
@@ -144,7 +146,7 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
     let ours = attestation(10, 1);
     claim_one(&leader, &ours).await.unwrap();
     until(|| cluster.log(alive.get()).bound(&duty_of(&ours)).is_some()).await;
-    let heard = cluster.log(alive.get()).inner.shared.recovery.promise();
+    let heard = cluster.log(alive.get()).inner.shared.recovery.durable_state();
     // Leave the cluster without a leader, so that the lagging replica cannot receive its missing entry. The remaining replica is
     // restarted with campaigning disabled.
     let gone = leader.replica();
@@ -157,7 +159,7 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, Promise) {
     let restarted = cluster.start(victim).await.unwrap();
     until(|| restarted.view().waits_for == [gone]).await;
     restarted.proceed_without(gone).unwrap();
-    restarted.memory().wait_for(|memory| *memory == Memory::Doubtful).await.unwrap();
+    restarted.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Doubtful).await.unwrap();
     (cluster, restarted, alive, heard)
 }
 
@@ -168,10 +170,10 @@ async fn who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_
     let (cluster, restarted, alive, heard) = one_behind_another().await;
     let recovery = restarted.inner.shared.recovery.clone();
     let campaigns = tokio::time::timeout(SECOND, until(|| recovery.may_campaign())).await;
-    assert!(campaigns.is_err(), "it campaigns with a shorter log: {} of {heard}", recovery.promise());
+    assert!(campaigns.is_err(), "it campaigns with a shorter log: {} of {heard}", recovery.durable_state());
     alive.leadership().set_campaigns(true);
     until(|| recovery.may_campaign()).await;
-    assert!(recovery.promise().place() >= heard.place());
+    assert!(recovery.durable_state().place() >= heard.place());
     drop((restarted, alive));
     cluster.shutdown().await;
 }
@@ -186,8 +188,8 @@ async fn who_waits_for_the_entries_of_a_replica_that_is_lost_goes_on_without_it_
     restarted.proceed_without(lost).unwrap();
     until(|| restarted.inner.shared.recovery.may_campaign()).await;
     assert_eq!(
-        *restarted.memory().borrow(),
-        Memory::Doubtful,
+        *restarted.recovery_status().borrow(),
+        RecoveryStatus::Doubtful,
         "what they held is lost: the slots that had begun are to be closed"
     );
     assert!(matches!(restarted.proceed_without(lost), Err(ProceedError::NotRecovering { .. })));
@@ -210,7 +212,7 @@ async fn when_all_machines_lost_their_memory_the_slots_that_had_begun_are_closed
     let next = attestation(NEXT + 1, 1);
     assert!(cluster::claim_one_unlimited(&leader, &next).await.is_ok());
     for log in cluster.logs() {
-        log.memory().wait_for(|memory| *memory == Memory::Whole).await.unwrap();
+        log.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Whole).await.unwrap();
     }
     drop(leader);
     cluster.shutdown().await;
@@ -271,10 +273,11 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     cluster::durably_bound(&caught_up, &later).await;
     drop(caught_up);
     // Wait until every other replica has learned this replica's log position from its next `Hello` request.
-    let own_place = cluster.log(victim.get()).inner.shared.recovery.promise().place();
+    let own_place = cluster.log(victim.get()).inner.shared.recovery.durable_state().place();
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != victim).collect();
-    let heard =
-        |log: &SigningLog| log.inner.shared.recovery.heard_of(RaftId::new(victim.get())).and_then(|promise| promise.place());
+    let heard = |log: &SigningLog| {
+        log.inner.shared.recovery.reported_state(RaftId::new(victim.get())).and_then(|promise| promise.place())
+    };
     until(|| others.iter().all(|log| heard(log) >= own_place)).await;
     cluster.kill(victim).await;
     cluster.restore(victim);
@@ -288,7 +291,7 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     assert!(reason.contains("rolled back") && reason.contains(&format!("ollin cluster heal {victim}")), "{reason}");
     // The replica cannot take a new Raft id while it runs on the rolled-back store. The request is refused, with instructions on
     // what to do first.
-    let renew = MemberOrder::Renew { replica: victim };
+    let renew = MemberRequest::Renew { replica: victim };
     let answer = cluster.leader().await.change_members(renew).await;
     let Err(MemberError::Refused(MemberRefusal::InDoubt { replica, reason: says })) = answer else { panic!("{answer:?}") };
     assert!(replica == victim && says == reason, "{says}");
@@ -381,11 +384,11 @@ async fn a_vote_counts_only_for_the_process_at_the_members_address() {
     for request in frames_of_raft(last + 100, 2) {
         let error = super::intruder::refused(&client, 1, request).await;
         assert!(
-            matches!(error, CallError::Refused { refused: Refused::Unconfirmed { raft_id }, .. } if raft_id.get() == 2),
+            matches!(error, TransportCallError::Refused { refused: FrameRefusal::Unconfirmed { raft_id }, .. } if raft_id.get() == 2),
             "{error}"
         );
     }
-    let Promise { vote, .. } = voter.inner.shared.recovery.promise();
+    let DurableState { vote, .. } = voter.inner.shared.recovery.durable_state();
     assert!(vote.is_some_and(|vote| vote.term < last + 100));
     drop(voter);
     cluster.shutdown().await;

@@ -4,25 +4,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest};
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
 use crate::incarnation::RaftId;
-use crate::membership::{Member, MemberKind, MemberOrder};
-use crate::recovery::Memory;
-use crate::survivor::{Confirmed, RecoverError, Recovered, recover_from_survivor, recover_with};
-use crate::transport::{CallError, Refused, Request};
+use crate::membership::{Member, MemberKind, MemberRequest};
+use crate::recovery::RecoveryStatus;
+use crate::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor, recover_with};
+use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
 }
 
-fn confirmed(lost: &[u64]) -> Confirmed {
-    Confirmed { lost: lost.iter().copied().map(ReplicaId::new).collect(), audit_ahead: false }
+fn confirmed(lost: &[u64]) -> OperatorConfirmation {
+    OperatorConfirmation { lost: lost.iter().copied().map(ReplicaId::new).collect(), audit_ahead: false }
 }
 
-async fn recover(cluster: &Cluster, survivor: u64, lost: &[u64]) -> Result<Recovered, RecoverError> {
+async fn recover(cluster: &Cluster, survivor: u64, lost: &[u64]) -> Result<RecoveredCluster, RecoverError> {
     recover_from_survivor(&cluster.config(survivor), &confirmed(lost), None).await
 }
 
@@ -60,7 +60,7 @@ async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slot
     assert_eq!((view.members.len(), view.raft_id), (1, recovered.raft_id), "alone, under a Raft id that was never used");
     assert!(view.raft_id > RaftId::new(3) && view.halted.is_none(), "{view:?}");
     assert_eq!(survivor.audit_head(), recovered.audit, "the audit goes on");
-    assert_eq!(*survivor.memory().borrow(), Memory::Doubtful, "its first start demands a closing");
+    assert_eq!(*survivor.recovery_status().borrow(), RecoveryStatus::Doubtful, "its first start demands a closing");
     survivor.set_slot_horizon(Slot::new(1000));
     until(|| survivor.role().borrow().active_term().is_some()).await;
     assert_eq!(survivor.view().closed, Some(Slot::new(1001)));
@@ -118,18 +118,18 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
     let mut elsewhere = members.clone();
     elsewhere.entry(RaftId::new(3)).and_modify(|member: &mut Member| member.fingerprint = [0; 32]);
     let (client, shared) = intruder::intruder(id, 2, files(), elsewhere);
-    let error = intruder::refused(&client, 3, Request::Hello).await;
-    assert!(matches!(error, CallError::Unreachable { .. }), "another certificate at its address: {error}");
+    let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
+    assert!(matches!(error, TransportCallError::Unreachable { .. }), "another certificate at its address: {error}");
     assert!(!shared.halt.is_halted());
     // // A replica of an unrelated cluster is refused but not halted, because that cluster was never retired.
     let (client, shared) = intruder::intruder([0xee; 16], 3, cluster.config(3).cluster_directory, members.clone());
-    intruder::refused(&client, 3, Request::Hello).await;
+    intruder::refused(&client, 3, FrameRequest::Hello).await;
     assert!(!shared.halt.is_halted(), "{:?}", shared.halt.reason());
     // // A member of the retired cluster that reaches the real survivor is refused and halts.
     let (client, shared) = intruder::intruder(id, 2, files(), members);
-    let error = intruder::refused(&client, 3, Request::Hello).await;
-    let by = |refused: &Refused| matches!(refused, Refused::RetiredCluster { by } if hex::encode(by) == recovered.cluster_id);
-    assert!(matches!(&error, CallError::Refused { refused, .. } if by(refused)), "{error}");
+    let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
+    let by = |refused: &FrameRefusal| matches!(refused, FrameRefusal::RetiredCluster { by } if hex::encode(by) == recovered.cluster_id);
+    assert!(matches!(&error, TransportCallError::Refused { refused, .. } if by(refused)), "{error}");
     assert!(shared.halt.is_halted());
     drop(survivor);
     cluster.shutdown().await;
@@ -147,7 +147,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     let own = listed.replica(name(1)).unwrap();
     let mut fingerprint = [0; 32];
     hex::decode_to_slice(&own.fingerprint, &mut fingerprint).unwrap();
-    let order = MemberOrder::Add { replica: name(1), address: own.address.clone(), fingerprint, kind: MemberKind::Full };
+    let order = MemberRequest::Add { replica: name(1), address: own.address.clone(), fingerprint, kind: MemberKind::Full };
     survivor.change_members(order).await.unwrap();
     // // With the old cluster.json the replica halts, and the reason explains how to get the new file.
     let old_file = cluster.start(name(1)).await.unwrap();
@@ -163,7 +163,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     assert!(joined.view().raft_id > survivor.view().raft_id);
     // // Replica 1's store records that the old cluster was retired. That must not keep it from being the survivor of its current
     // cluster.
-    cluster.change(MemberOrder::Promote { replica: name(1) }).await;
+    cluster.change(MemberRequest::Promote { replica: name(1) }).await;
     until(|| joined.view().members.iter().filter(|member| member.voter).count() == 2).await;
     drop((joined, survivor));
     for id in [3, 1] {
@@ -236,7 +236,7 @@ async fn no_voter_that_is_confirmed_as_lost_may_answer() {
     let mut cluster = Cluster::created().await;
     for id in [4, 5] {
         cluster.add(id, MemberKind::Full).await;
-        cluster.change(MemberOrder::Promote { replica: name(id) }).await;
+        cluster.change(MemberRequest::Promote { replica: name(id) }).await;
     }
     let log = cluster.log(3);
     until(|| log.view().members.iter().filter(|member| member.voter).count() == 5).await;
@@ -252,20 +252,20 @@ async fn no_voter_that_is_confirmed_as_lost_may_answer() {
 }
 
 /// A mock transport on which replica 1 sends unintelligible responses and all other replicas are unreachable.
-struct Garbled(fn() -> Result<Bytes, WireError>);
+struct GarbledWire(fn() -> Result<Bytes, WireError>);
 
-impl Wire for Garbled {
+impl Wire for GarbledWire {
     fn fingerprint(&self) -> Fingerprint {
         [0; 32]
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let silent = || Err(WireError::Unreachable { reason: "no route".to_owned() });
         let answer = if outgoing.name == name(1) { (self.0)() } else { silent() };
         Box::pin(async move { answer })
     }
 
-    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
         Box::pin(async { Err(std::io::Error::other("nobody is served")) })
     }
 }
@@ -282,7 +282,7 @@ async fn an_answer_that_is_not_understood_is_one() {
         || Err(WireError::Broken { reason: "HTTP 500".to_owned() }),
     ];
     for answer in answers {
-        let parts = Parts { wire: Arc::new(Garbled(answer)), ..Parts::of(&config).unwrap() };
+        let parts = SigningLogParts { wire: Arc::new(GarbledWire(answer)), ..SigningLogParts::of(&config).unwrap() };
         let refused = recover_with(&config, parts, &confirmed(&[1, 2]), None).await.unwrap_err();
         assert!(matches!(refused, RecoverError::Unreadable { replica, .. } if replica == name(1)), "{refused}");
     }
@@ -299,7 +299,7 @@ async fn a_replica_that_missed_a_change_of_the_members_does_not_go_on() {
     cluster.kill(away).await;
     drop(leader);
     let others: Vec<u64> = cluster.ids().into_iter().filter(|id| *id != away).map(ReplicaId::get).collect();
-    let order = cluster.order_to_add(4, MemberKind::Full);
+    let order = cluster.add_request(4, MemberKind::Full);
     cluster.change(order).await;
     let refused = recover(&cluster, away.get(), &others).await.unwrap_err();
     assert!(matches!(refused, RecoverError::Outdated { .. }), "{refused}");

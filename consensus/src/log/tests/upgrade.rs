@@ -2,9 +2,9 @@
 
 use super::cluster::{Cluster, attestation, claim_one, until};
 use super::*;
-use crate::membership::{MemberKind, MemberOrder};
-use crate::outcome::UpgradeError;
-use crate::rules::{RulesVersion, Supported, UpgradeRefusal, Upgraded};
+use crate::log_error::UpgradeError;
+use crate::membership::{MemberKind, MemberRequest};
+use crate::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)
@@ -19,9 +19,9 @@ pub(super) async fn under_todays_rules() -> Cluster {
 }
 
 /// Restarts a replica with support for the next rules version.
-async fn exchange(cluster: &mut Cluster, id: u64) {
+async fn restart_with_next_rules(cluster: &mut Cluster, id: u64) {
     cluster.stop(name(id)).await;
-    cluster.set_rules(id, Supported::BUILD);
+    cluster.set_rules(id, SupportedRules::BUILD);
     cluster.start(name(id)).await.unwrap();
 }
 
@@ -45,10 +45,10 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
     let nothing_newer = upgrade(&cluster).await.unwrap();
     assert_eq!(nothing_newer, Upgraded { version: RulesVersion::GOSSIP, already: true });
     for id in [1, 2] {
-        exchange(&mut cluster, id).await;
+        restart_with_next_rules(&mut cluster, id).await;
     }
     let heard = |cluster: &Cluster, log: &SigningLog| {
-        let supports = |id: u64| if id == 3 { Supported::RELEASED } else { cluster.config(id).rules };
+        let supports = |id: u64| if id == 3 { SupportedRules::RELEASED } else { cluster.config(id).rules };
         log.view()
             .members
             .iter()
@@ -58,12 +58,12 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
         until(|| heard(&cluster, &log)).await;
     }
     let refused = upgrade(&cluster).await;
-    let lacking = vec![(name(3), Supported::RELEASED)];
+    let lacking = vec![(name(3), SupportedRules::RELEASED)];
     let expected = UpgradeRefusal::Unsupported { version: RulesVersion::NEXT, lacking };
     assert!(matches!(&refused, Err(UpgradeError::Refused(refusal)) if *refusal == expected), "{refused:?}");
     // A stopped member blocks the upgrade, because the leader cannot know which release it runs.
     cluster.stop(name(3)).await;
-    cluster.set_rules(3, Supported::BUILD);
+    cluster.set_rules(3, SupportedRules::BUILD);
     until(|| cluster.logs().iter().all(|log| log.view().members[2].program.as_ref().map(|program| program.rules).is_none()))
         .await;
     let silent = cluster.leader().await.upgrade().await;
@@ -73,7 +73,7 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
         cluster
             .logs()
             .iter()
-            .all(|log| log.view().members[2].program.as_ref().map(|program| program.rules) == Some(Supported::BUILD))
+            .all(|log| log.view().members[2].program.as_ref().map(|program| program.rules) == Some(SupportedRules::BUILD))
     })
     .await;
 
@@ -95,7 +95,7 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
 async fn an_old_program_stops_in_front_of_the_new_rules() {
     let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
-        exchange(&mut cluster, id).await;
+        restart_with_next_rules(&mut cluster, id).await;
     }
     assert_eq!(upgrade(&cluster).await.unwrap().version, RulesVersion::NEXT);
     let follower = cluster.ids().into_iter().find(|id| cluster.log(id.get()).view().leader != Some(*id)).unwrap();
@@ -103,7 +103,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     until(|| behind.rules() == RulesVersion::NEXT).await;
     drop(behind);
     cluster.stop(follower).await;
-    cluster.set_rules(follower.get(), Supported::RELEASED);
+    cluster.set_rules(follower.get(), SupportedRules::RELEASED);
     // The old release fails to start when it reaches the `Upgrade` entry in its own log.
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
@@ -115,20 +115,20 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
         claim_one(&cluster.leader().await, &attestation(slot, 1)).await.unwrap();
     }
     // The old release is also refused when it tries to join as a new member.
-    let order = MemberOrder::Renew { replica: follower };
+    let order = MemberRequest::Renew { replica: follower };
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
     let reason = old.view().halted.unwrap();
     assert!(reason.contains("version 4 of the rules is in force") && reason.contains("supports versions 1 to 3"), "{reason}");
     drop(old);
     cluster.kill(follower).await;
-    cluster.set_rules(follower.get(), Supported::BUILD);
+    cluster.set_rules(follower.get(), SupportedRules::BUILD);
     let exchanged = cluster.start(follower).await.unwrap();
     until(|| exchanged.rules() == RulesVersion::NEXT && exchanged.view().floor == Some(Slot::new(147))).await;
     // The store now holds a snapshot under the new rules version, so the old release cannot even open it.
     drop(exchanged);
     cluster.stop(follower).await;
-    cluster.set_rules(follower.get(), Supported::RELEASED);
+    cluster.set_rules(follower.get(), SupportedRules::RELEASED);
     let refused = cluster.start(follower).await.err().unwrap();
     assert!(matches!(refused, OpenError::Rules { version: RulesVersion::NEXT, .. }), "{refused}");
     cluster.shutdown().await;
@@ -140,9 +140,9 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
 async fn a_learner_is_waited_for_too() {
     let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
-        exchange(&mut cluster, id).await;
+        restart_with_next_rules(&mut cluster, id).await;
     }
-    let add = cluster.order_to_add(4, MemberKind::Witness);
+    let add = cluster.add_request(4, MemberKind::Witness);
     cluster.leader().await.change_members(add).await.unwrap();
     let leader = cluster.leader().await;
     let others = |log: &SigningLog| {
@@ -150,7 +150,7 @@ async fn a_learner_is_waited_for_too() {
             .members
             .iter()
             .take(3)
-            .all(|member| member.program.as_ref().map(|program| program.rules) == Some(Supported::BUILD))
+            .all(|member| member.program.as_ref().map(|program| program.rules) == Some(SupportedRules::BUILD))
     };
     until(|| others(&leader)).await;
     let refused = leader.upgrade().await;
@@ -163,13 +163,13 @@ async fn a_learner_is_waited_for_too() {
             log.view()
                 .members
                 .iter()
-                .any(|member| member.program.as_ref().map(|program| program.rules) == Some(Supported::RELEASED))
+                .any(|member| member.program.as_ref().map(|program| program.rules) == Some(SupportedRules::RELEASED))
         })
     })
     .await;
     let refused = upgrade(&cluster).await;
     assert!(matches!(refused, Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. }))), "{refused:?}");
-    exchange(&mut cluster, 4).await;
+    restart_with_next_rules(&mut cluster, 4).await;
     let attempt = async || match upgrade(&cluster).await {
         // The leader may still have the learner's report from before its restart, so retry.
         Err(UpgradeError::Refused(UpgradeRefusal::Unsupported { .. })) => None,

@@ -13,14 +13,14 @@ fn member(number: u64) -> Member {
     Member { name: name(number), address: format!("host:{}", 7000 + number), fingerprint, kind: MemberKind::Full }
 }
 
-const WELL: Health = Health { behind: Some(0), silent_ms: Some(10) };
-const GONE: Health = Health { behind: Some(0), silent_ms: Some(60_000) };
+const WELL: ReplicationHealth = ReplicationHealth { behind: Some(0), silent_ms: Some(10) };
+const GONE: ReplicationHealth = ReplicationHealth { behind: Some(0), silent_ms: Some(60_000) };
 
 /// Returns a healthy cluster with voters 1, 2 and 3, of which 1 is the leader, and learner 4 under Raft id 40.
-fn four() -> Situation {
+fn four() -> MembershipContext {
     let mut members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (RaftId::new(id), member(id))).collect();
     members.insert(RaftId::new(40), member(4));
-    Situation {
+    MembershipContext {
         open: true,
         configurations: vec![raft_ids([1, 2, 3])],
         members,
@@ -34,45 +34,45 @@ fn four() -> Situation {
     }
 }
 
-fn add(number: u64) -> MemberOrder {
+fn add(number: u64) -> MemberRequest {
     let Member { name, address, fingerprint, kind } = member(number);
-    MemberOrder::Add { replica: name, address, fingerprint, kind }
+    MemberRequest::Add { replica: name, address, fingerprint, kind }
 }
 
-fn promote(number: u64) -> MemberOrder {
-    MemberOrder::Promote { replica: name(number) }
+fn promote(number: u64) -> MemberRequest {
+    MemberRequest::Promote { replica: name(number) }
 }
 
-fn demote(number: u64) -> MemberOrder {
-    MemberOrder::Demote { replica: name(number) }
+fn demote(number: u64) -> MemberRequest {
+    MemberRequest::Demote { replica: name(number) }
 }
 
-fn remove(number: u64) -> MemberOrder {
-    MemberOrder::Remove { replica: name(number) }
+fn remove(number: u64) -> MemberRequest {
+    MemberRequest::Remove { replica: name(number) }
 }
 
-fn replace(old: u64, new: u64) -> MemberOrder {
-    MemberOrder::Replace { old: name(old), new: name(new) }
+fn replace(old: u64, new: u64) -> MemberRequest {
+    MemberRequest::Replace { old: name(old), new: name(new) }
 }
 
-fn renew(number: u64) -> MemberOrder {
-    MemberOrder::Renew { replica: name(number) }
+fn renew(number: u64) -> MemberRequest {
+    MemberRequest::Renew { replica: name(number) }
 }
 
-fn voters(added: &[u64], removed: &[u64]) -> Plan {
+fn voters(added: &[u64], removed: &[u64]) -> MembershipPlan {
     let set = |ids: &[u64]| ids.iter().copied().map(RaftId::new).collect();
-    Plan::Voters { added: set(added), removed: set(removed), dropped: BTreeSet::new(), keep: false }
+    MembershipPlan::Voters { added: set(added), removed: set(removed), dropped: BTreeSet::new(), keep: false }
 }
 
 #[test]
 fn well_members_are_added_promoted_demoted_replaced_and_removed() {
     let now = four();
-    assert_eq!(plan(&add(5), &now), Ok(Plan::Learner { member: member(5), dropped: BTreeSet::new() }));
+    assert_eq!(plan(&add(5), &now), Ok(MembershipPlan::Learner { member: member(5), dropped: BTreeSet::new() }));
     assert_eq!(plan(&promote(4), &now), Ok(voters(&[40], &[])));
     assert_eq!(plan(&replace(3, 4), &now), Ok(voters(&[40], &[3])));
     assert_eq!(plan(&remove(3), &now), Ok(voters(&[], &[3])));
-    assert_eq!(plan(&remove(4), &now), Ok(Plan::Dropped(raft_ids([40]))));
-    let demoted = Plan::Voters { added: [].into(), removed: raft_ids([3]), dropped: [].into(), keep: true };
+    assert_eq!(plan(&remove(4), &now), Ok(MembershipPlan::Dropped(raft_ids([40]))));
+    let demoted = MembershipPlan::Voters { added: [].into(), removed: raft_ids([3]), dropped: [].into(), keep: true };
     assert_eq!(plan(&demote(3), &now), Ok(demoted));
 }
 
@@ -80,10 +80,10 @@ fn well_members_are_added_promoted_demoted_replaced_and_removed() {
 fn one_change_at_a_time_and_none_before_the_cluster_exists() {
     let all = [add(5), promote(4), demote(3), remove(3), replace(3, 4), renew(3)];
     for order in all {
-        assert_eq!(plan(&order, &Situation { committed: false, ..four() }), Err(MemberRefusal::UnderWay));
+        assert_eq!(plan(&order, &MembershipContext { committed: false, ..four() }), Err(MemberRefusal::UnderWay));
         let joint = vec![raft_ids([1, 2, 3]), raft_ids([1, 2, 40])];
-        assert_eq!(plan(&order, &Situation { configurations: joint, ..four() }), Err(MemberRefusal::UnderWay));
-        assert_eq!(plan(&order, &Situation { open: false, ..four() }), Err(MemberRefusal::Sealed));
+        assert_eq!(plan(&order, &MembershipContext { configurations: joint, ..four() }), Err(MemberRefusal::UnderWay));
+        assert_eq!(plan(&order, &MembershipContext { open: false, ..four() }), Err(MemberRefusal::Sealed));
     }
 }
 
@@ -94,7 +94,7 @@ fn names_addresses_and_certificates_are_not_shared() {
         let mut other = member(5);
         change(&mut other);
         let Member { name, address, fingerprint, kind } = other;
-        MemberOrder::Add { replica: name, address, fingerprint, kind }
+        MemberRequest::Add { replica: name, address, fingerprint, kind }
     };
     let shared = |order| match plan(&order, &four()) {
         Err(MemberRefusal::Shared { other, what, .. }) => (other.get(), what),
@@ -106,7 +106,7 @@ fn names_addresses_and_certificates_are_not_shared() {
     assert!(matches!(plan(&moved, &now), Err(MemberRefusal::Exists { .. })), "the name, at another address");
     for address in ["host", ":1", "host:0", "host:70000"] {
         let Member { name, fingerprint, kind, .. } = member(5);
-        let order = MemberOrder::Add { replica: name, address: address.to_owned(), fingerprint, kind };
+        let order = MemberRequest::Add { replica: name, address: address.to_owned(), fingerprint, kind };
         assert!(matches!(plan(&order, &now), Err(MemberRefusal::Address { .. })), "{address}");
     }
 }
@@ -127,11 +127,11 @@ fn unknown_names_and_wrong_parts_are_named() {
 fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
     let mut now = four();
     now.retired = BTreeMap::from([(name(9), RaftId::new(9)), (name(3), RaftId::new(2))]);
-    assert_eq!(plan(&add(4), &now), Ok(Plan::Already(RaftId::new(40))));
-    assert_eq!(plan(&promote(2), &now), Ok(Plan::Already(RaftId::new(2))));
-    assert_eq!(plan(&demote(4), &now), Ok(Plan::Already(RaftId::new(40))));
-    assert_eq!(plan(&remove(9), &now), Ok(Plan::Already(RaftId::new(9))));
-    assert_eq!(plan(&replace(9, 3), &now), Ok(Plan::Already(RaftId::new(3))));
+    assert_eq!(plan(&add(4), &now), Ok(MembershipPlan::Already(RaftId::new(40))));
+    assert_eq!(plan(&promote(2), &now), Ok(MembershipPlan::Already(RaftId::new(2))));
+    assert_eq!(plan(&demote(4), &now), Ok(MembershipPlan::Already(RaftId::new(40))));
+    assert_eq!(plan(&remove(9), &now), Ok(MembershipPlan::Already(RaftId::new(9))));
+    assert_eq!(plan(&replace(9, 3), &now), Ok(MembershipPlan::Already(RaftId::new(3))));
     // These requests do not count as already done. Replica 9 is gone but its replacement has no vote yet, and replica 3 rejoined
     // after an earlier removal.
     assert!(matches!(plan(&replace(9, 4), &now), Err(MemberRefusal::Unknown { .. })));
@@ -140,16 +140,16 @@ fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
     now.members.insert(RaftId::new(50), member(3));
     now.health.insert(RaftId::new(50), WELL);
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
-    assert!(matches!(plan(&demote(3), &now), Ok(Plan::Voters { .. })));
+    assert!(matches!(plan(&demote(3), &now), Ok(MembershipPlan::Voters { .. })));
     // A leader died during a joint change and left the outgoing member as a learner. Repeating the request removes that learner.
     now.configurations = vec![raft_ids([1, 2, 50])];
-    assert_eq!(plan(&promote(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
+    assert_eq!(plan(&promote(3), &now), Ok(MembershipPlan::Dropped(raft_ids([3]))));
     now.configurations = vec![raft_ids([1, 2, 40])];
     now.members.remove(&RaftId::new(50));
-    assert_eq!(plan(&replace(3, 4), &now), Ok(Plan::Dropped(raft_ids([3]))));
-    assert_eq!(plan(&remove(3), &now), Ok(Plan::Dropped(raft_ids([3]))));
+    assert_eq!(plan(&replace(3, 4), &now), Ok(MembershipPlan::Dropped(raft_ids([3]))));
+    assert_eq!(plan(&remove(3), &now), Ok(MembershipPlan::Dropped(raft_ids([3]))));
     // Even a request that is already done is refused while another change is in progress.
-    assert_eq!(plan(&remove(9), &Situation { committed: false, ..now }), Err(MemberRefusal::UnderWay));
+    assert_eq!(plan(&remove(9), &MembershipContext { committed: false, ..now }), Err(MemberRefusal::UnderWay));
 }
 
 #[test]
@@ -159,12 +159,12 @@ fn a_learner_that_lags_or_is_silent_is_not_promoted() {
         now.health.insert(RaftId::new(40), health);
         now
     };
-    let behind = |behind| Health { behind, silent_ms: Some(10) };
-    assert!(plan(&promote(4), &with(behind(Some(LAG_MAX)))).is_ok());
-    for (health, shown) in [(behind(Some(LAG_MAX + 1)), Some(LAG_MAX + 1)), (behind(None), None), (GONE, None)] {
+    let behind = |behind| ReplicationHealth { behind, silent_ms: Some(10) };
+    assert!(plan(&promote(4), &with(behind(Some(MAX_LAG_ENTRIES)))).is_ok());
+    for (health, shown) in [(behind(Some(MAX_LAG_ENTRIES + 1)), Some(MAX_LAG_ENTRIES + 1)), (behind(None), None), (GONE, None)] {
         for order in [promote(4), replace(3, 4)] {
             let refusal = plan(&order, &with(health));
-            assert_eq!(refusal, Err(MemberRefusal::Lags { replica: name(4), behind: shown, limit: LAG_MAX }));
+            assert_eq!(refusal, Err(MemberRefusal::Lags { replica: name(4), behind: shown, limit: MAX_LAG_ENTRIES }));
         }
     }
 }
@@ -185,12 +185,12 @@ fn a_dead_voter_may_leave_and_a_live_one_may_not_when_it_is_needed() {
 
 #[test]
 fn a_voter_that_takes_no_part_does_not_count_though_it_is_heard() {
-    let halted = Answering::Halted { reason: "wiped".to_owned(), has_id: false };
-    for third in [Some(halted), Some(Answering::Recovers), None] {
+    let halted = MemberProbeStatus::Halted { reason: "wiped".to_owned(), has_id: false };
+    for third in [Some(halted), Some(MemberProbeStatus::Recovers), None] {
         let mut now = four();
-        now.answers = [2, 40].map(|id| (RaftId::new(id), Answering::Serves)).into();
+        now.answers = [2, 40].map(|id| (RaftId::new(id), MemberProbeStatus::Serves)).into();
         now.answers.extend(third.map(|answer| (RaftId::new(3), answer)));
-        now.count_on_answers();
+        now.mark_unresponsive_absent();
         for order in [demote(2), remove(2)] {
             assert!(matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. })), "1 and 3 would be left");
         }
@@ -205,7 +205,7 @@ fn the_leader_and_the_last_full_voter_stay() {
     for order in [demote(1), remove(1), replace(1, 4), renew(1)] {
         assert_eq!(plan(&order, &now), Err(MemberRefusal::Leads { replica: name(1) }));
     }
-    let alone = Situation { configurations: vec![raft_ids([1])], ..four() };
+    let alone = MembershipContext { configurations: vec![raft_ids([1])], ..four() };
     for order in [demote(1), remove(1)] {
         assert_eq!(plan(&order, &alone), Err(MemberRefusal::LastVoter { replica: name(1) }));
     }
@@ -214,7 +214,8 @@ fn the_leader_and_the_last_full_voter_stay() {
 #[test]
 fn witnesses_are_never_a_majority() {
     let mut now = four();
-    let witness = |now: &mut Situation, id: u64| now.members.get_mut(&RaftId::new(id)).unwrap().kind = MemberKind::Witness;
+    let witness =
+        |now: &mut MembershipContext, id: u64| now.members.get_mut(&RaftId::new(id)).unwrap().kind = MemberKind::Witness;
     witness(&mut now, 3);
     assert!(plan(&promote(4), &now).is_ok());
     witness(&mut now, 40);
@@ -227,15 +228,15 @@ fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted()
     let mut now = four();
     assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Recent { replica: name(3), raft_id: RaftId::new(3) }));
     now.health.insert(RaftId::new(3), GONE);
-    assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::new() }));
+    assert_eq!(plan(&renew(3), &now), Ok(MembershipPlan::Learner { member: member(3), dropped: BTreeSet::new() }));
     now.members.insert(RaftId::new(50), member(3));
     now.untaken.insert(RaftId::new(50));
     assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Renewed { replica: name(3), raft_id: RaftId::new(50) }));
     now.untaken.clear();
     // If the new store is lost too, its Raft id is replaced by yet another id.
-    assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: raft_ids([50]) }));
+    assert_eq!(plan(&renew(3), &now), Ok(MembershipPlan::Learner { member: member(3), dropped: raft_ids([50]) }));
     now.health.insert(RaftId::new(50), WELL);
-    now.answers.insert(RaftId::new(50), Answering::Serves);
+    now.answers.insert(RaftId::new(50), MemberProbeStatus::Serves);
     assert_eq!(
         plan(&renew(3), &now),
         Err(MemberRefusal::Renewed { replica: name(3), raft_id: RaftId::new(50) }),
@@ -245,22 +246,22 @@ fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted()
     assert_eq!(plan(&promote(3), &now), Ok(voters(&[50], &[3])));
     assert_eq!(
         plan(&remove(3), &now),
-        Ok(Plan::Voters { added: [].into(), removed: raft_ids([3]), dropped: raft_ids([50]), keep: false })
+        Ok(MembershipPlan::Voters { added: [].into(), removed: raft_ids([3]), dropped: raft_ids([50]), keep: false })
     );
     // When a learner is renewed, its old Raft id has no vote and is removed immediately.
     now.health.insert(RaftId::new(40), GONE);
-    assert_eq!(plan(&renew(4), &now), Ok(Plan::Learner { member: member(4), dropped: raft_ids([40]) }));
+    assert_eq!(plan(&renew(4), &now), Ok(MembershipPlan::Learner { member: member(4), dropped: raft_ids([40]) }));
 }
 
 #[test]
 fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new_id() {
     let mut now = four();
     now.health.insert(RaftId::new(3), GONE);
-    let halted = |has_id: bool| Answering::Halted { reason: "rolled back".to_owned(), has_id };
+    let halted = |has_id: bool| MemberProbeStatus::Halted { reason: "rolled back".to_owned(), has_id };
     let in_doubt = MemberRefusal::InDoubt { replica: name(3), reason: "rolled back".to_owned() };
     let refusals = [
-        (Answering::Serves, MemberRefusal::Alive { replica: name(3), raft_id: RaftId::new(3) }),
-        (Answering::Recovers, MemberRefusal::Recovering { replica: name(3), raft_id: RaftId::new(3) }),
+        (MemberProbeStatus::Serves, MemberRefusal::Alive { replica: name(3), raft_id: RaftId::new(3) }),
+        (MemberProbeStatus::Recovers, MemberRefusal::Recovering { replica: name(3), raft_id: RaftId::new(3) }),
         (halted(true), in_doubt.clone()),
     ];
     for (answering, refusal) in refusals {
@@ -268,12 +269,16 @@ fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new
         assert_eq!(plan(&renew(3), &now), Err(refusal));
     }
     now.answers.insert(RaftId::new(3), halted(false));
-    assert_eq!(plan(&renew(3), &now), Ok(Plan::Learner { member: member(3), dropped: BTreeSet::new() }), "an emptied store");
+    assert_eq!(
+        plan(&renew(3), &now),
+        Ok(MembershipPlan::Learner { member: member(3), dropped: BTreeSet::new() }),
+        "an emptied store"
+    );
     // The replica was renewed while it was down, and is later started on its old store. That store would never take the new Raft
     // id.
     now.members.insert(RaftId::new(50), member(3));
     now.untaken.insert(RaftId::new(50));
-    let lags = MemberRefusal::Lags { replica: name(3), behind: None, limit: LAG_MAX };
+    let lags = MemberRefusal::Lags { replica: name(3), behind: None, limit: MAX_LAG_ENTRIES };
     assert_eq!(plan(&promote(3), &now), Err(lags), "the emptied store takes it soon");
     now.answers.insert(RaftId::new(3), halted(true));
     assert_eq!(plan(&promote(3), &now), Err(in_doubt));
@@ -298,7 +303,7 @@ prop_compose! {
         behind in prop::collection::vec(prop::option::of(0u64..130), 8),
         silent in prop::collection::vec(prop::option::of(0u64..6_000), 8),
         leader in 0usize..8,
-    ) -> Situation {
+    ) -> MembershipContext {
         let leader = u64::try_from(leader % count).unwrap() + 1;
         let ids = 1..=u64::try_from(count).unwrap();
         let at = |id: u64| usize::try_from(id - 1).unwrap();
@@ -309,9 +314,9 @@ prop_compose! {
             }
         }
         let voters = ids.clone().filter(|id| voting[at(*id)] || *id == leader).map(RaftId::new).collect();
-        let health = ids.map(|id| (RaftId::new(id), Health { behind: behind[at(id)], silent_ms: silent[at(id)] })).collect();
+        let health = ids.map(|id| (RaftId::new(id), ReplicationHealth { behind: behind[at(id)], silent_ms: silent[at(id)] })).collect();
         let (untaken, retired, answers) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        Situation { open: true, configurations: vec![voters], members, committed: true, leader: RaftId::new(leader), health, untaken, retired, answers, occupants: BTreeMap::new() }
+        MembershipContext { open: true, configurations: vec![voters], members, committed: true, leader: RaftId::new(leader), health, untaken, retired, answers, occupants: BTreeMap::new() }
     }
 }
 
@@ -328,7 +333,7 @@ proptest! {
             _ => replace(one, other),
         };
         let Ok(plan) = plan(&order, &now) else { return Ok(()) };
-        let Plan::Voters { added, .. } = &plan else { return Ok(()) };
+        let MembershipPlan::Voters { added, .. } = &plan else { return Ok(()) };
         for voters in [now.voters(), now.voters_after(&plan)] {
             let present = voters.iter().filter(|id| now.is_present(**id)).count();
             prop_assert!(present * 2 > voters.len(), "{present} of {}", voters.len());
@@ -338,7 +343,7 @@ proptest! {
         let witnesses = after.iter().filter(|id| now.kind(**id) == MemberKind::Witness).count();
         prop_assert!(witnesses * 2 <= after.len());
         for id in added {
-            prop_assert!(now.health[id].behind.is_some_and(|behind| behind <= LAG_MAX));
+            prop_assert!(now.health[id].behind.is_some_and(|behind| behind <= MAX_LAG_ENTRIES));
         }
     }
 }
@@ -347,19 +352,19 @@ proptest! {
 fn a_member_moves_only_to_where_its_one_process_answers() {
     let moved = |address: &str, occupants: &[(&str, u64)]| {
         let occupants = occupants.iter().map(|(address, boot)| ((*address).to_owned(), *boot)).collect();
-        let order = MemberOrder::Move { replica: name(4), address: address.to_owned() };
-        plan(&order, &Situation { occupants, ..four() }).map_err(|refusal| refusal.code())
+        let order = MemberRequest::Move { replica: name(4), address: address.to_owned() };
+        plan(&order, &MembershipContext { occupants, ..four() }).map_err(|refusal| refusal.code())
     };
-    let there = Ok(Plan::Moved([(RaftId::new(40), Member { address: "new:1".to_owned(), ..member(4) })].into()));
+    let there = Ok(MembershipPlan::Moved([(RaftId::new(40), Member { address: "new:1".to_owned(), ..member(4) })].into()));
     assert_eq!(moved("new:1", &[("new:1", 7)]), there);
     assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 7)]), there, "one host under two names");
     assert_eq!(moved("new:1", &[("new:1", 7), ("host:7004", 8)]), Err("runs_twice"));
     assert_eq!(moved("new:1", &[("host:7004", 8)]), Err("not_there"));
     assert_eq!(moved("host:7002", &[]), Err("shared"));
-    let mut one_down = Situation { occupants: [("new:1".to_owned(), 7)].into(), ..four() };
+    let mut one_down = MembershipContext { occupants: [("new:1".to_owned(), 7)].into(), ..four() };
     one_down.health.insert(RaftId::new(3), GONE);
-    let order = MemberOrder::Move { replica: name(4), address: "new:1".to_owned() };
+    let order = MemberRequest::Move { replica: name(4), address: "new:1".to_owned() };
     assert_eq!(plan(&order, &one_down).map_err(|refusal| refusal.code()), Err("lags"), "it would miss the move");
     assert_eq!(moved("new", &[]), Err("address"));
-    assert_eq!(moved("host:7004", &[]), Ok(Plan::Already(RaftId::new(40))));
+    assert_eq!(moved("host:7004", &[]), Ok(MembershipPlan::Already(RaftId::new(40))));
 }

@@ -3,24 +3,24 @@
 use super::*;
 use crate::incarnation::RaftId;
 use crate::incarnation::tests::incarnation;
-use crate::recovery::promise::tests::promise;
+use crate::recovery::durable_state::tests::promise;
 
 /// An in-memory anchor whose contents the test can inspect.
 #[derive(Clone, Debug, Default)]
-struct Held(Arc<Mutex<Option<LastWord>>>);
+struct TestAnchor(Arc<Mutex<Option<AnchorRecord>>>);
 
-impl Held {
-    fn promise(&self) -> Option<Promise> {
+impl TestAnchor {
+    fn promise(&self) -> Option<DurableState> {
         self.0.lock().as_ref().map(|word| word.promise)
     }
 }
 
-impl Anchor for Held {
-    fn read(&self, _replica: RaftId) -> Option<LastWord> {
+impl Anchor for TestAnchor {
+    fn read(&self, _replica: RaftId) -> Option<AnchorRecord> {
         self.0.lock().clone()
     }
 
-    fn write(&self, _replica: RaftId, word: &LastWord) -> io::Result<()> {
+    fn write(&self, _replica: RaftId, word: &AnchorRecord) -> io::Result<()> {
         *self.0.lock() = Some(word.clone());
         Ok(())
     }
@@ -31,17 +31,17 @@ impl Anchor for Held {
     }
 }
 
-fn anchored() -> (Recovery, Held) {
-    let (recovery, anchor) = (Recovery::whole(Promise::default()), Held::default());
-    recovery.anchored(Box::new(anchor.clone()), RaftId::new(1), 10);
+fn anchored() -> (Recovery, TestAnchor) {
+    let (recovery, anchor) = (Recovery::whole(DurableState::default()), TestAnchor::default());
+    recovery.attach_anchor(Box::new(anchor.clone()), RaftId::new(1), 10);
     recovery.inner.campaigns.lock().may = true;
     (recovery, anchor)
 }
 
 /// Returns the sender information of a frame from replica 2 that carries one demand to close slots.
-fn said(takes_part: bool) -> Said<'static> {
-    const EMPTY: Promise = Promise { vote: None, last: None };
-    Said {
+fn said(takes_part: bool) -> SenderReport<'static> {
+    const EMPTY: DurableState = DurableState { vote: None, last: None };
+    SenderReport {
         raft_id: RaftId::new(2),
         boot: 20,
         takes_part,
@@ -54,13 +54,13 @@ fn said(takes_part: bool) -> Said<'static> {
 #[test]
 fn a_doubt_that_was_heard_makes_ones_own_word_doubtful_until_it_is_settled() {
     let (recovery, _) = anchored();
-    recovery.note(&said(false)).unwrap();
-    assert_eq!(recovery.memory(), Memory::Whole, "who takes no part yet demands nothing");
-    recovery.note(&said(true)).unwrap();
+    recovery.record_sender(&said(false)).unwrap();
+    assert_eq!(recovery.status(), RecoveryStatus::Whole, "who takes no part yet demands nothing");
+    recovery.record_sender(&said(true)).unwrap();
     assert_eq!(recovery.demands().all(), [incarnation(2, 20)], "whoever counts on a doubtful vote doubts too");
-    assert_eq!(recovery.memory(), Memory::Doubtful, "and says so");
+    assert_eq!(recovery.status(), RecoveryStatus::Doubtful, "and says so");
     recovery.settle(&VecDeque::from([incarnation(2, 20)])).unwrap();
-    assert_eq!(recovery.memory(), Memory::Whole);
+    assert_eq!(recovery.status(), RecoveryStatus::Whole);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn there_is_no_anchor_while_anything_is_owed() {
     let promised = promise(3, 1, Some((3, 10)));
     recovery.synced(promised).unwrap();
     assert_eq!(anchor.promise(), Some(promised));
-    recovery.note(&said(true)).unwrap();
+    recovery.record_sender(&said(true)).unwrap();
     assert_eq!(anchor.promise(), None, "a restart must not excuse it from the demand");
     recovery.synced(promise(3, 1, Some((3, 11)))).unwrap();
     assert_eq!(anchor.promise(), None, "nor after a later sync");
@@ -87,37 +87,41 @@ fn what_is_not_all_that_was_promised_has_no_anchor_any_more() {
     assert!(anchor.promise().is_some());
     recovery.distrust().unwrap();
     recovery.synced(promise(3, 1, Some((3, 12)))).unwrap();
-    assert_eq!((anchor.promise(), recovery.memory()), (None, Memory::Recovering));
+    assert_eq!((anchor.promise(), recovery.status()), (None, RecoveryStatus::Recovering));
 }
 
 #[test]
 fn the_next_process_and_whoever_calls_the_roll_know_who_has_taken_whose_place() {
-    let undoubted = |boot| Said { boot, demands: &[], ..said(true) };
+    let undoubted = |boot| SenderReport { boot, demands: &[], ..said(true) };
     let (recovery, anchor) = anchored();
     for boot in [20, 21] {
-        assert_eq!(recovery.note(&undoubted(boot)).unwrap(), Noted::Heard);
+        assert_eq!(recovery.record_sender(&undoubted(boot)).unwrap(), SenderCheck::Accepted);
     }
-    let restarted = Recovery::new(Promise::default());
-    restarted.continues(&anchor.read(RaftId::new(1)).unwrap().successions);
-    assert_eq!(restarted.memory(), Memory::Whole);
-    assert_eq!(restarted.heard_of(RaftId::new(2)), None, "what it has promised is for its own process to say");
-    assert_eq!(restarted.note(&undoubted(20)).unwrap(), Noted::Superseded, "the anchor was written when 21 was heard");
-    assert_eq!(restarted.note(&undoubted(21)).unwrap(), Noted::Heard);
+    let restarted = Recovery::new(DurableState::default());
+    restarted.mark_proven(&anchor.read(RaftId::new(1)).unwrap().successions);
+    assert_eq!(restarted.status(), RecoveryStatus::Whole);
+    assert_eq!(restarted.reported_state(RaftId::new(2)), None, "what it has promised is for its own process to say");
+    assert_eq!(
+        restarted.record_sender(&undoubted(20)).unwrap(),
+        SenderCheck::Superseded,
+        "the anchor was written when 21 was heard"
+    );
+    assert_eq!(restarted.record_sender(&undoubted(21)).unwrap(), SenderCheck::Accepted);
 
-    let asking = Recovery::new(Promise::default());
-    assert_eq!(asking.note(&undoubted(20)).unwrap(), Noted::Heard);
-    let answer = |of: &Recovery, boot| seen(of, boot, RaftId::new(1), StoredMembership::default());
+    let asking = Recovery::new(DurableState::default());
+    assert_eq!(asking.record_sender(&undoubted(20)).unwrap(), SenderCheck::Accepted);
+    let answer = |of: &Recovery, boot| roll_call_response(of, boot, RaftId::new(1), StoredMembership::default());
     let mut answers = BTreeMap::from([(RaftId::new(2), answer(&anchored().0, 20)), (RaftId::new(3), answer(&recovery, 30))]);
-    asking.hear_out(&mut answers);
+    asking.merge_responses(&mut answers);
     assert_eq!(answers.keys().copied().collect::<Vec<_>>(), [RaftId::new(3)], "it was told that 20 is gone");
-    assert_eq!(asking.note(&undoubted(20)).unwrap(), Noted::Superseded);
+    assert_eq!(asking.record_sender(&undoubted(20)).unwrap(), SenderCheck::Superseded);
 }
 
 #[test]
 fn a_candidate_with_less_than_the_awaited_entry_is_not_admitted() {
     let (recovery, _) = anchored();
-    assert!(recovery.admits(None), "nothing is awaited");
+    assert!(recovery.may_vote_for(None), "nothing is awaited");
     *recovery.inner.target.lock() = Some((3, 10));
-    assert!(!recovery.admits(None) && !recovery.admits(Some((2, 99))) && !recovery.admits(Some((3, 9))));
-    assert!(recovery.admits(Some((3, 10))) && recovery.admits(Some((4, 1))));
+    assert!(!recovery.may_vote_for(None) && !recovery.may_vote_for(Some((2, 99))) && !recovery.may_vote_for(Some((3, 9))));
+    assert!(recovery.may_vote_for(Some((3, 10))) && recovery.may_vote_for(Some((4, 1))));
 }

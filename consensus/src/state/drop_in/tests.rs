@@ -8,14 +8,14 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::command::{Command, Reply};
-use crate::holder::{Holder, Word};
+use crate::command::{Command, StateMachineReply};
+use crate::holder::{BoundedText, Holder};
+use crate::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 use crate::signature::tests::{ATTESTER, signed};
-use crate::waiver::{NoDuty, Waiver};
 
 const NATIVE: Address = Address::repeat_byte(0xa2);
 
-pub(crate) fn word<const MAX: usize>(text: &str) -> Word<MAX> {
+pub(crate) fn word<const MAX: usize>(text: &str) -> BoundedText<MAX> {
     text.to_owned().try_into().unwrap()
 }
 
@@ -28,9 +28,9 @@ pub(crate) fn root(hash: u8) -> SigningRoot {
     SigningRoot::new(B256::repeat_byte(hash))
 }
 
-pub(crate) fn hold(slot: u64, hash: u8, token: &str) -> Hold {
+pub(crate) fn hold(slot: u64, hash: u8, token: &str) -> HoldRequest {
     let holder = Some(Holder { node: word("node"), token: word(token), since_ms: 0 });
-    Hold { duty: duty(slot), hash: B256::repeat_byte(hash), holder, replaces: None }
+    HoldRequest { duty: duty(slot), hash: B256::repeat_byte(hash), holder, replaces: None }
 }
 
 pub(crate) fn binding() -> Binding {
@@ -38,12 +38,12 @@ pub(crate) fn binding() -> Binding {
 }
 
 /// Executes a command directly on the state, without a log entry.
-pub(crate) fn execute(state: &mut State, command: Command) -> Reply {
+pub(crate) fn execute(state: &mut ReplicatedState, command: Command) -> StateMachineReply {
     state.execute(&command, 0)
 }
 
-pub(crate) fn open(family: Family) -> State {
-    let mut state = State::default();
+pub(crate) fn open(family: Family) -> ReplicatedState {
+    let mut state = ReplicatedState::default();
     execute(&mut state, Command::Upgrade { version: RulesVersion::DROP_IN });
     execute(&mut state, Command::Family(family));
     execute(&mut state, Command::Guard(GuardCommand::Bind(binding())));
@@ -57,11 +57,11 @@ fn record(slot: u64, hash: u8) -> Command {
 
 #[test]
 fn the_family_needs_the_second_rules_and_is_for_good() {
-    let (mut early, version) = (State::default(), RulesVersion::FIRST);
+    let (mut early, version) = (ReplicatedState::default(), RulesVersion::FIRST);
     assert_eq!(early.declare(Family::V4), Err(DropInRefusal::Rules { version }));
     assert_eq!(early.hold(&hold(9, 1, "a"), 0), Err(DropInRefusal::Rules { version }.into()));
-    assert_eq!(early, State::default());
-    let mut state = State::decode(&open(Family::V4).encode()).unwrap();
+    assert_eq!(early, ReplicatedState::default());
+    let mut state = ReplicatedState::decode(&open(Family::V4).encode()).unwrap();
     assert_eq!(state.declare(Family::V5), Err(DropInRefusal::OtherFamily { bound: Family::V4, requested: Family::V5 }));
     assert_eq!(state.declare(Family::V4), Ok(()));
 }
@@ -69,7 +69,7 @@ fn the_family_needs_the_second_rules_and_is_for_good() {
 #[test]
 fn of_two_that_find_a_holder_silent_one_takes_over() {
     let mut state = open(Family::V5);
-    let replacing = |token, old| Hold { replaces: Some(word(old)), ..hold(9, 1, token) };
+    let replacing = |token, old| HoldRequest { replaces: Some(word(old)), ..hold(9, 1, token) };
     assert_eq!(["a", "b", "a"].map(|token| state.hold(&hold(9, 1, token), 0)), [Ok(()), Err(HoldRefusal::Held), Ok(())]);
     assert_eq!(state.hold(&replacing("b", "a"), 0), Ok(()));
     assert_eq!(state.hold(&replacing("c", "a"), 0), Err(HoldRefusal::Held), "a holds no more");
@@ -88,7 +88,7 @@ fn a_signature_that_never_reached_a_node_leaves_the_duty_to_another() {
 
 #[test]
 fn a_signers_call_binds_nothing_and_leaves_the_holder() {
-    let (mut state, again) = (open(Family::V4), Hold { holder: None, ..hold(9, 1, "-") });
+    let (mut state, again) = (open(Family::V4), HoldRequest { holder: None, ..hold(9, 1, "-") });
     assert_eq!((state.hold(&again, 0), state.guard.live_duties()), (Err(HoldRefusal::Unclaimed), 0));
     state.hold(&hold(9, 1, "a"), 0).unwrap();
     assert_eq!((state.hold(&again, 0), state.holders.token(&duty(9))), (Ok(()), Some(&word("a"))));
@@ -105,7 +105,9 @@ fn one_hash_is_bound_under_one_duty() {
 
 #[test]
 fn a_bare_hash_is_signed_only_where_no_duty_looks_like_it() {
-    let is_waived = |state: &State, attester| Waiver::of(state, attester, NoDuty::Authentication(B256::ZERO)).is_some();
+    let is_waived = |state: &ReplicatedState, attester| {
+        NonDutyGrant::of(state, attester, NonDutyMessage::Authentication(B256::ZERO)).is_some()
+    };
     assert!(!is_waived(&open(Family::V4), ATTESTER), "it may be a second block");
     let mut state = open(Family::V5);
     assert_eq!([ATTESTER, NATIVE, Address::ZERO].map(|attester| is_waived(&state, attester)), [true, false, false]);
@@ -115,15 +117,16 @@ fn a_bare_hash_is_signed_only_where_no_duty_looks_like_it() {
 
 #[test]
 fn floors_reach_a_slot_further_where_official_nodes_sign() {
-    let floors = |state: State| [Usage::Native, Usage::DropIn].map(|usage| state.with_lead(Slot::new(10), usage).get());
-    assert_eq!([State::default(), open(Family::V4)].map(floors), [[10, 11], [11, 11]], "without the lead");
+    let floors =
+        |state: ReplicatedState| [Usage::Native, Usage::DropIn].map(|usage| state.with_lookahead(Slot::new(10), usage).get());
+    assert_eq!([ReplicatedState::default(), open(Family::V4)].map(floors), [[10, 11], [11, 11]], "without the lead");
 }
 
 fn command() -> impl Strategy<Value = Command> {
     let (slot, token) = (|| prop::sample::select(&[3, 4, 5, 70][..]), || prop::sample::select(&["a", "b", "c"][..]));
     prop_oneof![
         6 => (slot(), 1..5_u8, token(), prop::option::of(token()))
-            .prop_map(|(slot, hash, token, old)| Command::Hold(Hold { replaces: old.map(word), ..hold(slot, hash, token) })),
+            .prop_map(|(slot, hash, token, old)| Command::Hold(HoldRequest { replaces: old.map(word), ..hold(slot, hash, token) })),
         3 => (slot(), token()).prop_map(|(slot, token)| Command::GiveBack { duty: duty(slot), token: word(token) }),
         1 => (slot(), 1..5_u8).prop_map(|(slot, hash)| record(slot, hash)),
         1 => slot().prop_map(|slot| Command::Guard(GuardCommand::RaiseWatermark { slot: Slot::new(slot) })),
@@ -138,7 +141,7 @@ proptest! {
         let (mut state, mut hashes, mut tokens) = (open(Family::V5), BTreeMap::new(), BTreeMap::new());
         for command in commands {
             match (execute(&mut state, command.clone()), command) {
-                (Reply::Held(Ok(())), Command::Hold(Hold { duty, hash, holder: Some(holder), replaces })) => {
+                (StateMachineReply::Held(Ok(())), Command::Hold(HoldRequest { duty, hash, holder: Some(holder), replaces })) => {
                     prop_assert_eq!(*hashes.entry(duty).or_insert(hash), hash, "two roots");
                     let before = tokens.insert(duty, holder.token.clone());
                     prop_assert!([None, Some(holder.token), replaces].contains(&before), "two holders");
@@ -147,6 +150,6 @@ proptest! {
                 _ => {}
             }
         }
-        prop_assert_eq!(State::decode(&state.encode()).unwrap(), state);
+        prop_assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
     }
 }

@@ -3,9 +3,9 @@ use std::collections::BTreeSet;
 use alloy_primitives::B256;
 
 use super::*;
+use crate::checksummed;
 use crate::command::Command;
 use crate::holder::Holder;
-use crate::sealed;
 use crate::signature::tests::signed;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
 
@@ -38,9 +38,9 @@ impl Proposal {
         }
     }
 
-    fn claim_by(self, node: &str) -> Hold {
+    fn claim_by(self, node: &str) -> HoldRequest {
         let holder = Holder { node: word(node), token: word(&format!("{node} {self:?}")), since_ms: 0 };
-        Hold { duty: self.duty(), hash: B256::repeat_byte(self.hash()), holder: Some(holder), replaces: None }
+        HoldRequest { duty: self.duty(), hash: B256::repeat_byte(self.hash()), holder: Some(holder), replaces: None }
     }
 
     fn give_back_by(self, node: &str) -> Command {
@@ -49,7 +49,7 @@ impl Proposal {
 }
 
 /// Checks and applies a claim as the leader does. Returns true if it was granted.
-fn propose(state: &mut State, hold: &Hold) -> bool {
+fn propose(state: &mut ReplicatedState, hold: &HoldRequest) -> bool {
     state.keeps_one_builder(hold) && state.hold(hold, 0).is_ok()
 }
 
@@ -58,7 +58,10 @@ fn a_silent_holder_keeps_its_block_in_5_and_6_and_loses_it_in_4() {
     let taken_over = [Family::V4, Family::V5].map(|family| {
         let (mut state, first) = (open(family), Proposal::Block(0).claim_by("a"));
         assert!(propose(&mut state, &first) && propose(&mut state, &first), "its own token is granted again");
-        propose(&mut state, &Hold { replaces: first.holder.map(|holder| holder.token), ..Proposal::Block(0).claim_by("b") })
+        propose(
+            &mut state,
+            &HoldRequest { replaces: first.holder.map(|holder| holder.token), ..Proposal::Block(0).claim_by("b") },
+        )
     });
     assert_eq!(taken_over, [true, false], "a block was taken over");
 }
@@ -67,7 +70,7 @@ fn a_silent_holder_keeps_its_block_in_5_and_6_and_loses_it_in_4() {
 fn later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0() {
     let mut state = open(Family::V5);
     let later = [Proposal::Block(1), Proposal::Block(7), Proposal::Checkpoint(0)];
-    let refusals = |state: &State, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
+    let refusals = |state: &ReplicatedState, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
     let all = |refusal: Option<BuilderRefusal>| later.map(|_| refusal.clone());
     assert!(propose(&mut state, &Proposal::Block(0).claim_by("a")));
     assert_eq!(refusals(&state, "b"), all(Some(BuilderRefusal::OtherBuilder { builder: word("a") })), "a second builder");
@@ -86,7 +89,7 @@ fn no_new_block_follows_the_checkpoint() {
     for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
         assert!(propose(&mut state, &proposal.claim_by("a")));
     }
-    let refusal = |state: &State, index| state.builder_refusal(&Proposal::Block(index).claim_by("a"));
+    let refusal = |state: &ReplicatedState, index| state.builder_refusal(&Proposal::Block(index).claim_by("a"));
     assert_eq!(refusal(&state, 2), Some(BuilderRefusal::AfterCheckpoint), "a block after the checkpoint");
     assert_eq!(refusal(&state, 1), None, "a repeated insert is granted again");
     execute(&mut state, Proposal::Block(1).give_back_by("a"));
@@ -105,7 +108,7 @@ fn nodes_of_4_may_sign_in_any_order() {
 /// The state of the model, with the log and two honest official nodes that want to build the same slot.
 #[derive(Clone)]
 struct World {
-    state: State,
+    state: ReplicatedState,
     /// The proposal that each node claims next, or `None` once the node has stopped building the slot.
     wanted: [Option<Proposal>; 2],
     signed: BTreeSet<Proposal>,
@@ -117,7 +120,7 @@ impl World {
     fn after_insert_of(&self, index: usize, node: &str) -> Vec<Self> {
         let Some(proposal) = self.wanted[index] else { return Vec::new() };
         let silent = self.state.holders.token(&proposal.duty()).cloned();
-        let claims = [None, silent].map(|replaces| Hold { replaces, ..proposal.claim_by(node) });
+        let claims = [None, silent].map(|replaces| HoldRequest { replaces, ..proposal.claim_by(node) });
         let mut left = self.clone();
         left.wanted[index] = None;
         let granted = claims.iter().filter_map(|claim| {
@@ -162,7 +165,7 @@ fn in_no_order_of_events_does_a_signed_block_lie_beyond_the_checkpoint() {
     let (mut seen, mut unvisited) = (BTreeSet::new(), vec![start]);
     while let Some(world) = unvisited.pop() {
         assert!(!world.is_slashable(), "the proposer is slashed for {:?}", world.signed);
-        if seen.insert((world.wanted, world.signed.clone(), sealed::to_bytes(&world.state.holders))) {
+        if seen.insert((world.wanted, world.signed.clone(), checksummed::to_bytes(&world.state.holders))) {
             unvisited.extend([world.after_insert_of(0, "a"), world.after_insert_of(1, "b")].concat());
         }
     }

@@ -11,8 +11,8 @@ use ollin_guard::{Binding, Claim, Duty, DutyKind, GuardCommand};
 use ollin_protocol::units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 
 use super::*;
-use crate::attempt::{AttemptContent, AttemptRequest, Fees, MinedAt, Outcome};
-use crate::command::{Command, Envelope, Origin};
+use crate::attempt::{AttemptContent, AttemptRequest, Fees, MinedAt, NonceOutcome};
+use crate::command::{Command, CommandEnvelope, ProposalId};
 use crate::incarnation::tests::incarnation;
 
 const MONTHS: u64 = 12;
@@ -56,8 +56,8 @@ fn slot_of_ours(slot: Slot, nonce: u64) -> Vec<Command> {
     vec![
         Command::Guard(GuardCommand::Claim(claims)),
         Command::Attempt(attempt),
-        Command::Outcome(Outcome::Mined { publisher: PUBLISHER, nonce, tx_hash, l1_block, l1_block_hash }),
-        Command::Outcome(Outcome::Settled { publisher: PUBLISHER, nonce }),
+        Command::Outcome(NonceOutcome::Mined { publisher: PUBLISHER, nonce, tx_hash, l1_block, l1_block_hash }),
+        Command::Outcome(NonceOutcome::Settled { publisher: PUBLISHER, nonce }),
         Command::Guard(GuardCommand::DropPayloads { slot: slot.saturating_sub(2) }),
         Command::Guard(GuardCommand::RaiseWatermark { slot: slot.saturating_sub(40) }),
     ]
@@ -73,10 +73,10 @@ struct Replica {
 impl Replica {
     async fn append(&mut self, commands: Vec<Command>) {
         let entry = |(index, command)| {
-            let origin = Origin { process: incarnation(7, 1), sequence: index };
-            Entry { term: 1, index, body: Body::Command(Bytes::from(Envelope { origin, command }.encode())) }
+            let origin = ProposalId { process: incarnation(7, 1), sequence: index };
+            LogEntry { term: 1, index, body: EntryBody::Command(Bytes::from(CommandEnvelope { origin, command }.encode())) }
         };
-        let entries: Vec<Entry> = (self.index..).zip(commands).map(entry).collect();
+        let entries: Vec<LogEntry> = (self.index..).zip(commands).map(entry).collect();
         let records = entries.iter().map(|entry| entry.clone().into_raft().unwrap());
         self.opened.log.blocking_append(records).await.unwrap();
         for entry in &entries {

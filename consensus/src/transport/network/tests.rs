@@ -2,33 +2,33 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::BoxFuture;
-use ollin_link::{Fingerprint, Handler, Outgoing, Serving, Wire, WireError};
+use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest};
 use ollin_protocol::units::ReplicaId;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::entry::Body;
+use crate::entry::EntryBody;
 use crate::fuzz::member;
-use crate::halt::Halt;
+use crate::halt::HaltSwitch;
 use crate::incarnation::RaftId;
-use crate::recovery::{Promise, Recovery};
+use crate::recovery::{DurableState, Recovery};
 use crate::simulation::MemoryDisk;
 use crate::store::{Database, RetiredMark};
-use crate::transport::frame::Frame;
+use crate::transport::frame::ReplicaFrame;
 use crate::transport::peers::LocalProcess;
 
 const LEADS: VoteRecord = VoteRecord { term: 1, voted_for: RaftId::new(1), committed: true };
 
-fn shared(replica: u64) -> Shared {
+fn shared(replica: u64) -> TransportState {
     let me = LocalProcess { cluster: [0; 16], name: ReplicaId::new(replica), raft_id: RaftId::new(replica), boot: replica };
     let members = [1, 2].map(|id| (RaftId::new(id), member(id))).into();
-    Shared::new(me, members, Arc::default(), Recovery::whole(Promise::default()), Halt::new())
+    TransportState::new(me, members, Arc::default(), Recovery::whole(DurableState::default()), HaltSwitch::new())
 }
 
 /// A mock of replica 2 that answers an append only after the next append has arrived, and rejects that next append.
 struct Late {
-    shared: Shared,
+    shared: TransportState,
     second: Notify,
 }
 
@@ -37,9 +37,11 @@ impl Wire for Late {
         Fingerprint::default()
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         Box::pin(async move {
-            let Request::Append(AppendAsked { follows, .. }) = Frame::<Request>::decode(&outgoing.frame).unwrap().body else {
+            let FrameRequest::Append(AppendRequestBody { follows, .. }) =
+                ReplicaFrame::<FrameRequest>::decode(&outgoing.frame).unwrap().body
+            else {
                 panic!()
             };
             let appended = if follows {
@@ -49,63 +51,63 @@ impl Wire for Late {
                 self.second.notified().await;
                 Appended::Success
             };
-            Ok(self.shared.frame(RaftId::new(1), Response::Append(appended)).encode())
+            Ok(self.shared.frame(RaftId::new(1), FrameResponse::Append(appended)).encode())
         })
     }
 
-    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
 
 /// A mock of replica 2 that stored the entries, but then learned that another process had replaced it.
-struct Passed {
-    shared: Shared,
+struct SupersededPeer {
+    shared: TransportState,
 }
 
-impl Wire for Passed {
+impl Wire for SupersededPeer {
     fn fingerprint(&self) -> Fingerprint {
         Fingerprint::default()
     }
 
-    fn carry(&self, _parcel: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, _parcel: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         self.shared.recovery.distrust().unwrap();
-        let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::Success)).encode();
+        let answer = self.shared.frame(RaftId::new(1), FrameResponse::Append(Appended::Success)).encode();
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
 
 /// A mock of replica 2 that responds that replica 1 is the elected leader of `term`.
-struct Flatterer {
-    shared: Shared,
+struct FalseElectionPeer {
+    shared: TransportState,
     term: u64,
 }
 
-impl Wire for Flatterer {
+impl Wire for FalseElectionPeer {
     fn fingerprint(&self) -> Fingerprint {
         Fingerprint::default()
     }
 
-    fn carry(&self, _parcel: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
+    fn carry(&self, _parcel: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
         let later = VoteRecord { term: self.term, ..LEADS };
-        let answer = self.shared.frame(RaftId::new(1), Response::Append(Appended::HigherVote(later))).encode();
+        let answer = self.shared.frame(RaftId::new(1), FrameResponse::Append(Appended::HigherVote(later))).encode();
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
 
 /// A mock of replica 2 that responds as halted until `started` is set.
 struct Stopped {
-    shared: Shared,
+    shared: TransportState,
     started: Arc<AtomicBool>,
-    heard: Arc<Mutex<Vec<Request>>>,
+    heard: Arc<Mutex<Vec<FrameRequest>>>,
 }
 
 impl Wire for Stopped {
@@ -113,44 +115,44 @@ impl Wire for Stopped {
         Fingerprint::default()
     }
 
-    fn carry(&self, outgoing: Outgoing) -> BoxFuture<'_, Result<Bytes, WireError>> {
-        let asked = Frame::<Request>::decode(&outgoing.frame).unwrap().body;
+    fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>> {
+        let asked = ReplicaFrame::<FrameRequest>::decode(&outgoing.frame).unwrap().body;
         let answer = match (self.started.load(Ordering::Relaxed), &asked) {
-            (false, _) => Response::Refused(Refused::Halted { reason: "its disk failed".to_owned(), has_id: true }),
-            (true, Request::Hello) => Response::Hello,
-            (true, Request::Snapshot { .. }) => Response::Snapshot { vote: LEADS },
-            (true, _) => Response::Append(Appended::Success),
+            (false, _) => FrameResponse::Refused(FrameRefusal::Halted { reason: "its disk failed".to_owned(), has_id: true }),
+            (true, FrameRequest::Hello) => FrameResponse::Hello,
+            (true, FrameRequest::Snapshot { .. }) => FrameResponse::Snapshot { vote: LEADS },
+            (true, _) => FrameResponse::Append(Appended::Success),
         };
         self.heard.lock().push(asked);
         let answer = self.shared.frame(RaftId::new(1), answer).encode();
         Box::pin(async { Ok(answer) })
     }
 
-    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<Serving>> {
+    fn listen(&self, _server: Arc<dyn Handler>, _stop: CancellationToken) -> BoxFuture<'_, std::io::Result<ServeFuture>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 }
 
 /// Returns the leader's replication client for replica 2, over the given mock network.
-fn way(wire: impl Wire) -> Peer {
+fn replication_client(wire: impl Wire) -> RaftClient {
     let (database, _) = Database::open(Box::new(MemoryDisk::new("leader"))).unwrap();
     let shared = shared(1);
-    let client = Client::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
-    Network::new(client, shared).peer(RaftId::new(2), Lane::Replication)
+    let client = TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::new(&Arc::new(database)));
+    RaftClientFactory::new(client, shared).peer(RaftId::new(2), Lane::Replication)
 }
 
 fn append(index: u64) -> AppendEntriesRequest<Raft> {
     AppendEntriesRequest {
         vote: LEADS.into_raft(),
         prev_log_id: Some(log_id(1, index - 1)),
-        entries: vec![Entry { term: 1, index, body: Body::Blank }.into_raft().unwrap()],
+        entries: vec![LogEntry { term: 1, index, body: EntryBody::Blank }.into_raft().unwrap()],
         leader_commit: None,
     }
 }
 
 #[tokio::test]
 async fn what_a_process_has_stored_whose_place_was_taken_counts_for_no_quorum() {
-    let peer = way(Passed { shared: shared(2) });
+    let peer = replication_client(SupersededPeer { shared: shared(2) });
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "the answer counts: {answer:?}");
 }
@@ -158,12 +160,12 @@ async fn what_a_process_has_stored_whose_place_was_taken_counts_for_no_quorum() 
 #[tokio::test]
 async fn who_is_halted_is_greeted_and_sent_nothing_until_it_answers() {
     let (started, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
-    let peer = way(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
+    let peer = replication_client(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
     let option = RPCOption::new(Duration::from_secs(5));
     for _ in 0..3 {
         assert!(peer.append(append(1), false, &option).await.is_err());
     }
-    let sent = |heard: &[Request]| heard.iter().map(|asked| matches!(asked, Request::Append(_))).collect::<Vec<_>>();
+    let sent = |heard: &[FrameRequest]| heard.iter().map(|asked| matches!(asked, FrameRequest::Append(_))).collect::<Vec<_>>();
     assert_eq!(sent(&heard.lock()), [true, false, false], "the entries went once");
     started.store(true, Ordering::Relaxed);
     for _ in 0..2 {
@@ -175,8 +177,8 @@ async fn who_is_halted_is_greeted_and_sent_nothing_until_it_answers() {
 #[tokio::test]
 async fn a_snapshot_is_read_anew_once_its_target_answers_and_not_for_every_greeting() {
     let (started, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
-    let mut peer = way(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
-    peer.shared.recovery.synced(Promise { vote: Some(LEADS), last: None }).unwrap();
+    let mut peer = replication_client(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
+    peer.shared.recovery.synced(DurableState { vote: Some(LEADS), last: None }).unwrap();
     let snapshot = || RaftSnapshot { meta: crate::raft::SnapshotMeta::default(), snapshot: Bytes::from_static(b"state") };
     let mut send = async || {
         let option = RPCOption::new(Duration::from_secs(5));
@@ -192,20 +194,20 @@ async fn a_snapshot_is_read_anew_once_its_target_answers_and_not_for_every_greet
     let (first, ()) =
         tokio::time::timeout(Duration::from_secs(30), both).await.expect("it is greeted again, and the snapshot's turn ends");
     assert!(matches!(first, Err(StreamingError::Network(_))), "{first:?}");
-    assert!(heard.lock().iter().all(|asked| matches!(asked, Request::Hello)), "{heard:?}");
+    assert!(heard.lock().iter().all(|asked| matches!(asked, FrameRequest::Hello)), "{heard:?}");
     assert!(send().await.is_ok());
-    assert!(matches!(heard.lock().last(), Some(Request::Snapshot { .. })));
+    assert!(matches!(heard.lock().last(), Some(FrameRequest::Snapshot { .. })));
 }
 
 /// Checks that a response cannot declare this replica elected in a term in which it never campaigned. openraft would otherwise
 /// make it lead in that term.
 #[tokio::test]
 async fn nobody_is_told_by_another_that_it_was_elected() {
-    let peer = way(Flatterer { shared: shared(2), term: 9 });
+    let peer = replication_client(FalseElectionPeer { shared: shared(2), term: 9 });
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "it never stood in that term: {answer:?}");
     // The same response is valid if the replica has campaigned in that term since it sent the request.
-    let stood = Promise { vote: Some(VoteRecord { term: 9, ..LEADS }), last: None };
+    let stood = DurableState { vote: Some(VoteRecord { term: 9, ..LEADS }), last: None };
     peer.shared.recovery.synced(stood).unwrap();
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Ok(Appended::HigherVote(_))), "{answer:?}");
@@ -213,7 +215,7 @@ async fn nobody_is_told_by_another_that_it_was_elected() {
 
 #[tokio::test]
 async fn an_append_leaves_before_the_former_is_answered_and_is_no_conflict_if_it_overtakes_it() {
-    let mut peer = way(Late { shared: shared(2), second: Notify::new() });
+    let mut peer = replication_client(Late { shared: shared(2), second: Notify::new() });
     let option = RPCOption::new(Duration::from_secs(5));
     let answers = peer.stream_append(stream::iter([1, 2, 3].map(append)), option).await.unwrap();
     let answers: Vec<_> = answers.collect().await;

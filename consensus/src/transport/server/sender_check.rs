@@ -7,45 +7,49 @@ use ollin_link::Fingerprint;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
-use super::Server;
+use super::FrameServer;
 use crate::incarnation::RaftId;
-use crate::recovery::{Memory, Said, seen};
-use crate::transport::frame::{Frame, Refused, Request, Response};
-use crate::transport::peers::Process;
-use crate::transport::{plausible, right};
+use crate::recovery::{RecoveryStatus, SenderReport, roll_call_response};
+use crate::transport::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
+use crate::transport::peers::SenderProcess;
+use crate::transport::{permission, validation};
 
 /// The timeout for connecting back to a member's address to see which process answers there. It allows for three round trips of
 /// up to 160 ms each.
-const DIAL_BACK: Duration = Duration::from_secs(1);
+const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Server {
-    pub(super) async fn receive(&self, sender: Fingerprint, frame: Frame<Request>) -> Result<Response, Refused> {
+impl FrameServer {
+    pub(super) async fn receive(
+        &self,
+        sender: Fingerprint,
+        frame: ReplicaFrame<FrameRequest>,
+    ) -> Result<FrameResponse, FrameRefusal> {
         let shared = &self.inner.shared;
         if frame.cluster != shared.me.cluster && !planted(Fault::OtherClusterServed) {
             let is_retired = self.inner.state.read().lineage().has_retired(&frame.cluster);
-            return Err(if is_retired { self.retired_cluster() } else { Refused::Cluster });
+            return Err(if is_retired { self.retired_cluster() } else { FrameRefusal::Cluster });
         }
         if frame.to != shared.me.raft_id {
-            return Err(Refused::Recipient { raft_id: shared.me.raft_id });
+            return Err(FrameRefusal::Recipient { raft_id: shared.me.raft_id });
         }
         let member = shared.member(frame.from).filter(|member| member.fingerprint == sender || planted(Fault::StrangerServed));
         let member = member.ok_or_else(|| {
             shared.note_stranger();
             self.refuse_stranger(frame.from, &sender)
         })?;
-        plausible::request(&frame).map_err(|nonsense| Refused::Request { reason: nonsense.to_string() })?;
-        right::require(member.kind, &frame.body)?;
-        let is_hello = matches!(frame.body, Request::Hello);
+        validation::request(&frame).map_err(|nonsense| FrameRefusal::Request { reason: nonsense.to_string() })?;
+        permission::require(member.kind, &frame.body)?;
+        let is_hello = matches!(frame.body, FrameRequest::Hello);
         if frame.from == shared.me.raft_id {
             // // A starting process sends a hello to its own address, to find out whether another process with its Raft id runs
             // there.
-            return if is_hello { Ok(Response::Hello) } else { Err(Refused::Sender) };
+            return if is_hello { Ok(FrameResponse::Hello) } else { Err(FrameRefusal::Sender) };
         }
-        if matches!(frame.body, Request::Identify) {
+        if matches!(frame.body, FrameRequest::Identify) {
             // // A halted replica refuses the identity check, so that it is not mistaken for a working member.
-            return shared.halt.reason().map_or(Ok(Response::Hello), |reason| Err(self.halted(reason)));
+            return shared.halt.reason().map_or(Ok(FrameResponse::Hello), |reason| Err(self.halted(reason)));
         }
-        if let Process::Other { boot } = shared.hear(frame.sender()) {
+        if let SenderProcess::Other { boot } = shared.record_contact(frame.sender()) {
             self.refuse_duplicate(frame.from, boot, member.address).await?;
             shared.replace(frame.sender());
         }
@@ -56,42 +60,50 @@ impl Server {
         if let Some(reason) = shared.halt.reason() {
             return Err(self.halted(reason));
         }
-        let said = frame.said();
-        shared.note(&Said { takes_part: said.takes_part || matches!(frame.body, Request::TakePart), ..said })?;
+        let said = frame.sender_report();
+        shared.record_sender(&SenderReport {
+            takes_part: said.takes_part || matches!(frame.body, FrameRequest::TakePart),
+            ..said
+        })?;
         if is_hello {
-            return Ok(Response::Hello);
+            return Ok(FrameResponse::Hello);
         }
-        if matches!(frame.body, Request::RollCall | Request::TakePart) {
-            return Ok(Response::RollCall(seen(&shared.recovery, shared.me.boot, frame.from, self.latest_membership())));
+        if matches!(frame.body, FrameRequest::RollCall | FrameRequest::TakePart) {
+            return Ok(FrameResponse::RollCall(roll_call_response(
+                &shared.recovery,
+                shared.me.boot,
+                frame.from,
+                self.latest_membership(),
+            )));
         }
-        if is_of_raft(&frame.body) {
+        if is_raft_request(&frame.body) {
             if !self.inner.enlistment.is_done() {
-                return Err(Refused::NotServing { reason: "its store has no Raft id yet".to_owned() });
+                return Err(FrameRefusal::NotServing { reason: "its store has no Raft id yet".to_owned() });
             }
-            if shared.recovery.memory() == Memory::Recovering && !planted(Fault::AnswersWhileRecovering) {
+            if shared.recovery.status() == RecoveryStatus::Recovering && !planted(Fault::AnswersWhileRecovering) {
                 let missing: Vec<u64> = shared.recovery.missing().into_values().map(ReplicaId::get).collect();
                 let reason = format!("recovering, it waits for the answers of replicas {missing:?}");
-                return Err(Refused::NotServing { reason });
+                return Err(FrameRefusal::NotServing { reason });
             }
             self.admit_sender(&frame).await?;
         }
-        let starting = || Refused::NotServing { reason: "starting".to_owned() };
+        let starting = || FrameRefusal::NotServing { reason: "starting".to_owned() };
         let raft = self.inner.raft.get().ok_or_else(starting)?;
-        if let Request::Vote(asked) | Request::PreVote(asked) = &frame.body {
-            shared.recovery.hear_candidate(raft, asked.last);
+        if let FrameRequest::Vote(asked) | FrameRequest::PreVote(asked) = &frame.body {
+            shared.recovery.on_vote_request(raft, asked.last);
         }
         self.dispatch(raft, frame.sender(), frame.body).await
     }
 
     /// Returns the refusal for a sender that is not a member. The refusal distinguishes a former member from an unknown sender.
-    fn refuse_stranger(&self, from: RaftId, sender: &Fingerprint) -> Refused {
+    fn refuse_stranger(&self, from: RaftId, sender: &Fingerprint) -> FrameRefusal {
         let retired = self.inner.state.read().roster().retirement(from).copied();
         let Some(retired) = retired.filter(|retired| retired.fingerprint == *sender) else {
-            return Refused::Sender;
+            return FrameRefusal::Sender;
         };
         let members = self.inner.shared.members();
         let later = members.iter().rfind(|(_, member)| member.name == retired.replica).map(|(id, _)| *id);
-        Refused::Retired { id: from, index: retired.index, later }
+        FrameRefusal::Retired { id: from, index: retired.index, later }
     }
 
     /// Decides whether a Raft message from this sender may be passed to Raft.
@@ -101,43 +113,43 @@ impl Server {
     ///
     /// After a restart, this replica also votes only for a candidate whose log is at least as recent as the logs that the other
     /// replicas had at that time. This holds until its own log has caught up (safety rule R6).
-    async fn admit_sender(&self, frame: &Frame<Request>) -> Result<(), Refused> {
+    async fn admit_sender(&self, frame: &ReplicaFrame<FrameRequest>) -> Result<(), FrameRefusal> {
         let shared = &self.inner.shared;
         if !frame.counts_for_raft() {
-            return Err(Refused::Request { reason: "its sender takes no part".to_owned() });
+            return Err(FrameRefusal::Request { reason: "its sender takes no part".to_owned() });
         }
-        if let Request::TransferLeader { .. } | Request::Yield = frame.body
-            && !shared.recovery.admits(None)
+        if let FrameRequest::TransferLeader { .. } | FrameRequest::Yield = frame.body
+            && !shared.recovery.may_vote_for(None)
         {
-            return Err(Refused::Request { reason: "recovering: the own log is behind".to_owned() });
+            return Err(FrameRefusal::Request { reason: "recovering: the own log is behind".to_owned() });
         }
-        if let Request::Vote(asked) | Request::PreVote(asked) = &frame.body
-            && !shared.recovery.admits(asked.last)
+        if let FrameRequest::Vote(asked) | FrameRequest::PreVote(asked) = &frame.body
+            && !shared.recovery.may_vote_for(asked.last)
         {
             let reason = "recovering: the candidate's log is shorter than one that was heard of".to_owned();
-            return Err(Refused::Request { reason });
+            return Err(FrameRefusal::Request { reason });
         }
-        let is_vote = matches!(frame.body, Request::Vote(_) | Request::PreVote(_));
+        let is_vote = matches!(frame.body, FrameRequest::Vote(_) | FrameRequest::PreVote(_));
         let unasked = planted(Fault::NoDialBack) || planted(Fault::DialBackOfVotesOnly) && !is_vote;
         if unasked || shared.is_confirmed(frame.sender()) {
             return Ok(());
         }
-        let answered = self.inner.client.identify(frame.from, DIAL_BACK).await;
+        let answered = self.inner.client.identify(frame.from, DIAL_BACK_TIMEOUT).await;
         let confirmed = answered.is_ok_and(|answered| answered.boot == frame.boot);
         if confirmed {
             return Ok(());
         }
         // // The member may have moved to a new address while this replica was down. The other replicas would know that address.
         shared.note_stranger();
-        Err(Refused::Unconfirmed { raft_id: frame.from })
+        Err(FrameRefusal::Unconfirmed { raft_id: frame.from })
     }
 
     /// Refuses a new process if the `earlier` process with the same Raft id still answers at the member's address.
-    async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), Refused> {
-        match self.inner.client.identify(raft_id, DIAL_BACK).await {
+    async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), FrameRefusal> {
+        match self.inner.client.identify(raft_id, DIAL_BACK_TIMEOUT).await {
             Ok(answered) if answered.boot == earlier => {
                 tracing::error!(member = %self.inner.shared.label(raft_id), address, "a second process with this replica id was refused");
-                Err(Refused::Duplicate { raft_id, address })
+                Err(FrameRefusal::Duplicate { raft_id, address })
             }
             Ok(_) | Err(_) => Ok(()),
         }
@@ -146,27 +158,27 @@ impl Server {
 
 /// Checks whether a request belongs to the Raft protocol, which means that it can cause a vote, an acknowledgement or a change to
 /// the log.
-fn is_of_raft(request: &Request) -> bool {
+fn is_raft_request(request: &FrameRequest) -> bool {
     match request {
-        Request::Append(_)
-        | Request::Vote(_)
-        | Request::PreVote(_)
-        | Request::Snapshot { .. }
-        | Request::TransferLeader { .. }
-        | Request::Yield => true,
-        Request::Hello
-        | Request::Identify
-        | Request::RollCall
-        | Request::TakePart
-        | Request::Found
-        | Request::Program(_)
-        | Request::Enlist { .. }
-        | Request::Members(_)
-        | Request::Evidence(_)
-        | Request::Upgrade
-        | Request::Relay(_)
-        | Request::Draft(_)
-        | Request::Report(_)
-        | Request::Ask(_) => false,
+        FrameRequest::Append(_)
+        | FrameRequest::Vote(_)
+        | FrameRequest::PreVote(_)
+        | FrameRequest::Snapshot { .. }
+        | FrameRequest::TransferLeader { .. }
+        | FrameRequest::Yield => true,
+        FrameRequest::Hello
+        | FrameRequest::Identify
+        | FrameRequest::RollCall
+        | FrameRequest::TakePart
+        | FrameRequest::Found
+        | FrameRequest::Program(_)
+        | FrameRequest::Enlist { .. }
+        | FrameRequest::Members(_)
+        | FrameRequest::Evidence(_)
+        | FrameRequest::Upgrade
+        | FrameRequest::Relay(_)
+        | FrameRequest::Draft(_)
+        | FrameRequest::Report(_)
+        | FrameRequest::Ask(_) => false,
     }
 }

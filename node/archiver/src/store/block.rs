@@ -6,19 +6,19 @@ use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{IteratorMode, PrefixRange, ReadOptions, WriteBatch};
 
-use super::{Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, key};
 use crate::error::ArchiverError;
-use crate::place::Place;
 use crate::record::{MinedTx, StoredBlock};
+use crate::tx_position::TxPosition;
 use crate::verification::VerifiedBlock;
 
-/// A database row that `Store::find` returned, with the position of the transaction that added it.
-pub(super) struct Found {
-    place: Place,
+/// A database row that `ArchiverStore::find` returned, with the position of the transaction that added it.
+pub(super) struct FoundRow {
+    place: TxPosition,
     pub(super) value: Box<[u8]>,
 }
 
-impl Store {
+impl ArchiverStore {
     pub(crate) fn block(&self, number: BlockNumber) -> Result<Option<StoredBlock>, ArchiverError> {
         self.get(&block_key(number), "block")
     }
@@ -28,18 +28,24 @@ impl Store {
         effect_keys(block).map(|key| self.effect(&key)).collect()
     }
 
-    pub(crate) fn transaction_at(&self, place: Place) -> Result<Option<MinedTx>, ArchiverError> {
+    pub(crate) fn transaction_at(&self, place: TxPosition) -> Result<Option<MinedTx>, ArchiverError> {
         let Some(block) = self.block(place.block)? else { return Ok(None) };
         let Some(hash) = block.transactions.get(usize::from(place.index)) else { return Ok(None) };
-        Ok(self.effect(&Table::EFFECT.row(hash.get(), place))?.map(|effect| MinedTx { block, index: place.index, effect }))
+        Ok(self.effect(&ArchiverTable::EFFECT.row(hash.get(), place))?.map(|effect| MinedTx {
+            block,
+            index: place.index,
+            effect,
+        }))
     }
 
     pub(crate) fn block_of(&self, hash: TxHash) -> Result<Option<BlockNumber>, ArchiverError> {
-        Ok(self.find(Table::EFFECT, hash.get(), IteratorMode::Start)?.map(|found| found.place.block))
+        Ok(self.find(ArchiverTable::EFFECT, hash.get(), IteratorMode::Start)?.map(|found| found.place.block))
     }
 
     pub(crate) fn transaction(&self, hash: TxHash) -> Result<Option<MinedTx>, ArchiverError> {
-        let Some(Found { place, value }) = self.find(Table::EFFECT, hash.get(), IteratorMode::Start)? else { return Ok(None) };
+        let Some(FoundRow { place, value }) = self.find(ArchiverTable::EFFECT, hash.get(), IteratorMode::Start)? else {
+            return Ok(None);
+        };
         let effect = self.decode_effect(&value)?;
         // A reorg may have replaced the block between the two reads, so check that it still contains the transaction.
         let block = self.block(place.block)?.filter(|block| block.transactions.get(usize::from(place.index)) == Some(&hash));
@@ -48,10 +54,10 @@ impl Store {
 
     pub(super) fn put_block(&self, batch: &mut WriteBatch, block: &VerifiedBlock) -> Result<(), ArchiverError> {
         let number = block.record.number();
-        for (effect, place) in block.effects.iter().zip(Place::all_in(number)) {
+        for (effect, place) in block.effects.iter().zip(TxPosition::all_in(number)) {
             // Effects are stored in the blob encoding, because the official byte encoding pads every log to its full width.
             let fields = effect.to_fields().map_err(|error| self.corrupt(format!("effect not written: {error}")))?;
-            batch.put(Table::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&fields.to_fields()));
+            batch.put(ArchiverTable::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&fields.to_fields()));
             for (key, value) in super::contract::rows(effect, place) {
                 batch.put(key, value);
             }
@@ -65,7 +71,7 @@ impl Store {
     pub(super) fn unwind_block(&self, batch: &mut WriteBatch, number: BlockNumber) -> Result<(), ArchiverError> {
         let block: StoredBlock = self.require(&block_key(number), "block to unwind")?;
         let effects = self.required_effects(&block)?;
-        for (effect, place) in effects.iter().zip(Place::all_in(number)) {
+        for (effect, place) in effects.iter().zip(TxPosition::all_in(number)) {
             super::contract::rows(effect, place).for_each(|(key, _)| batch.delete(key));
         }
         super::contract::update_rows(&block, &effects).for_each(|(key, _)| batch.delete(key));
@@ -82,15 +88,20 @@ impl Store {
 
     /// Returns the earliest or the latest row stored under `name` (a transaction hash, class id or address), as selected by
     /// `which`.
-    pub(super) fn find(&self, table: Table, name: Fr, which: IteratorMode<'_>) -> Result<Option<Found>, ArchiverError> {
+    pub(super) fn find(
+        &self,
+        table: ArchiverTable,
+        name: Fr,
+        which: IteratorMode<'_>,
+    ) -> Result<Option<FoundRow>, ArchiverError> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(key(table, &name.to_be_bytes())));
-        let row = self.db.iterator_opt(which, options).next().transpose().map_err(|source| self.failed(source))?;
-        Ok(row.and_then(|(key, value)| Some(Found { place: Place::of_key(&key)?, value })))
+        let row = self.db.iterator_opt(which, options).next().transpose().map_err(|source| self.database_error(source))?;
+        Ok(row.and_then(|(key, value)| Some(FoundRow { place: TxPosition::from_key(&key)?, value })))
     }
 
     fn effect(&self, key: &[u8]) -> Result<Option<TxEffect>, ArchiverError> {
-        let value = self.db.get_pinned(key).map_err(|source| self.failed(source))?;
+        let value = self.db.get_pinned(key).map_err(|source| self.database_error(source))?;
         value.map(|value| self.decode_effect(&value)).transpose()
     }
 
@@ -101,9 +112,13 @@ impl Store {
 }
 
 fn block_key(number: BlockNumber) -> Vec<u8> {
-    key(Table::BLOCK, &number.get().to_be_bytes())
+    key(ArchiverTable::BLOCK, &number.get().to_be_bytes())
 }
 
 fn effect_keys(block: &StoredBlock) -> impl Iterator<Item = Vec<u8>> {
-    block.transactions.iter().zip(Place::all_in(block.number())).map(|(hash, place)| Table::EFFECT.row(hash.get(), place))
+    block
+        .transactions
+        .iter()
+        .zip(TxPosition::all_in(block.number()))
+        .map(|(hash, place)| ArchiverTable::EFFECT.row(hash.get(), place))
 }

@@ -6,32 +6,32 @@ use ollin_protocol::tx::{ContractClass, ContractInstance, ContractUpdate};
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{IteratorMode, PrefixRange, ReadOptions};
 
-use super::{Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, key};
 use crate::error::ArchiverError;
-use crate::place::Place;
 use crate::record::StoredBlock;
+use crate::tx_position::TxPosition;
 
-impl Store {
+impl ArchiverStore {
     pub(crate) fn contract_class(&self, id: Fr) -> Result<Option<ContractClass>, ArchiverError> {
         // The class id is not computed again. It was checked before the class was stored, and RocksDB's checksums have protected
         // the row since.
-        self.published(Table::CLASS, id, |log| ContractClass::from_checked_log(log).ok())
+        self.published(ArchiverTable::CLASS, id, |log| ContractClass::from_checked_log(log).ok())
     }
 
     pub(crate) fn has_contract_class(&self, id: Fr) -> Result<bool, ArchiverError> {
-        Ok(self.find(Table::CLASS, id, IteratorMode::Start)?.is_some())
+        Ok(self.find(ArchiverTable::CLASS, id, IteratorMode::Start)?.is_some())
     }
 
     pub(crate) fn contract_instance(&self, address: Fr) -> Result<Option<ContractInstance>, ArchiverError> {
-        self.published(Table::INSTANCE, address, |log| ContractInstance::from_log(log).ok()?)
+        self.published(ArchiverTable::INSTANCE, address, |log| ContractInstance::from_log(log).ok()?)
     }
 
     /// Returns the upgrade announcement that applies to a contract, considering only blocks before `before`.
     pub(crate) fn contract_update(&self, address: Fr, before: BlockNumber) -> Result<Option<ContractUpdate>, ArchiverError> {
         let mut options = ReadOptions::default();
-        options.set_iterate_range(PrefixRange(key(Table::UPDATE, &address.to_be_bytes())));
+        options.set_iterate_range(PrefixRange(key(ArchiverTable::UPDATE, &address.to_be_bytes())));
         for row in self.db.iterator_opt(IteratorMode::End, options) {
-            let (key, value) = row.map_err(|source| self.failed(source))?;
+            let (key, value) = row.map_err(|source| self.database_error(source))?;
             if key.last_chunk().is_some_and(|block| u64::from_be_bytes(*block) < before.get()) {
                 return self.decode(&value, "contract update").map(Some);
             }
@@ -39,7 +39,7 @@ impl Store {
         Ok(None)
     }
 
-    fn published<T>(&self, table: Table, name: Fr, read: fn(&[Fr]) -> Option<T>) -> Result<Option<T>, ArchiverError> {
+    fn published<T>(&self, table: ArchiverTable, name: Fr, read: fn(&[Fr]) -> Option<T>) -> Result<Option<T>, ArchiverError> {
         let Some(found) = self.find(table, name, IteratorMode::Start)? else { return Ok(None) };
         let published = fields_from_bytes(&found.value).ok().and_then(|log| read(&log));
         published.map(Some).ok_or_else(|| self.corrupt(format!("the publication of {name}")))
@@ -48,15 +48,15 @@ impl Store {
 
 /// Returns the database rows for the contract classes and instances that a transaction publishes. A log whose class id or address
 /// does not match its contents is ignored. No root depends on that match, so such a log need not stop the archiver.
-pub(super) fn rows(effect: &TxEffect, place: Place) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+pub(super) fn rows(effect: &TxEffect, place: TxPosition) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let classes = effect.contract_class_logs.iter().filter_map(move |log| {
         let class = ContractClass::from_log(log.contract_address, &log.fields).ok()??;
-        Some((Table::CLASS.row(class.id, place), fields_to_bytes(&log.fields)))
+        Some((ArchiverTable::CLASS.row(class.id, place), fields_to_bytes(&log.fields)))
     });
     let instances = effect.private_logs.iter().filter_map(move |log| {
         let instance = ContractInstance::from_log(log).ok()??;
         (instance.derive_address()? == instance.address)
-            .then(|| (Table::INSTANCE.row(instance.address, place), fields_to_bytes(log)))
+            .then(|| (ArchiverTable::INSTANCE.row(instance.address, place), fields_to_bytes(log)))
     });
     classes.chain(instances)
 }
@@ -72,7 +72,7 @@ pub(super) fn update_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Ite
 
 pub(super) fn update_key(address: Fr, (timestamp, rank): (u64, u32), block: BlockNumber) -> Vec<u8> {
     key(
-        Table::UPDATE,
+        ArchiverTable::UPDATE,
         &[&address.to_be_bytes()[..], &timestamp.to_be_bytes(), &rank.to_be_bytes(), &block.get().to_be_bytes()].concat(),
     )
 }

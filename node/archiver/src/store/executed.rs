@@ -8,7 +8,7 @@ use ollin_protocol::header::{BlockHeader, CheckpointHeader};
 use ollin_protocol::units::{BlockIndex, Slot};
 use rocksdb::{WriteBatch, WriteOptions};
 
-use super::{Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, key};
 use crate::error::ArchiverError;
 use crate::proposed::ProposedBlock;
 
@@ -25,33 +25,34 @@ pub enum Durability {
     Buffered,
 }
 
-impl Store {
+impl ArchiverStore {
     pub(crate) fn keep_executed(
         &self,
         header: &CheckpointHeader,
         fields: &[Fr],
         durability: Durability,
     ) -> Result<(), ArchiverError> {
-        self.keep(header.slot, header.hash(), fields, durability)
+        self.put_executed_fields(header.slot, header.hash(), fields, durability)
     }
 
     pub(crate) fn executed(&self, header: &CheckpointHeader) -> Result<Option<Vec<Fr>>, ArchiverError> {
-        self.kept(header.slot, header.hash())
+        self.executed_fields(header.slot, header.hash())
     }
 
     /// Stores the effects of an executed block. They are encoded as a checkpoint with only this block, so that the blob decoder
     /// can read them back.
     pub(crate) fn keep_executed_block(&self, block: &ProposedBlock, durability: Durability) -> Result<(), ArchiverError> {
-        let fields = alone(block).ok_or_else(|| self.corrupt(format!("block {} fits no blob", block.record.number())))?;
-        self.keep(block.record.header.global_variables.slot, block.record.hash, &fields, durability)
+        let fields =
+            single_block_fields(block).ok_or_else(|| self.corrupt(format!("block {} fits no blob", block.record.number())))?;
+        self.put_executed_fields(block.record.header.global_variables.slot, block.record.hash, &fields, durability)
     }
 
     pub(crate) fn executed_block(&self, header: &BlockHeader) -> Result<Option<BlockContent>, ArchiverError> {
-        let fields = self.kept(header.global_variables.slot, header.hash())?;
+        let fields = self.executed_fields(header.global_variables.slot, header.hash())?;
         Ok(fields.and_then(|fields| decode_checkpoint(&fields).ok()?.blocks.pop()?.try_into().ok()))
     }
 
-    fn keep(&self, slot: Slot, hash: Fr, fields: &[Fr], durability: Durability) -> Result<(), ArchiverError> {
+    fn put_executed_fields(&self, slot: Slot, hash: Fr, fields: &[Fr], durability: Durability) -> Result<(), ArchiverError> {
         let mut value = fields_to_bytes(fields);
         value.extend(crc32fast::hash(&value).to_be_bytes());
         let mut batch = WriteBatch::default();
@@ -59,13 +60,13 @@ impl Store {
         batch.put(executed_key(slot, hash), value);
         let mut options = WriteOptions::default();
         options.set_sync(durability == Durability::Synced);
-        self.db.write_opt(batch, &options).map_err(|source| self.failed(source))
+        self.db.write_opt(batch, &options).map_err(|source| self.database_error(source))
     }
 
     /// Returns the stored blob fields of an executed block or checkpoint. A damaged entry counts as missing, because the fields
     /// can be rebuilt from the transactions or fetched from L1.
-    fn kept(&self, slot: Slot, hash: Fr) -> Result<Option<Vec<Fr>>, ArchiverError> {
-        let Some(value) = self.db.get_pinned(executed_key(slot, hash)).map_err(|source| self.failed(source))? else {
+    fn executed_fields(&self, slot: Slot, hash: Fr) -> Result<Option<Vec<Fr>>, ArchiverError> {
+        let Some(value) = self.db.get_pinned(executed_key(slot, hash)).map_err(|source| self.database_error(source))? else {
             return Ok(None);
         };
         let whole = value.split_last_chunk().filter(|(bytes, sum)| crc32fast::hash(bytes).to_be_bytes() == **sum);
@@ -77,14 +78,14 @@ impl Store {
     }
 }
 
-fn alone(block: &ProposedBlock) -> Option<Vec<Fr>> {
+fn single_block_fields(block: &ProposedBlock) -> Option<Vec<Fr>> {
     let transactions = block.effects.iter().map(|effect| effect.to_fields().ok()).collect::<Option<Vec<_>>>()?;
-    let end = BlockEnd::of(&block.record.header, BlockIndex::new(0), u16::try_from(transactions.len()).ok()?).ok()?;
+    let end = BlockEnd::from_header(&block.record.header, BlockIndex::new(0), u16::try_from(transactions.len()).ok()?).ok()?;
     checkpoint_fields(DecodedBlock { transactions, end }.to_fields().ok()?).ok()
 }
 
 fn slot_key(slot: Slot) -> Vec<u8> {
-    key(Table::EXECUTED, &slot.get().to_be_bytes())
+    key(ArchiverTable::EXECUTED, &slot.get().to_be_bytes())
 }
 
 pub(super) fn executed_key(slot: Slot, hash: Fr) -> Vec<u8> {

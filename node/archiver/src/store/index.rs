@@ -5,31 +5,35 @@
 
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
-use ollin_protocol::header::Snapshot;
+use ollin_protocol::header::TreeSnapshot;
 use ollin_protocol::units::BlockNumber;
 use rocksdb::{Direction, IteratorMode, PrefixRange, ReadOptions, WriteBatch};
 
-use super::{Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, key};
 use crate::error::ArchiverError;
-use crate::place::Place;
 use crate::record::StoredBlock;
-use crate::topic::Topic;
+use crate::topic::LogTopic;
+use crate::tx_position::TxPosition;
 
 /// The key of the record that marks the end of the index. Its value is the archive snapshot after the last indexed block.
 const INDEXED_KEY: &[u8] = b"indexed";
 
-impl Store {
+impl ArchiverStore {
     pub(crate) fn block_by_archive(&self, root: Fr) -> Result<Option<StoredBlock>, ArchiverError> {
         let Some(number) = self.get(&root_key(root), "block of an archive root")? else { return Ok(None) };
         Ok(self.block(number)?.filter(|block| block.archive.root == root))
     }
 
-    pub(crate) fn places_of(&self, topic: Topic, from: Place) -> impl Iterator<Item = Result<(Place, usize), ArchiverError>> {
+    pub(crate) fn positions_of(
+        &self,
+        topic: LogTopic,
+        from: TxPosition,
+    ) -> impl Iterator<Item = Result<(TxPosition, usize), ArchiverError>> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(topic_prefix(topic)));
-        self.db.iterator_opt(IteratorMode::From(&from.behind(topic_prefix(topic)), Direction::Forward), options).map(|row| {
-            let (key, count) = row.map_err(|source| self.failed(source))?;
-            let place = Place::of_key(&key).ok_or_else(|| self.corrupt("the key of a topic".to_owned()))?;
+        self.db.iterator_opt(IteratorMode::From(&from.append_to(topic_prefix(topic)), Direction::Forward), options).map(|row| {
+            let (key, count) = row.map_err(|source| self.database_error(source))?;
+            let place = TxPosition::from_key(&key).ok_or_else(|| self.corrupt("the key of a topic".to_owned()))?;
             Ok((place, self.decode(&count, "count of logs")?))
         })
     }
@@ -38,14 +42,14 @@ impl Store {
     pub(super) fn index(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).try_for_each(|(key, count)| self.put(batch, key, &count))?;
         self.put(batch, root_key(block.archive.root), &block.number())?;
-        self.put(batch, key(Table::META, INDEXED_KEY), &block.archive)
+        self.put(batch, key(ArchiverTable::META, INDEXED_KEY), &block.archive)
     }
 
     /// Removes the last indexed block from the index.
     pub(super) fn unindex(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).for_each(|(key, _)| batch.delete(key));
         batch.delete(root_key(block.archive.root));
-        self.put(batch, key(Table::META, INDEXED_KEY), &block.header.last_archive)
+        self.put(batch, key(ArchiverTable::META, INDEXED_KEY), &block.header.last_archive)
     }
 
     /// Indexes the blocks that an earlier release stored without an index. Each block is written separately, so that the next
@@ -68,43 +72,45 @@ impl Store {
     /// Returns the number of the last indexed block. If an older release unwound that block without updating the index, this
     /// clears the index and returns 0.
     fn resume_index(&self) -> Result<BlockNumber, ArchiverError> {
-        let Some(archive) = self.get::<Snapshot>(&key(Table::META, INDEXED_KEY), "end of the index")? else {
+        let Some(archive) = self.get::<TreeSnapshot>(&key(ArchiverTable::META, INDEXED_KEY), "end of the index")? else {
             return Ok(BlockNumber::new(0));
         };
         if let Some(block) = self.block_by_archive(archive.root)? {
             return Ok(block.number());
         }
         let mut batch = WriteBatch::default();
-        for table in [Table::TOPIC, Table::ROOT] {
+        for table in [ArchiverTable::TOPIC, ArchiverTable::ROOT] {
             batch.delete_range(key(table, &[]), table.end());
         }
-        batch.delete(key(Table::META, INDEXED_KEY));
+        batch.delete(key(ArchiverTable::META, INDEXED_KEY));
         self.write(batch).map(|()| BlockNumber::new(0))
     }
 }
 
 fn root_key(root: Fr) -> Vec<u8> {
-    key(Table::ROOT, &root.to_be_bytes())
+    key(ArchiverTable::ROOT, &root.to_be_bytes())
 }
 
 /// Returns the key prefix of a topic's index rows. No topic's prefix is a prefix of another topic's.
-fn topic_prefix(topic: Topic) -> Vec<u8> {
-    key(Table::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
+fn topic_prefix(topic: LogTopic) -> Vec<u8> {
+    key(ArchiverTable::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
 }
 
 fn topic_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item = (Vec<u8>, usize)> {
-    effects.iter().zip(Place::all_in(block.number())).flat_map(|(effect, place)| {
-        Topic::count_in(effect).into_iter().map(move |(topic, count)| (place.behind(topic_prefix(topic)), count))
+    effects.iter().zip(TxPosition::all_in(block.number())).flat_map(|(effect, place)| {
+        LogTopic::count_in(effect).into_iter().map(move |(topic, count)| (place.append_to(topic_prefix(topic)), count))
     })
 }
 
 #[cfg(test)]
-impl Store {
+impl ArchiverStore {
     /// Returns every row of the index.
     pub(crate) fn index_rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let rows = self.db.iterator(IteratorMode::Start).map(Result::unwrap).map(|(key, value)| (key.to_vec(), value.to_vec()));
-        rows.filter(|(row, _)| [Table::TOPIC.0, Table::ROOT.0].contains(&row[0]) || *row == key(Table::META, INDEXED_KEY))
-            .collect()
+        rows.filter(|(row, _)| {
+            [ArchiverTable::TOPIC.0, ArchiverTable::ROOT.0].contains(&row[0]) || *row == key(ArchiverTable::META, INDEXED_KEY)
+        })
+        .collect()
     }
 
     /// Runs `change` and then restores the index rows, to imitate an older release that does not maintain the index.

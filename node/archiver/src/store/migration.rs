@@ -11,16 +11,16 @@ use ollin_protocol::tx::ContractUpdate;
 use rocksdb::{IteratorMode, PrefixRange, ReadOptions, WriteBatch};
 
 use super::contract::{update_key, update_rows};
-use super::{SCHEMA_KEY, Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, SCHEMA_KEY, key};
 use crate::error::ArchiverError;
-use crate::place::Place;
+use crate::tx_position::TxPosition;
 
-/// The schema that this release writes. Raising it needs a step in [`Store::migrate`].
+/// The schema that this release writes. Raising it needs a step in [`ArchiverStore::migrate`].
 pub(super) const SCHEMA: u32 = 4;
 /// The oldest schema that is migrated. Earlier schemas held nothing that cannot be read from L1 again.
 pub(super) const OLDEST_MIGRATED: u32 = 3;
 
-impl Store {
+impl ArchiverStore {
     pub(super) fn migrate(&self, schema: u32) -> Result<(), ArchiverError> {
         if schema == 3 {
             tracing::info!(path = %self.path.display(), "the archive is migrated from schema 3 to 4");
@@ -32,16 +32,16 @@ impl Store {
     /// Migrates from schema 3 to 4 by rebuilding the rows of contract upgrade announcements from their blocks. The last batch
     /// deletes the old rows and raises the schema number.
     fn rank_updates(&self) -> Result<(), ArchiverError> {
-        let (old, mut options, mut done) = (Table::UPDATE_OF_SCHEMA_3, ReadOptions::default(), BTreeSet::new());
+        let (old, mut options, mut done) = (ArchiverTable::UPDATE_OF_SCHEMA_3, ReadOptions::default(), BTreeSet::new());
         options.set_iterate_range(PrefixRange(key(old, &[])));
         // Clear the new table first. An interrupted migration may have left rows for blocks that the earlier release has unwound
         // since.
         let mut batch = WriteBatch::default();
-        batch.delete_range(key(Table::UPDATE, &[]), Table::UPDATE.end());
+        batch.delete_range(key(ArchiverTable::UPDATE, &[]), ArchiverTable::UPDATE.end());
         self.write(batch)?;
         for row in self.db.iterator_opt(IteratorMode::Start, options) {
-            let (old_key, value) = row.map_err(|source| self.failed(source))?;
-            let place = Place::of_key(&old_key).ok_or_else(|| self.corrupt("the key of an upgrade".to_owned()))?;
+            let (old_key, value) = row.map_err(|source| self.database_error(source))?;
+            let place = TxPosition::from_key(&old_key).ok_or_else(|| self.corrupt("the key of an upgrade".to_owned()))?;
             if done.contains(&place.block) {
                 continue;
             }
@@ -59,7 +59,7 @@ impl Store {
         }
         let mut batch = WriteBatch::default();
         batch.delete_range(key(old, &[]), old.end());
-        self.put(&mut batch, key(Table::META, SCHEMA_KEY), &4_u32)?;
+        self.put(&mut batch, key(ArchiverTable::META, SCHEMA_KEY), &4_u32)?;
         self.write(batch)
     }
 }

@@ -8,12 +8,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use nix::sys::resource::{Resource, getrlimit};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{OpenError, ReadError, WorldState, column_families, table_options};
+use ollin_world_state::{StateOpenError, StateReadError, WorldState, column_families, table_options};
 use parking_lot::RwLock;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteBatch};
 
 use super::migration::{OLDEST_MIGRATED, SCHEMA};
-use super::{BINDING_KEY, SCHEMA_KEY, Store, Table, key};
+use super::{ArchiverStore, ArchiverTable, BINDING_KEY, SCHEMA_KEY, key};
 use crate::error::ArchiverError;
 use crate::record::StoreBinding;
 
@@ -24,7 +24,7 @@ pub const DEFAULT_CACHE_BYTES: usize = 64 << 20;
 /// it first.
 const MAX_OPEN_FILES: u64 = 4096;
 
-impl Store {
+impl ArchiverStore {
     /// Opens or creates the store for one rollup. A store with an earlier schema is migrated.
     pub(crate) fn open(
         path: &Path,
@@ -40,7 +40,7 @@ impl Store {
         let own = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options.clone());
         let db = DB::open_cf_descriptors(&options, path, column_families(&tables).into_iter().chain([own]));
         let db = Arc::new(db.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })?);
-        let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| unopened(path, error))?;
+        let state = WorldState::open(Arc::clone(&db), genesis).map_err(|error| convert_open_error(path, error))?;
         let store = Self { db, state, genesis: genesis.clone(), path: path.to_owned(), proposed: RwLock::default() };
         match schema {
             Some(schema) => store.check_binding(binding).and_then(|()| store.migrate(schema))?,
@@ -61,8 +61,8 @@ impl Store {
     /// Records the rollup and the schema in a new store.
     fn bind(&self, binding: &StoreBinding) -> Result<(), ArchiverError> {
         let mut batch = WriteBatch::default();
-        self.put(&mut batch, key(Table::META, BINDING_KEY), binding)?;
-        self.put(&mut batch, key(Table::META, SCHEMA_KEY), &SCHEMA)?;
+        self.put(&mut batch, key(ArchiverTable::META, BINDING_KEY), binding)?;
+        self.put(&mut batch, key(ArchiverTable::META, SCHEMA_KEY), &SCHEMA)?;
         self.write(batch)
     }
 
@@ -74,7 +74,7 @@ impl Store {
                 Err(ArchiverError::OtherRollup { path: self.path.clone(), what, found, expected })
             }
         };
-        let found: StoreBinding = self.require(&key(Table::META, BINDING_KEY), "binding")?;
+        let found: StoreBinding = self.require(&key(ArchiverTable::META, BINDING_KEY), "binding")?;
         differs("L1 chain id", found.chain_id.to_string(), binding.chain_id.to_string())?;
         differs("rollup", found.rollup.to_string(), binding.rollup.to_string())?;
         differs("rollup version", found.rollup_version.to_string(), binding.rollup_version.to_string())?;
@@ -105,7 +105,7 @@ fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
         let has_tables = files.any(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
         return if has_tables { Err(corrupt("its file CURRENT is missing")) } else { Ok(None) };
     }
-    let stored = DB::open_for_read_only(&options(), path, false).and_then(|db| db.get(key(Table::META, SCHEMA_KEY)));
+    let stored = DB::open_for_read_only(&options(), path, false).and_then(|db| db.get(key(ArchiverTable::META, SCHEMA_KEY)));
     let Some(stored) = stored.map_err(|source| ArchiverError::Store { path: path.to_owned(), source })? else { return Ok(None) };
     match postcard::from_bytes(&stored).map_err(|_| corrupt("its schema is not a number"))? {
         schema @ OLDEST_MIGRATED..=SCHEMA => Ok(Some(schema)),
@@ -135,20 +135,20 @@ fn options() -> Options {
     options
 }
 
-fn unopened(path: &Path, error: OpenError) -> ArchiverError {
+fn convert_open_error(path: &Path, error: StateOpenError) -> ArchiverError {
     let path = path.to_owned();
     match error {
-        OpenError::Genesis { found, expected } => ArchiverError::OtherRollup {
+        StateOpenError::Genesis { found, expected } => ArchiverError::OtherRollup {
             path,
             what: "genesis archive root",
             found: found.to_string(),
             expected: expected.to_string(),
         },
-        OpenError::Format { found, expected } if found > expected => {
+        StateOpenError::Format { found, expected } if found > expected => {
             ArchiverError::Newer { path, what: "a world state of format", found: found.into(), newest: expected.into() }
         }
-        OpenError::Read(ReadError::Database(source)) => ArchiverError::Store { path, source },
-        OpenError::Family(_) | OpenError::Format { .. } | OpenError::Read(_) => {
+        StateOpenError::Read(StateReadError::Database(source)) => ArchiverError::Store { path, source },
+        StateOpenError::Family(_) | StateOpenError::Format { .. } | StateOpenError::Read(_) => {
             ArchiverError::Corrupt { path, what: error.to_string() }
         }
     }

@@ -3,21 +3,21 @@
 use ollin_protocol::units::Slot;
 use rocksdb::WriteBatch;
 
-use super::Store;
+use super::ArchiverStore;
 use crate::error::ArchiverError;
-use crate::proposed::Proposed;
+use crate::proposed::ProposedBlocks;
 
-impl Store {
+impl ArchiverStore {
     /// Returns the proposed blocks. A caller that also reads the database must call this first. A block that moves from memory to
     /// the database in between is then found in at least one of the two.
-    pub(crate) fn proposed(&self) -> Proposed {
+    pub(crate) fn proposed(&self) -> ProposedBlocks {
         self.proposed.read().clone()
     }
 
     /// Replaces the proposed blocks with `blocks` if they build on the stored tip. Returns `true` if they were accepted.
-    pub(crate) fn propose(&self, blocks: Proposed) -> Result<bool, ArchiverError> {
+    pub(crate) fn propose(&self, blocks: ProposedBlocks) -> Result<bool, ArchiverError> {
         let mut proposed = self.proposed.write();
-        let tip = self.state.tip().map_err(|error| self.unread(error))?.state().archive;
+        let tip = self.state.tip().map_err(|error| self.state_error(error))?.state().archive;
         let do_follow = blocks.first().is_some_and(|first| first.header.last_archive == tip);
         if do_follow {
             *proposed = blocks;
@@ -29,7 +29,7 @@ impl Store {
     pub(crate) fn expire_proposed(&self, open: Slot) {
         let mut proposed = self.proposed.write();
         if proposed.slot().is_some_and(|slot| slot < open) {
-            *proposed = Proposed::default();
+            *proposed = ProposedBlocks::default();
         }
     }
 
@@ -37,7 +37,7 @@ impl Store {
     pub(super) fn move_tip(&self, batch: WriteBatch) -> Result<(), ArchiverError> {
         let mut proposed = self.proposed.write();
         self.write(batch)?;
-        *proposed = Proposed::default();
+        *proposed = ProposedBlocks::default();
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use ollin_protocol::field::fields_to_bytes;
 use ollin_protocol::header::CheckpointHeader;
 use ollin_protocol::tx::{ContractUpdate, TxHash};
 use ollin_protocol::units::L1BlockNumber;
-use ollin_world_state::Published;
+use ollin_world_state::PublishedContracts;
 
 use super::*;
 use crate::record::{StoreBinding, StoredBlock};
@@ -29,8 +29,8 @@ fn message(index: u64) -> StoredMessage {
 #[test]
 fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
     let directory = tempfile::tempdir().unwrap();
-    drop(Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
-    drop(Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
+    drop(ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
+    drop(ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap());
     let others = [
         (StoreBinding { chain_id: 1, ..binding() }, "L1 chain id"),
         (StoreBinding { rollup: Address::ZERO, ..binding() }, "rollup"),
@@ -38,7 +38,7 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
         (StoreBinding { genesis_archive_root: Fr::from_u64(1), ..binding() }, "genesis archive root"),
     ];
     for (other, expected) in others {
-        let refusal = Store::open(directory.path(), &other, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap_err();
+        let refusal = ArchiverStore::open(directory.path(), &other, &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap_err();
         assert!(matches!(&refusal, ArchiverError::OtherRollup { what, .. } if *what == expected), "{refusal}");
         assert!(refusal.to_string().contains("move this directory away") && !refusal.is_unreadable());
     }
@@ -47,9 +47,9 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
 #[test]
 fn a_directory_in_use_is_refused() {
     let directory = tempfile::tempdir().unwrap();
-    let _open = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    let _open = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     assert!(matches!(
-        Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES),
+        ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES),
         Err(ArchiverError::Store { .. })
     ));
 }
@@ -57,7 +57,7 @@ fn a_directory_in_use_is_refused() {
 #[test]
 fn messages_are_found_by_checkpoint_and_unwound_by_place() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     assert_eq!(store.last_message().unwrap(), None);
     store.insert_messages(&[1024, 1025, 2047, 2048, 2049].map(message)).unwrap();
     let leaves = |checkpoint| store.messages_of(CheckpointNumber::new(checkpoint)).unwrap();
@@ -76,11 +76,11 @@ fn messages_are_found_by_checkpoint_and_unwound_by_place() {
 #[test]
 fn a_damaged_record_is_reported_with_a_remedy() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     let good = postcard::to_stdvec(&message(1024)).unwrap();
     let long = [good.as_slice(), &[0]].concat();
     for damaged in [&good[..good.len() - 1], &[], &long] {
-        store.db.put(key(Table::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
+        store.db.put(key(ArchiverTable::MESSAGE, &1024_u64.to_be_bytes()), damaged).unwrap();
         let refusal = store.last_message().unwrap_err();
         assert!(matches!(refusal, ArchiverError::Corrupt { .. }) && refusal.to_string().contains("move this directory away"));
     }
@@ -89,7 +89,7 @@ fn a_damaged_record_is_reported_with_a_remedy() {
 #[test]
 fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     let directory = tempfile::tempdir().unwrap();
-    let store = Store::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     let (header, fields) =
         (|slot| CheckpointHeader { slot: Slot::new(slot), ..CheckpointHeader::default() }, vec![Fr::from_u64(5)]);
     for slot in [1, 30, 40] {
@@ -104,12 +104,12 @@ fn an_executed_checkpoint_is_found_by_its_header_unless_it_is_damaged_or_old() {
     assert_eq!(store.executed(&header(40)).unwrap(), None);
 }
 
-fn open(path: &Path) -> Result<Store, ArchiverError> {
-    Store::open(path, &binding(), &Genesis::default(), DEFAULT_CACHE_BYTES)
+fn open(path: &Path) -> Result<ArchiverStore, ArchiverError> {
+    ArchiverStore::open(path, &binding(), &Genesis::default(), DEFAULT_CACHE_BYTES)
 }
 
-fn set_schema(store: &Store, schema: u32) {
-    store.db.put(key(Table::META, SCHEMA_KEY), postcard::to_stdvec(&schema).unwrap()).unwrap();
+fn set_schema(store: &ArchiverStore, schema: u32) {
+    store.db.put(key(ArchiverTable::META, SCHEMA_KEY), postcard::to_stdvec(&schema).unwrap()).unwrap();
 }
 
 fn files(directory: &Path) -> std::collections::BTreeMap<std::ffi::OsString, Vec<u8>> {
@@ -172,13 +172,14 @@ fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
         announcing(4, 1_012, &[(7, 40)]),
     ];
     for (block, effect) in &blocks {
-        let (place, mut batch) = (Place { block: block.number(), index: 0 }, WriteBatch::default());
+        let (place, mut batch) = (TxPosition { block: block.number(), index: 0 }, WriteBatch::default());
         for update in effect.public_logs.iter().filter_map(ContractUpdate::from_log) {
-            store.put(&mut batch, Table::UPDATE_OF_SCHEMA_3.row(update.address, place), &update).unwrap();
+            store.put(&mut batch, ArchiverTable::UPDATE_OF_SCHEMA_3.row(update.address, place), &update).unwrap();
         }
         if block.number() > BlockNumber::new(1) {
-            store.put(&mut batch, key(Table::BLOCK, &block.number().get().to_be_bytes()), block).unwrap();
-            batch.put(Table::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&effect.to_fields().unwrap().to_fields()));
+            store.put(&mut batch, key(ArchiverTable::BLOCK, &block.number().get().to_be_bytes()), block).unwrap();
+            batch
+                .put(ArchiverTable::EFFECT.row(effect.tx_hash, place), fields_to_bytes(&effect.to_fields().unwrap().to_fields()));
         }
         store.write(batch).unwrap();
     }
@@ -193,8 +194,8 @@ fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
         assert_eq!([1, 2, 3, 4, 5].map(|before| class(7, before)), [None, Some(10), Some(20), Some(20), Some(40)]);
         assert_eq!([class(8, 5), class(9, 5), class(6, 5)], [Some(81), Some(90), None]);
     }
-    let mut proposed = Published::of(std::slice::from_ref(&blocks[1].1));
-    proposed.extend(Published::of(std::slice::from_ref(&blocks[2].1)));
+    let mut proposed = PublishedContracts::of(std::slice::from_ref(&blocks[1].1));
+    proposed.extend(PublishedContracts::of(std::slice::from_ref(&blocks[2].1)));
     let in_memory = [7, 8].map(|contract| proposed.updates[&Fr::from_u64(contract)].1.new_class_id.to_u64());
     assert_eq!(in_memory, [Some(20), Some(81)], "blocks that L1 does not hold yet have the same order");
 }

@@ -8,12 +8,12 @@ use tokio::time::Instant;
 
 use super::{REWIND_BLOCKS, Synchronizer};
 use crate::error::SyncError;
-use crate::inbox::follow;
+use crate::inbox::validate_next_message;
 use crate::record::StoredMessage;
 
 /// The number of L1 slots for which inbox messages must stay missing before the search is widened. The wider search reads all
 /// logs since the last stored message.
-const FAR_LOOK_L1_SLOTS: u64 = 2;
+const FULL_SCAN_DELAY_L1_SLOTS: u64 = 2;
 
 impl Synchronizer {
     /// Brings the stored messages in line with the inbox contract. Returns the checkpoint whose message tree the inbox is
@@ -48,7 +48,7 @@ impl Synchronizer {
         // Missing messages usually mean that an endpoint has the head block but not yet its logs. Search further back only after
         // a delay, because that search may cover months of blocks.
         let missed = self.missed_since.get_or_insert_with(Instant::now).elapsed();
-        let patience = Duration::from_secs(self.schedule.ethereum_slot_duration.saturating_mul(FAR_LOOK_L1_SLOTS));
+        let patience = Duration::from_secs(self.schedule.ethereum_slot_duration.saturating_mul(FULL_SCAN_DELAY_L1_SLOTS));
         let again = if missed < patience { self.messages_read } else { L1BlockNumber::new(0) };
         let mut from = last.map_or(self.l1.constants().l1_start_block, |message| message.l1_block);
         from = from.max(self.messages_read.saturating_sub(REWIND_BLOCKS));
@@ -57,7 +57,7 @@ impl Synchronizer {
             let mut messages = Vec::new();
             for sent in self.l1.messages_sent(from, to, self.scrutiny).await?.events {
                 if last.is_none_or(|message| message.index < sent.index) {
-                    let followed = follow(last.as_ref(), &sent);
+                    let followed = validate_next_message(last.as_ref(), &sent);
                     if followed.is_err() {
                         // An earlier message was missing from the logs, so the next pass must read them again.
                         self.messages_read = again;

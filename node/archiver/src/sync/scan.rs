@@ -14,20 +14,20 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::{REWIND_BLOCKS, Synchronizer};
+use crate::checkpoint_fetch::{self, CONCURRENT_FETCHES, FetchedCheckpoint};
 use crate::error::SyncError;
-use crate::fault::Fault;
-use crate::kept;
-use crate::published::{self, CONCURRENT_FETCHES, Published};
+use crate::fault::CheckpointFault;
 use crate::record::SyncPoint;
+use crate::retention;
 
 /// The number of checkpoints whose blobs are checked together. At most two such groups are in memory, which is 24 MiB of blobs.
-const GROUP: usize = 16;
+const BLOB_BATCH_CHECKPOINTS: usize = 16;
 /// The delay before a missing transaction trace is requested again.
-const TRACE_RETRY: Duration = Duration::from_secs(2);
+const TRACE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// A faulty checkpoint that keeps the archiver from advancing.
 #[derive(Clone, Debug)]
-pub(super) struct Obstacle {
+pub(super) struct FaultyCheckpoint {
     event: CheckpointProposed,
     reason: String,
     /// The time at which to fetch the checkpoint again, or `None` if a retry cannot help.
@@ -46,7 +46,7 @@ impl Synchronizer {
         // root, so comparing roots would not reveal that we missed it.
         let skipped = self.store.invalid_checkpoints()?;
         let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
-        let mut obstacle = None::<Obstacle>;
+        let mut obstacle = None::<FaultyCheckpoint>;
         while from <= head.number {
             let to = self.batch_end(from, head.number);
             let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
@@ -55,7 +55,7 @@ impl Synchronizer {
             if let Some(stopped_at) = obstacle.as_ref().map(|obstacle| obstacle.event.checkpoint) {
                 match events.first() {
                     Some(first) if first.checkpoint <= stopped_at => {}
-                    Some(first) if first.checkpoint > stopped_at.saturating_add(self.most_unproven()) => break,
+                    Some(first) if first.checkpoint > stopped_at.saturating_add(self.max_unproven_checkpoints()) => break,
                     Some(_) | None => continue,
                 }
             }
@@ -64,24 +64,24 @@ impl Synchronizer {
             self.reconcile_with_skipped(&mut events)?;
             // The first checkpoint is processed alone, so that a pass that fails on it downloads nothing else.
             let later = events.split_off(events.len().min(1));
-            obstacle = self.judge_all(head, events).await?;
+            obstacle = self.process_checkpoints(head, events).await?;
             if obstacle.is_none() {
-                obstacle = self.judge_all(head, later).await?;
+                obstacle = self.process_checkpoints(head, later).await?;
             }
             // Prune between batches. Otherwise the first pass over a long chain would keep the world state of every block until
             // the pass ends.
             if to < head.number
                 && let Ok(finalized) = self.l1.proven_at_finalized().await
             {
-                let history_from = kept::history_from(finalized.min(self.tip.checkpoint));
+                let history_from = retention::history_from(finalized.min(self.tip.checkpoint));
                 while !self.blocking(move |store| store.prune_history(history_from)).await? {}
             }
         }
         if obstacle.is_none() {
             self.store.set_sync_point(Some(SyncPoint { block: head.number, hash: head.hash }))?;
         }
-        self.obstacle = obstacle;
-        Ok(self.obstacle.as_ref().map(|obstacle| obstacle.reason.clone()))
+        self.faulty_checkpoint = obstacle;
+        Ok(self.faulty_checkpoint.as_ref().map(|obstacle| obstacle.reason.clone()))
     }
 
     /// Returns the L1 block from which to read logs. This is the block after the sync point if the sync point is still canonical.
@@ -100,7 +100,7 @@ impl Synchronizer {
 
     /// Returns the maximum number of unproven checkpoints in the chain. A checkpoint with more descendants than this has been
     /// proven and is never replaced.
-    fn most_unproven(&self) -> u64 {
+    fn max_unproven_checkpoints(&self) -> u64 {
         self.l1.constants().proof_submission_epochs.saturating_add(1).saturating_mul(self.schedule.epoch_duration)
     }
 
@@ -132,8 +132,12 @@ impl Synchronizer {
 
     /// Stores or skips checkpoints in order while later checkpoints are being fetched. Returns the first checkpoint that has a
     /// fault.
-    async fn judge_all(&mut self, head: &L1Head, events: Vec<CheckpointProposed>) -> Result<Option<Obstacle>, SyncError> {
-        if let Some(known) = &self.obstacle
+    async fn process_checkpoints(
+        &mut self,
+        head: &L1Head,
+        events: Vec<CheckpointProposed>,
+    ) -> Result<Option<FaultyCheckpoint>, SyncError> {
+        if let Some(known) = &self.faulty_checkpoint
             && known.retry_at.is_none_or(|retry_at| Instant::now() < retry_at)
             && events.first() == Some(&known.event)
             && self.tip.checkpoint.next() == Some(known.event.checkpoint)
@@ -142,12 +146,12 @@ impl Synchronizer {
             return Ok(Some(known.clone()));
         }
         let (l1, store) = (&self.l1.clone(), &Arc::clone(&self.store));
-        let (send, mut fetched) = mpsc::channel(GROUP);
+        let (send, mut fetched) = mpsc::channel(BLOB_BATCH_CHECKPOINTS);
         let fetching = async move {
-            let fetch = |event| async move { (published::fetch(l1, store, head.hash, &event).await, event) };
-            let mut groups = stream::iter(events).map(fetch).buffered(CONCURRENT_FETCHES).chunks(GROUP);
+            let fetch = |event| async move { (checkpoint_fetch::fetch(l1, store, head.hash, &event).await, event) };
+            let mut groups = stream::iter(events).map(fetch).buffered(CONCURRENT_FETCHES).chunks(BLOB_BATCH_CHECKPOINTS);
             while let Some(mut group) = groups.next().await {
-                published::download_blobs(l1, group.iter_mut().filter_map(attested).collect()).await;
+                checkpoint_fetch::download_blobs(l1, group.iter_mut().filter_map(attested).collect()).await;
                 for next in group {
                     // The send result can be ignored, because the receiver lives as long as this future is polled.
                     drop(send.send(next).await);
@@ -157,9 +161,9 @@ impl Synchronizer {
         let mut judging = pin!(async move {
             while let Some((published, event)) = fetched.recv().await {
                 let Some(published) = published? else { continue };
-                if let Some(fault) = self.judge(&event, published).await? {
-                    let retry_at = matches!(fault, Fault::Calldata { .. }).then(|| Instant::now() + TRACE_RETRY);
-                    return Ok(Some(Obstacle { event, reason: fault.to_string(), retry_at }));
+                if let Some(fault) = self.process_checkpoint(&event, published).await? {
+                    let retry_at = matches!(fault, CheckpointFault::Calldata { .. }).then(|| Instant::now() + TRACE_RETRY_DELAY);
+                    return Ok(Some(FaultyCheckpoint { event, reason: fault.to_string(), retry_at }));
                 }
             }
             Ok(None)
@@ -171,8 +175,10 @@ impl Synchronizer {
     }
 }
 
-fn attested(fetched: &mut (Result<Option<Published>, SyncError>, CheckpointProposed)) -> Option<&mut published::Attested> {
-    if let Ok(Some(Published::Attested(attested))) = &mut fetched.0 { Some(attested) } else { None }
+fn attested(
+    fetched: &mut (Result<Option<FetchedCheckpoint>, SyncError>, CheckpointProposed),
+) -> Option<&mut checkpoint_fetch::AttestedCheckpoint> {
+    if let Ok(Some(FetchedCheckpoint::Attested(attested))) = &mut fetched.0 { Some(attested) } else { None }
 }
 
 /// Returns the proposals in `events` that no later proposal in the list has replaced. Their checkpoint numbers are ascending.

@@ -21,18 +21,18 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::*;
-use crate::kept::tests::checkpoint;
-use crate::place::Place;
 use crate::proposed::ProposedBlock;
 use crate::record::{StoreBinding, StoredCheckpoint};
-use crate::store::Store;
+use crate::retention::tests::checkpoint;
+use crate::store::ArchiverStore;
 use crate::tip::TipState;
-use crate::topic::Topic;
+use crate::topic::LogTopic;
+use crate::tx_position::TxPosition;
 
 /// One chain from the test vectors, and a store that syncs it.
 struct Followed {
     chain: Value,
-    store: Store,
+    store: ArchiverStore,
     directory: TempDir,
 }
 
@@ -48,7 +48,11 @@ impl Followed {
 
     fn open(chain: Value, directory: TempDir, genesis: &Genesis) -> Self {
         let binding = StoreBinding { chain_id: 1, rollup: Address::ZERO, rollup_version: 1, genesis_archive_root: Fr::ZERO };
-        Self { chain, store: Store::open(directory.path(), &binding, genesis, crate::DEFAULT_CACHE_BYTES).unwrap(), directory }
+        Self {
+            chain,
+            store: ArchiverStore::open(directory.path(), &binding, genesis, crate::DEFAULT_CACHE_BYTES).unwrap(),
+            directory,
+        }
     }
 
     fn reopen(self) -> Self {
@@ -58,14 +62,14 @@ impl Followed {
     }
 
     /// Returns the verification inputs and the blobs of the next checkpoint, as they would be read from L1.
-    fn next(&self) -> Option<(Verification, Vec<Blob>)> {
+    fn next(&self) -> Option<(CheckpointVerifier, Vec<Blob>)> {
         let last = self.store.last_checkpoint().unwrap();
         let next = last.as_ref().map_or(1, |last| last.number.get() + 1);
         let published = list(&self.chain["checkpoints"]).iter().find(|one| number(&one["checkpointNumber"]) == next)?;
         let parent = last.map_or_else(|| TipState::genesis(self.store.genesis()).chain, |last| last.state);
         let header = checkpoint_header(&published["header"]);
         let commitments = decode_blob_input(&bytes(&published["blobsInput"])).unwrap();
-        let verification = Verification {
+        let verification = CheckpointVerifier {
             inputs: CheckpointInputs {
                 chain_id: fr(&self.chain["chainId"]).to_u64().unwrap(),
                 rollup_version: fr(&self.chain["version"]).to_u64().unwrap(),
@@ -84,7 +88,7 @@ impl Followed {
             versioned_blob_hashes: commitments.iter().map(BlobCommitment::versioned_hash).collect(),
             commitments,
             parent,
-            executed: Proposed::default(),
+            executed: ProposedBlocks::default(),
             state: self.store.state().tip().unwrap(),
         };
         Some((verification, blobs(list(&published["blocks"]).iter().flat_map(|block| frs(&block["blobFields"])).collect())))
@@ -93,7 +97,7 @@ impl Followed {
     fn follow(&self) -> Vec<VerifiedBlock> {
         let mut all = Vec::new();
         while let Some((verification, blobs)) = self.next() {
-            let Verified { built, blocks } = verification.verify(Some(&blobs)).unwrap();
+            let VerifiedCheckpoint { built, blocks } = verification.verify(Some(&blobs)).unwrap();
             let is_empty = blocks.iter().all(|block| block.effects.is_empty());
             assert_eq!(verification.verify(None).is_ok(), is_empty, "only an empty one needs no blobs");
             let CheckpointInputs { checkpoint: number, first_block, .. } = verification.inputs;
@@ -116,9 +120,9 @@ impl Followed {
             let found = self.store.transaction(TxHash::new(effect.tx_hash)).unwrap();
             assert_eq!(found.map(|mined| (mined.index, mined.effect)), is_there.then(|| (index, effect.clone())));
             assert_eq!(self.store.block_of(TxHash::new(effect.tx_hash)).unwrap().is_some(), is_there);
-            let place = Place { block: block.record.number(), index };
-            for (topic, count) in Topic::count_in(effect) {
-                assert_eq!(self.store.places_of(topic, place).next().transpose().unwrap(), is_there.then_some((place, count)));
+            let place = TxPosition { block: block.record.number(), index };
+            for (topic, count) in LogTopic::count_in(effect) {
+                assert_eq!(self.store.positions_of(topic, place).next().transpose().unwrap(), is_there.then_some((place, count)));
             }
         }
         assert_eq!(self.store.block_by_archive(block.record.archive.root).unwrap().is_some(), is_there);
@@ -192,10 +196,10 @@ fn blocks_logs_and_contracts_outlive_their_checkpoints() {
 fn the_trees_of_a_block_that_was_executed_here_are_used_again_and_those_of_another_block_are_not() {
     let followed = Followed::begin("official-local-network");
     let (verification, blobs) = followed.next().unwrap();
-    let first = |executed| Verification { executed, ..verification.clone() }.verify(Some(&blobs)).unwrap().blocks.remove(0);
-    let block = first(Proposed::default());
+    let first = |executed| CheckpointVerifier { executed, ..verification.clone() }.verify(Some(&blobs)).unwrap().blocks.remove(0);
+    let block = first(ProposedBlocks::default());
     for (hash, is_reused) in [(block.record.hash, true), (Fr::ZERO, false)] {
-        let (record, mut executed) = (StoredBlock { hash, ..block.record.clone() }, Proposed::default());
+        let (record, mut executed) = (StoredBlock { hash, ..block.record.clone() }, ProposedBlocks::default());
         executed.push(ProposedBlock { record, effects: block.effects.clone(), state: Arc::clone(&block.state) });
         assert_eq!(Arc::ptr_eq(&first(executed).state, &block.state), is_reused);
     }
@@ -205,11 +209,11 @@ fn the_trees_of_a_block_that_was_executed_here_are_used_again_and_those_of_anoth
 fn every_changed_value_of_a_header_is_named() {
     let followed = Followed::begin("official-local-network");
     let (verification, blobs) = followed.next().unwrap();
-    let named = |change: fn(&mut Verification)| {
+    let named = |change: fn(&mut CheckpointVerifier)| {
         let mut changed = verification.clone();
         change(&mut changed);
         match changed.verify(Some(&blobs)).map(drop) {
-            Err(Unverified::Fault(Fault::Mismatch { what, .. })) => what,
+            Err(VerificationError::Fault(CheckpointFault::Mismatch { what, .. })) => what,
             other => panic!("{other:?}"),
         }
     };
@@ -230,7 +234,10 @@ fn every_changed_value_of_a_header_is_named() {
     // The messages come from the inbox, and the header must match them.
     assert_eq!(named(|changed| changed.inputs.messages = vec![Fr::from_u64(1)]), "the hash of its messages");
     let inputs = CheckpointInputs { checkpoint: CheckpointNumber::new(2), ..verification.inputs.clone() };
-    assert!(matches!(Verification { inputs, ..verification }.verify(None), Err(Unverified::Fault(Fault::Execution { .. }))));
+    assert!(matches!(
+        CheckpointVerifier { inputs, ..verification }.verify(None),
+        Err(VerificationError::Fault(CheckpointFault::Execution { .. }))
+    ));
 }
 
 #[test]

@@ -5,24 +5,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alloy::primitives::B256;
-use ollin_archiver::keys_at_work;
-use ollin_dev_l1::{Profile, Prover};
-use ollin_l1::{L1, L1Config};
+use ollin_archiver::find_recent_attestations;
+use ollin_dev_l1::{Prover, RollupProfile};
+use ollin_l1::{L1, L1ClientConfig};
 use ollin_protocol::units::CheckpointNumber;
 
-use crate::proposer::{Manner, Proposer, l1_config, until};
-use crate::provider::{KEY, Limit, in_front_of};
+use crate::proposer::{Proposer, PublishMode, l1_config, until};
+use crate::provider::{KEY, Limit, start_proxy};
 use crate::{Running, dev_l1};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_traces() {
-    let dev = dev_l1(Profile::Demo, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let (direct, config) = (&dev.info().rpc_url, l1_config(&dev));
-    let (untraced, _) = in_front_of(direct, Limit::NoTraces).await;
+    let (untraced, _) = start_proxy(direct, Limit::NoTraces).await;
     let (geth, debug_account) =
-        in_front_of(direct, Limit::Answers("trace_transaction", r#"{"error":{"code":-32601,"message":"no"}}"#)).await;
+        start_proxy(direct, Limit::Answers("trace_transaction", r#"{"error":{"code":-32601,"message":"no"}}"#)).await;
     let l1 = L1::connect(config.clone()).await.unwrap();
-    let with_debug_host = L1::connect(L1Config { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config }).await.unwrap();
+    let with_debug_host =
+        L1::connect(L1ClientConfig { rpc_urls: vec![untraced], trace_urls: vec![geth], ..config }).await.unwrap();
     debug_account.is_spent.store(true, Ordering::Relaxed);
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (archiver, waiting) =
@@ -30,16 +31,20 @@ async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_tra
     archiver.at_checkpoint(0).await;
 
     let published =
-        Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Assembled).await;
+        Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(PublishMode::Assembled).await;
     assert_eq!(archiver.at_checkpoint(1).await.tip.chain, published.built.state);
     let keys: BTreeSet<_> = dev.info().validators.iter().map(|one| one.address).collect();
-    assert_eq!(keys_at_work(&l1, &keys, published.slot).await.unwrap().events.len(), 1, "its signatures are seen too");
+    assert_eq!(
+        find_recent_attestations(&l1, &keys, published.slot).await.unwrap().events.len(),
+        1,
+        "its signatures are seen too"
+    );
 
     let fault = waiting.view("a fault", |view| view.fault.is_some()).await.fault.clone().unwrap();
     assert!(fault.contains("ETHEREUM_DEBUG_HOSTS") && fault.contains("no such method") && !fault.contains(KEY), "{fault}");
     assert!(with_debug_host.endpoints()[0].healthy, "a missing trace is no failure of the endpoint");
     assert!(
-        keys_at_work(&with_debug_host, &keys, published.slot).await.unwrap().is_partial,
+        find_recent_attestations(&with_debug_host, &keys, published.slot).await.unwrap().is_partial,
         "an unread checkpoint is no silence"
     );
     debug_account.is_spent.store(false, Ordering::Relaxed);
@@ -51,19 +56,19 @@ async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_tra
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_same_root_and_its_log_came_late() {
-    let dev = dev_l1(Profile::Committee, Prover::Off).await;
-    let (lagging, account) = in_front_of(&dev.info().rpc_url, Limit::NoTraces).await;
+    let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
+    let (lagging, account) = start_proxy(&dev.info().rpc_url, Limit::NoTraces).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
-    let lagging = L1::connect(L1Config { rpc_urls: vec![lagging], ..l1_config(&dev) }).await.unwrap();
+    let lagging = L1::connect(L1ClientConfig { rpc_urls: vec![lagging], ..l1_config(&dev) }).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &lagging);
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
-    let root = proposer.publish(Manner::OneAttestation).await.built.last_block.archive.root;
+    let root = proposer.publish(PublishMode::OneAttestation).await.built.last_block.archive.root;
     archiver.view("an invalid checkpoint", |view| !view.invalid.is_empty()).await;
 
     account.hides_logs.store(true, Ordering::Relaxed);
-    let replacement = proposer.publish(Manner::WithArchive(root.to_word())).await;
+    let replacement = proposer.publish(PublishMode::WithArchive(root.to_word())).await;
     let block = replacement.receipt.block;
     archiver.view("a pass behind the replacement", |view| view.synced_at.is_some_and(|head| head.number >= block)).await;
     account.hides_logs.store(false, Ordering::Relaxed);
@@ -79,7 +84,7 @@ async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_sa
 #[ignore = "waits for three prunes: about two and a half minutes"]
 async fn a_checkpoint_that_nobody_can_invalidate_is_waited_out_whatever_root_it_claims() {
     const PRUNED: Duration = Duration::from_secs(120);
-    let dev = dev_l1(Profile::Prune, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Prune, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let [own, absent, fresh] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let (archiver, away) = (Running::start(own.path(), &l1), Running::start(absent.path(), &l1));
@@ -90,24 +95,24 @@ async fn a_checkpoint_that_nobody_can_invalidate_is_waited_out_whatever_root_it_
         until("a prune", PRUNED, async || is_pruned().then_some(())).await;
     };
     archiver.at_checkpoint(0).await;
-    let root = proposer.publish(Manner::Honest).await.built.last_block.archive.root;
+    let root = proposer.publish(PublishMode::Honest).await.built.last_block.archive.root;
     archiver.at_checkpoint(1).await;
     away.at_checkpoint(1).await;
     away.stop().await;
     pruned().await;
 
     // This proposal copies the archive root of the pruned checkpoint, which the stopped archiver still has in its store.
-    proposer.publish(Manner::WithArchive(root.to_word())).await;
+    proposer.publish(PublishMode::WithArchive(root.to_word())).await;
     let away = Running::start(absent.path(), &l1);
     for running in [&archiver, &away] {
         assert_eq!(running.view("a fault", |view| view.fault.is_some()).await.tip.checkpoint, CheckpointNumber::new(0));
     }
     pruned().await;
-    proposer.publish(Manner::WithArchive(B256::repeat_byte(0xff))).await;
+    proposer.publish(PublishMode::WithArchive(B256::repeat_byte(0xff))).await;
     archiver.view("a fault", |view| view.fault.is_some()).await;
     pruned().await;
 
-    let honest = proposer.publish(Manner::Honest).await;
+    let honest = proposer.publish(PublishMode::Honest).await;
     for running in [Running::start(fresh.path(), &l1), away, archiver] {
         assert_eq!(running.at_checkpoint(1).await.tip.chain, honest.built.state);
         running.stop().await;

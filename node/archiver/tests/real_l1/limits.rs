@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use alloy::primitives::{Address, B256};
-use ollin_archiver::keys_at_work;
-use ollin_dev_l1::{DevL1, Profile, Prover};
-use ollin_l1::{BeaconEndpoint, BlobError, L1, L1Config, Scrutiny, SendError};
+use ollin_archiver::find_recent_attestations;
+use ollin_dev_l1::{DevL1, Prover, RollupProfile};
+use ollin_l1::{BeaconEndpoint, BlobFetchError, L1, L1ClientConfig, LogCheck, SendError};
 use ollin_protocol::blob::{BLOB_BYTES, Blob};
 use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, Slot};
 use url::Url;
 
-use crate::proposer::{Manner, Proposer, l1_config, until};
-use crate::provider::{KEY, Limit, in_front_of, serving};
+use crate::proposer::{Proposer, PublishMode, l1_config, until};
+use crate::provider::{KEY, Limit, start_http_mock, start_proxy};
 use crate::{PATIENCE, Running, dev_l1};
 
 /// A development L1 on which one inbox message and one checkpoint were published a few blocks ago.
@@ -36,13 +36,13 @@ async fn a_chain_is_read_whole_through_the_limits_of_providers() {
 
 impl Chain {
     async fn make() -> Self {
-        let dev = dev_l1(Profile::Demo, Prover::Off).await;
+        let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
         let (l1, directory) = (L1::connect(l1_config(&dev)).await.unwrap(), tempfile::tempdir().unwrap());
         let archiver = Running::start(directory.path(), &l1);
         archiver.at_checkpoint(0).await;
         dev.send_inbox_message(B256::with_last_byte(1), B256::with_last_byte(2), B256::with_last_byte(3)).await.unwrap();
         let published =
-            Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(Manner::Honest).await;
+            Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None }.publish(PublishMode::Honest).await;
         archiver.stop().await;
         let block = published.receipt.block;
         // Wait until the chain is longer than the widest range limit on log queries in these tests.
@@ -56,13 +56,13 @@ impl Chain {
     }
 
     async fn through(&self, urls: &[&Url]) -> L1 {
-        L1::connect(L1Config { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
+        L1::connect(L1ClientConfig { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
     }
 
     /// Returns the number of attestations that `keys_at_work` finds, and whether its result is partial.
     async fn heard(&self, l1: &L1) -> (usize, bool) {
         let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
-        let heard = keys_at_work(l1, &keys, self.slot).await.unwrap();
+        let heard = find_recent_attestations(l1, &keys, self.slot).await.unwrap();
         (heard.events.len(), heard.is_partial)
     }
 
@@ -78,11 +78,11 @@ impl Chain {
     /// Checks that log queries are split to fit the range limits of Alchemy's free plan, QuickNode's trial and Besu.
     async fn ranges_are_divided(&self) {
         for (blocks, code, status) in [(10, -32600, 400), (5, -32614, 413), (1, -32005, 200)] {
-            let (url, account) = in_front_of(self.direct(), Limit::Range { blocks, code, status }).await;
+            let (url, account) = start_proxy(self.direct(), Limit::Range { blocks, code, status }).await;
             let l1 = self.through(&[&url]).await;
             self.is_followed(&l1).await;
             assert!(account.refused.swap(0, Ordering::Relaxed) > 0);
-            l1.messages_sent(self.block.saturating_sub(blocks), self.block, Scrutiny::Believe).await.unwrap();
+            l1.messages_sent(self.block.saturating_sub(blocks), self.block, LogCheck::Trust).await.unwrap();
             assert_eq!(account.refused.load(Ordering::Relaxed), 0, "the limit is remembered");
             assert!(
                 !format!("{:?}", l1.endpoints()).contains("too many blocks"),
@@ -92,16 +92,16 @@ impl Chain {
     }
 
     async fn a_rate_limit_costs_no_progress(&self) {
-        let (url, account) = in_front_of(self.direct(), Limit::Range { blocks: 1, code: -32600, status: 400 }).await;
+        let (url, account) = start_proxy(self.direct(), Limit::Range { blocks: 1, code: -32600, status: 400 }).await;
         account.limited_at.store(6, Ordering::Relaxed);
         let l1 = self.through(&[&url]).await;
-        let shown = l1.checkpoints_proposed(self.block.saturating_sub(7), self.block, Scrutiny::Believe).await;
+        let shown = l1.checkpoints_proposed(self.block.saturating_sub(7), self.block, LogCheck::Trust).await;
         assert_eq!(shown.unwrap().events.len(), 1);
         assert!(format!("{:?}", l1.endpoints()).contains("HTTP 429"));
     }
 
     async fn pruned_logs_are_not_taken_for_none(&self) {
-        let (pruned, _) = in_front_of(self.direct(), Limit::LogsFrom(self.block.get() + 1)).await;
+        let (pruned, _) = start_proxy(self.direct(), Limit::LogsFrom(self.block.get() + 1)).await;
         assert_eq!(self.heard(&self.through(&[&pruned]).await).await, (0, true));
         assert_eq!(self.heard(&self.through(&[&pruned, self.direct()]).await).await, (1, false));
         self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
@@ -114,21 +114,24 @@ impl Chain {
         let file =
             snap::raw::Encoder::new().compress_vec(format!(r#"{{"blob":"0x{}"}}"#, "00".repeat(BLOB_BYTES)).as_bytes()).unwrap();
         let store =
-            serving(move |asked| if asked.contains(&kept.to_string()) { (200, file.clone()) } else { (403, Vec::new()) }).await;
+            start_http_mock(move |asked| if asked.contains(&kept.to_string()) { (200, file.clone()) } else { (403, Vec::new()) })
+                .await;
         let url =
-            serving(|_| (400, br#"{"code":400,"message":"Insufficient data columns to reconstruct blobs"}"#.to_vec())).await;
+            start_http_mock(|_| (400, br#"{"code":400,"message":"Insufficient data columns to reconstruct blobs"}"#.to_vec()))
+                .await;
         let consensus_urls = vec![BeaconEndpoint { url, headers: Default::default() }];
-        let l1 =
-            L1::connect(L1Config { consensus_urls, blob_file_store_urls: vec![store], ..l1_config(&self.dev) }).await.unwrap();
+        let l1 = L1::connect(L1ClientConfig { consensus_urls, blob_file_store_urls: vec![store], ..l1_config(&self.dev) })
+            .await
+            .unwrap();
         let error = l1.blobs(&l1.block_at(self.block).await.unwrap().unwrap(), &[lost, kept]).await.unwrap_err();
-        assert!(matches!(&error, BlobError::Missing { missing, .. } if *missing == [lost]), "{error}");
+        assert!(matches!(&error, BlobFetchError::Missing { missing, .. } if *missing == [lost]), "{error}");
         let said = error.to_string();
         assert!(said.contains("Insufficient data columns") && said.contains("--semi-supernode") && !said.contains(KEY), "{said}");
     }
 
     async fn other_clients_are_understood(&self) {
         let client =
-            async |method, answer| self.through(&[&in_front_of(self.direct(), Limit::Answers(method, answer)).await.0]).await;
+            async |method, answer| self.through(&[&start_proxy(self.direct(), Limit::Answers(method, answer)).await.0]).await;
         assert!(client("eth_config", r#"{"result":{"current":{"precompiles":{"P256VERIFY":"0x100"}}}}"#).await.has_osaka().await);
         assert!(!client("eth_config", r#"{"error":{"code":-32601,"message":"no such method"}}"#).await.has_osaka().await);
         let history = r#"{"result":{"oldestBlock":"0x1","gasUsedRatio":[0.5],"baseFeePerBlobGas":["0x1","0x77"]}}"#;
@@ -140,13 +143,13 @@ impl Chain {
     }
 
     async fn transactions_need_no_index(&self) {
-        self.is_followed(&self.through(&[&in_front_of(self.direct(), Limit::NoIndex).await.0]).await).await;
+        self.is_followed(&self.through(&[&start_proxy(self.direct(), Limit::NoIndex).await.0]).await).await;
     }
 
     async fn refusals_are_quoted_without_the_key(&self) {
-        let (url, account) = in_front_of(self.direct(), Limit::Range { blocks: 0, code: -32600, status: 200 }).await;
+        let (url, account) = start_proxy(self.direct(), Limit::Range { blocks: 0, code: -32600, status: 200 }).await;
         let l1 = self.through(&[&url]).await;
-        let said = l1.messages_sent(self.block, self.block, Scrutiny::Believe).await.unwrap_err().to_string();
+        let said = l1.messages_sent(self.block, self.block, LogCheck::Trust).await.unwrap_err().to_string();
         assert!(said.contains("too many blocks") && !said.contains(KEY), "{said}");
         account.is_spent.store(true, Ordering::Relaxed);
         for _ in 0..20 {

@@ -13,16 +13,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy::primitives::{Address, B256};
-use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, keys_at_work};
-use ollin_dev_l1::{DevL1, Options, Profile, Prover};
-use ollin_l1::{L1, L1Config, L1Error, SendError, SimulationError, SimulationMethod};
+use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, find_recent_attestations};
+use ollin_dev_l1::{DevL1, Options, Prover, RollupProfile};
+use ollin_l1::{L1, L1ClientConfig, L1Error, SendError, SimulationError, SimulationMethod};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::CheckpointNumber;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
-use proposer::{Manner, Proposer, l1_config, until};
+use proposer::{Proposer, PublishMode, l1_config, until};
 
 const PATIENCE: Duration = Duration::from_secs(15);
 
@@ -67,17 +67,17 @@ impl Running {
     }
 }
 
-async fn dev_l1(profile: Profile, prover: Prover) -> DevL1 {
+async fn dev_l1(profile: RollupProfile, prover: Prover) -> DevL1 {
     ollin_dev_l1::start(Options { prover, ..Options::new(profile) }).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
-    let dev = dev_l1(Profile::Demo, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     // This blob store never responds. Empty checkpoints can be rebuilt locally, so they must not wait for blobs.
     let blob_store = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let blob_url = format!("http://{}", blob_store.local_addr().unwrap()).parse().unwrap();
-    let l1 = L1::connect(L1Config { blob_file_store_urls: vec![blob_url], ..l1_config(&dev) }).await.unwrap();
+    let l1 = L1::connect(L1ClientConfig { blob_file_store_urls: vec![blob_url], ..l1_config(&dev) }).await.unwrap();
     l1.check_compatibility(&Genesis::default()).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
@@ -95,7 +95,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     .await;
     assert!(!open.is_sealed && archiver.handle.messages(second).unwrap().is_none());
 
-    let first = proposer.publish(Manner::Honest).await;
+    let first = proposer.publish(PublishMode::Honest).await;
     let view = archiver.at_checkpoint(1).await;
     assert_eq!((&view.tip.chain, view.tip.slot), (&first.built.state, Some(first.slot)));
     assert_eq!(view.tips.checkpointed.block_hash, first.built.last_block.hash);
@@ -106,17 +106,19 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     // Simulation rejects a wrong bundle with the contract's revert reason before anything is sent. This also works on an endpoint
     // without `eth_simulateV1`.
     let old = l1_config(&dev);
-    let old =
-        L1Config { rpc_urls: vec![provider::in_front_of(&dev.info().rpc_url, provider::Limit::NoSimulation).await.0], ..old };
+    let old = L1ClientConfig {
+        rpc_urls: vec![provider::start_proxy(&dev.info().rpc_url, provider::Limit::NoSimulation).await.0],
+        ..old
+    };
     let old = L1::connect(old).await.unwrap();
     let publisher = dev.info().publisher_keys[0].address;
     for (l1, method) in [(&l1, SimulationMethod::Simulate), (&old, SimulationMethod::Call)] {
-        let (wrong, _, _, slot) = proposer.bundle(Manner::WrongFee).await;
+        let (wrong, _, _, slot) = proposer.bundle(PublishMode::WrongFee).await;
         match l1.simulate_bundle(publisher, &wrong, l1.schedule().slot_start(slot)).await {
             Err(SimulationError::Refused { revert }) => assert_eq!(revert.name, "Rollup__InvalidManaMinFee", "{revert}"),
             other => panic!("{other:?}"),
         }
-        let (right, _, _, slot) = proposer.bundle(Manner::Honest).await;
+        let (right, _, _, slot) = proposer.bundle(PublishMode::Honest).await;
         let simulated = l1.simulate_bundle(publisher, &right, l1.schedule().slot_start(slot)).await.unwrap();
         assert_eq!(simulated.method, method);
     }
@@ -125,14 +127,14 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     // The search that a cluster runs before it starts signing finds the attesters' keys in use, and finds nothing for an
     // unrelated key.
     let keys: BTreeSet<Address> = dev.info().validators.iter().map(|one| one.address).collect();
-    let heard = keys_at_work(&l1, &keys, first.slot).await.unwrap().events;
+    let heard = find_recent_attestations(&l1, &keys, first.slot).await.unwrap().events;
     let [heard] = heard.as_slice() else { panic!("one checkpoint, one validator: {heard:?}") };
     assert!(keys.contains(&heard.attester) && heard.slot == first.slot, "{heard:?}");
-    assert_eq!(keys_at_work(&l1, &keys, first.slot.next().unwrap()).await.unwrap().events, [], "it was earlier");
-    assert_eq!(keys_at_work(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap().events, []);
+    assert_eq!(find_recent_attestations(&l1, &keys, first.slot.next().unwrap()).await.unwrap().events, [], "it was earlier");
+    assert_eq!(find_recent_attestations(&l1, &BTreeSet::from([Address::ZERO]), first.slot).await.unwrap().events, []);
 
     // The second checkpoint is proposed by calling the rollup directly, and includes the message.
-    let published = proposer.publish(Manner::Direct).await;
+    let published = proposer.publish(PublishMode::Direct).await;
     let view = archiver.at_checkpoint(2).await;
     assert_eq!(view.tip.chain, published.built.state);
     assert_ne!(published.built.header.in_hash, first.built.header.in_hash);
@@ -142,7 +144,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     dev.reorg(depth).await.unwrap();
     let view = archiver.at_checkpoint(1).await;
     assert_eq!(view.tip.chain, first.built.state);
-    let again = proposer.publish(Manner::Honest).await;
+    let again = proposer.publish(PublishMode::Honest).await;
     let view = archiver.at_checkpoint(2).await;
     assert_eq!(view.tip.chain, again.built.state);
     assert_eq!(archiver.handle.checkpoint(second).unwrap().unwrap().header, again.built.header);
@@ -162,17 +164,17 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
-    let dev = dev_l1(Profile::Demo, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
     for (manner, expected) in [
-        (Manner::WithTransaction, "block 1 of checkpoint 1 is wrong: the note hash tree is "),
-        (Manner::WrongHeaders, "is wrong: the hash of its block headers is "),
-        (Manner::WithArchive(B256::repeat_byte(0xff)), "cannot be read, and cannot be invalidated either: archive"),
-        (Manner::WithArchive(Genesis::default().archive().root.to_word()), "is wrong: the archive after it is "),
+        (PublishMode::WithTransaction, "block 1 of checkpoint 1 is wrong: the note hash tree is "),
+        (PublishMode::WrongHeaders, "is wrong: the hash of its block headers is "),
+        (PublishMode::WithArchive(B256::repeat_byte(0xff)), "cannot be read, and cannot be invalidated either: archive"),
+        (PublishMode::WithArchive(Genesis::default().archive().root.to_word()), "is wrong: the archive after it is "),
     ] {
         let published = proposer.publish(manner).await;
         let view = archiver.view("a fault", |view| view.fault.is_some()).await;
@@ -182,7 +184,7 @@ async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
         dev.reorg(depth).await.unwrap();
         archiver.view("no fault", |view| view.fault.is_none() && view.last_error.is_none()).await;
     }
-    proposer.publish(Manner::Honest).await;
+    proposer.publish(PublishMode::Honest).await;
     archiver.at_checkpoint(1).await;
     archiver.stop().await;
     dev.stop().await;
@@ -190,13 +192,13 @@ async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by_the_next_one() {
-    let dev = dev_l1(Profile::Committee, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
-    let published = proposer.publish(Manner::OneAttestation).await;
+    let published = proposer.publish(PublishMode::OneAttestation).await;
     let view = archiver.view("an invalid checkpoint", |view| !view.invalid.is_empty()).await;
     let invalid = &view.invalid[0];
     assert_eq!((invalid.number, invalid.slot), (CheckpointNumber::new(1), Some(published.slot)));
@@ -213,10 +215,10 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
     // The record is also deleted when the next proposer invalidates the checkpoint. Each kind of bad attestations needs a
     // different invalidation call.
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
-    for (manner, checkpoint) in [(Manner::OneAttestation, 1), (Manner::WrongAttestations, 2)] {
+    for (manner, checkpoint) in [(PublishMode::OneAttestation, 1), (PublishMode::WrongAttestations, 2)] {
         proposer.publish(manner).await;
         archiver.view("an invalid checkpoint", |view| view.invalid.len() == 1).await;
-        let next = proposer.publish(Manner::Honest).await;
+        let next = proposer.publish(PublishMode::Honest).await;
         let view = archiver.at_checkpoint(checkpoint).await;
         assert_eq!((&view.tip.chain, view.invalid.as_slice()), (&next.built.state, [].as_slice()));
     }
@@ -227,20 +229,23 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_registry_and_a_dead_endpoint_are_told_apart() {
-    let dev = dev_l1(Profile::Demo, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let config = l1_config(&dev);
-    let connect = |config: L1Config| async { L1::connect(config).await.map(|_| ()).unwrap_err() };
-    let nothing = connect(L1Config { registry: Address::repeat_byte(9), ..config.clone() }).await;
+    let connect = |config: L1ClientConfig| async { L1::connect(config).await.map(|_| ()).unwrap_err() };
+    let nothing = connect(L1ClientConfig { registry: Address::repeat_byte(9), ..config.clone() }).await;
     assert!(matches!(nothing, L1Error::NoContract { .. }), "{nothing}");
-    let other = connect(L1Config { registry: dev.info().inbox, ..config.clone() }).await;
+    let other = connect(L1ClientConfig { registry: dev.info().inbox, ..config.clone() }).await;
     assert!(matches!(other, L1Error::NotARegistry { .. }), "{other}");
-    let version = connect(L1Config { rollup_version: Some(12345), ..config.clone() }).await;
+    let version = connect(L1ClientConfig { rollup_version: Some(12345), ..config.clone() }).await;
     assert!(matches!(version, L1Error::NoSuchRollup { version: 12345, .. }), "{version}");
     let dead = Url::parse("http://user:secret@127.0.0.1:1").unwrap();
-    let unreachable = connect(L1Config { rpc_urls: vec![dead.clone()], ..config.clone() }).await;
+    let unreachable = connect(L1ClientConfig { rpc_urls: vec![dead.clone()], ..config.clone() }).await;
     assert!(matches!(unreachable, L1Error::Unreachable(_)) && !unreachable.to_string().contains("secret"), "{unreachable}");
-    let beside =
-        L1Config { rpc_urls: vec![dead, dev.info().rpc_url.clone()], rollup_version: Some(dev.info().rollup_version), ..config };
+    let beside = L1ClientConfig {
+        rpc_urls: vec![dead, dev.info().rpc_url.clone()],
+        rollup_version: Some(dev.info().rollup_version),
+        ..config
+    };
     let l1 = L1::connect(beside).await.unwrap();
     l1.head().await.unwrap();
     let endpoints = l1.endpoints();
@@ -253,13 +258,13 @@ async fn a_wrong_registry_and_a_dead_endpoint_are_told_apart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes two epochs: about a minute and a half"]
 async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
-    let dev = dev_l1(Profile::Prune, Prover::Off).await;
+    let dev = dev_l1(RollupProfile::Prune, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
-    proposer.publish(Manner::Honest).await;
+    proposer.publish(PublishMode::Honest).await;
     archiver.at_checkpoint(1).await;
     // L1 still reports checkpoint 1 as the pending tip, because the rollup prunes only with the next proposal.
     let pruned = until("the prune", Duration::from_secs(120), async || {
@@ -268,7 +273,7 @@ async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
     .await;
     let status = l1.rollup_status(pruned.synced_at.unwrap().hash, CheckpointNumber::new(1)).await.unwrap();
     assert_eq!(status.pending, CheckpointNumber::new(1));
-    let again = proposer.publish(Manner::Honest).await;
+    let again = proposer.publish(PublishMode::Honest).await;
     assert_eq!(archiver.at_checkpoint(1).await.tip.chain, again.built.state);
     archiver.stop().await;
     dev.stop().await;
@@ -277,13 +282,13 @@ async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes an epoch: about half a minute"]
 async fn proven_and_finalized_tips_follow_the_prover() {
-    let dev = dev_l1(Profile::Demo, Prover::On).await;
+    let dev = dev_l1(RollupProfile::Demo, Prover::On).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
     let archiver = Running::start(directory.path(), &l1);
     archiver.at_checkpoint(0).await;
     let proposer = Proposer { l1: &l1, dev: &dev, archiver: archiver.handle.clone(), only: None };
-    proposer.publish(Manner::Honest).await;
+    proposer.publish(PublishMode::Honest).await;
     let one = CheckpointNumber::new(1);
     let view = until("finality", Duration::from_secs(60), async || {
         Some(archiver.handle.view().borrow().clone()).filter(|view| view.tips.finalized.checkpoint == one)

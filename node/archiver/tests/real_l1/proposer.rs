@@ -12,8 +12,8 @@ use alloy::rpc::types::TransactionRequest;
 use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
 use ollin_archiver::ArchiverHandle;
-use ollin_dev_l1::{Account, DevL1};
-use ollin_l1::{L1, L1Config, L1Head, Receipt};
+use ollin_dev_l1::{DevAccount, DevL1};
+use ollin_l1::{L1, L1ClientConfig, L1Head, L1Receipt};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry, attestations_and_signers_message};
 use ollin_protocol::blob::{self, BlobCommitment, TxEffect};
 use ollin_protocol::chain::{BlockContent, BuiltCheckpoint, CheckpointInputs, build_checkpoint};
@@ -27,7 +27,7 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 /// The way in which the test proposer publishes a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum PublishMode {
     /// The checkpoint is published as the protocol requires.
     Honest,
     /// The transaction calls the rollup directly instead of through Multicall3.
@@ -49,10 +49,10 @@ pub(crate) enum Manner {
 }
 
 /// A published checkpoint.
-pub(crate) struct Published {
+pub(crate) struct PublishedCheckpoint {
     pub(crate) built: BuiltCheckpoint,
     pub(crate) slot: Slot,
-    pub(crate) receipt: Receipt,
+    pub(crate) receipt: L1Receipt,
 }
 
 /// A test proposer that can publish checkpoints as any attester of a development L1.
@@ -64,9 +64,9 @@ pub(crate) struct Proposer<'a> {
     pub(crate) only: Option<Address>,
 }
 
-pub(crate) fn l1_config(dev: &DevL1) -> L1Config {
+pub(crate) fn l1_config(dev: &DevL1) -> L1ClientConfig {
     let info = dev.info();
-    L1Config {
+    L1ClientConfig {
         rpc_urls: vec![info.rpc_url.clone()],
         trace_urls: Vec::new(),
         consensus_urls: Vec::new(),
@@ -95,7 +95,7 @@ pub(crate) async fn until<T>(what: &str, limit: Duration, mut condition: impl As
 impl Proposer<'_> {
     /// Waits for a slot that has just begun and builds a bundle for it. Returns the calldata, the blobs, the checkpoint and the
     /// slot.
-    pub(crate) async fn bundle(&self, manner: Manner) -> (Vec<u8>, Vec<blob::Blob>, BuiltCheckpoint, Slot) {
+    pub(crate) async fn bundle(&self, manner: PublishMode) -> (Vec<u8>, Vec<blob::Blob>, BuiltCheckpoint, Slot) {
         let (slot, head) = self.fresh_slot().await;
         let committee = self.l1.committee(slot).await.unwrap();
         let proposer = self.l1.proposer(slot).await.unwrap().expect("a committee");
@@ -103,25 +103,25 @@ impl Proposer<'_> {
         let built = self.build(slot, &head, proposer).await;
         let (mut header, mut blobs, mut commitments) = (built.header, built.blobs.clone(), built.commitments.clone());
         match manner {
-            Manner::WithTransaction => {
+            PublishMode::WithTransaction => {
                 (blobs, commitments) = blobs_with_transaction(&built);
                 let hashes: Vec<_> = commitments.iter().map(BlobCommitment::versioned_hash).collect();
                 header.blobs_hash = blob::blobs_hash(&hashes);
             }
-            Manner::WrongHeaders => header.block_headers_hash = Fr::from_u64(7),
-            Manner::WrongFee => header.gas_fees.fee_per_l2_gas += 1,
-            Manner::Honest
-            | Manner::Direct
-            | Manner::Assembled
-            | Manner::WithArchive(_)
-            | Manner::OneAttestation
-            | Manner::WrongAttestations => {}
+            PublishMode::WrongHeaders => header.block_headers_hash = Fr::from_u64(7),
+            PublishMode::WrongFee => header.gas_fees.fee_per_l2_gas += 1,
+            PublishMode::Honest
+            | PublishMode::Direct
+            | PublishMode::Assembled
+            | PublishMode::WithArchive(_)
+            | PublishMode::OneAttestation
+            | PublishMode::WrongAttestations => {}
         }
         let args = ProposeArgs { archive: built.last_block.archive.root, fee_asset_price_modifier: 0, header };
         let call = self.sign(manner, args, &committee, proposer, blob::encode_blob_input(&commitments).unwrap());
-        let calldata = if manner == Manner::Direct {
+        let calldata = if manner == PublishMode::Direct {
             call.encode()
-        } else if manner == Manner::Assembled {
+        } else if manner == PublishMode::Assembled {
             call.encode().into_iter().map(|byte| !byte).collect()
         } else {
             let invalidation = self.archiver.view().borrow().invalidation().map(Invalidation::encode);
@@ -134,12 +134,12 @@ impl Proposer<'_> {
 
     /// Publishes a checkpoint and waits until it is mined. Test machines are sometimes slow, so a missed slot is retried in a
     /// later slot.
-    pub(crate) async fn publish(&self, manner: Manner) -> Published {
+    pub(crate) async fn publish(&self, manner: PublishMode) -> PublishedCheckpoint {
         for _ in 0..3 {
             let (calldata, blobs, built, slot) = self.bundle(manner).await;
             // Use the last publisher key, because a replica in the same test would use the first key.
             let publisher = self.dev.info().publisher_keys.last().unwrap();
-            if ![Manner::Direct, Manner::Assembled].contains(&manner) {
+            if ![PublishMode::Direct, PublishMode::Assembled].contains(&manner) {
                 let timestamp = self.l1.schedule().slot_start(slot);
                 let simulated = self.l1.simulate_bundle(publisher.address, &calldata, timestamp).await;
                 let head = self.l1.head().await.unwrap();
@@ -151,9 +151,9 @@ impl Proposer<'_> {
                 assert!((100_000..1_000_000).contains(&simulated.gas), "{simulated:?}");
             }
             let contracts = self.l1.contracts();
-            let to = if manner == Manner::Assembled {
+            let to = if manner == PublishMode::Assembled {
                 self.dev.install_inverter().await.unwrap()
-            } else if manner == Manner::Direct {
+            } else if manner == PublishMode::Direct {
                 contracts.rollup
             } else {
                 contracts.multicall
@@ -163,7 +163,7 @@ impl Proposer<'_> {
             let receipt = until("the receipt", Duration::from_secs(10), async || self.l1.receipt(hash).await.unwrap()).await;
             let mined = self.l1.block_at(receipt.block).await.unwrap().unwrap();
             if receipt.checkpoint_proposed {
-                return Published { built, slot, receipt };
+                return PublishedCheckpoint { built, slot, receipt };
             }
             assert_ne!(self.l1.schedule().slot_at(mined.timestamp), Some(slot), "not taken in its slot: {receipt:?}");
         }
@@ -220,7 +220,7 @@ impl Proposer<'_> {
 
     fn sign(
         &self,
-        manner: Manner,
+        manner: PublishMode,
         args: ProposeArgs,
         committee: &[Address],
         proposer: Address,
@@ -235,10 +235,10 @@ impl Proposer<'_> {
         };
         let root = RawProposeCall::decode(&encode(&unsigned, manner)).unwrap().attestation_root();
         let entry = |member: &Address| {
-            if manner == Manner::OneAttestation && *member != proposer {
+            if manner == PublishMode::OneAttestation && *member != proposer {
                 return CommitteeEntry::Unsigned(*member);
             }
-            let signer = if manner == Manner::WrongAttestations { proposer } else { *member };
+            let signer = if manner == PublishMode::WrongAttestations { proposer } else { *member };
             CommitteeEntry::Signed(self.signature(signer, &root))
         };
         let entries: Vec<_> = committee.iter().map(entry).collect();
@@ -261,7 +261,7 @@ impl Proposer<'_> {
         Signature::new(signature.r().into(), signature.s().into(), if signature.v() { 28 } else { 27 }).unwrap()
     }
 
-    async fn transaction(&self, publisher: &Account, to: Address, calldata: Vec<u8>, blobs: &[blob::Blob]) -> Vec<u8> {
+    async fn transaction(&self, publisher: &DevAccount, to: Address, calldata: Vec<u8>, blobs: &[blob::Blob]) -> Vec<u8> {
         let wire = blobs.iter().map(|blob| WireBlob::from_slice(blob.as_bytes())).collect();
         let sidecar = BlobTransactionSidecar::try_from_blobs_with_settings(wire, blob::kzg_settings()).unwrap();
         let market = self.l1.market_fees().await.unwrap();
@@ -280,15 +280,15 @@ impl Proposer<'_> {
     }
 }
 
-fn encode(call: &ProposeCall, manner: Manner) -> Vec<u8> {
+fn encode(call: &ProposeCall, manner: PublishMode) -> Vec<u8> {
     let mut calldata = call.encode();
-    if let Manner::WithArchive(word) = manner {
+    if let PublishMode::WithArchive(word) = manner {
         calldata[4..36].copy_from_slice(word.as_slice());
     }
     calldata
 }
 
-fn signer(account: &Account) -> PrivateKeySigner {
+fn signer(account: &DevAccount) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&account.private_key).unwrap()
 }
 

@@ -29,7 +29,7 @@ pub(crate) enum Limit {
 }
 
 #[derive(Default)]
-pub(crate) struct Account {
+pub(crate) struct ProviderControls {
     pub(crate) refused: AtomicUsize,
     /// A countdown of log requests. The request that brings it to zero is rate limited. The value 0 turns this off.
     pub(crate) limited_at: AtomicUsize,
@@ -40,10 +40,10 @@ pub(crate) struct Account {
 }
 
 /// Starts a proxy for `endpoint` that imposes `limit`. The proxy runs until the test's runtime ends.
-pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Account>) {
+pub(crate) async fn start_proxy(endpoint: &Url, limit: Limit) -> (Url, Arc<ProviderControls>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = Url::parse(&format!("http://{}/v3/{KEY}", listener.local_addr().unwrap())).unwrap();
-    let (address, account) = (endpoint.socket_addrs(|| None).unwrap()[0], Arc::<Account>::default());
+    let (address, account) = (endpoint.socket_addrs(|| None).unwrap()[0], Arc::<ProviderControls>::default());
     let kept = Arc::clone(&account);
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
@@ -56,7 +56,7 @@ pub(crate) async fn in_front_of(endpoint: &Url, limit: Limit) -> (Url, Arc<Accou
 
 /// Starts a mock beacon node or blob file store. `answer` maps the request line and headers of each request to an HTTP status and
 /// a body.
-pub(crate) async fn serving(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> Url {
+pub(crate) async fn start_http_mock(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = Url::parse(&format!("http://{}/?key={KEY}", listener.local_addr().unwrap())).unwrap();
     tokio::spawn(async move {
@@ -102,7 +102,7 @@ async fn answer(
     mut client: TcpStream,
     address: std::net::SocketAddr,
     limit: Limit,
-    account: Arc<Account>,
+    account: Arc<ProviderControls>,
 ) -> std::io::Result<()> {
     let mut request = Vec::new();
     let body_start = loop {

@@ -1,22 +1,22 @@
 use super::*;
-use crate::claims::Claims;
+use crate::claims::SlotClaims;
 use crate::sample::{begin, claimed, content, inputs, reexecute, several};
 
-fn changed(inputs: &L1Inputs) -> Result<Proposal, AbandonReason> {
-    reexecute(Claims::single(claimed()), inputs)
+fn changed(inputs: &L1Inputs) -> Result<ClosedCheckpoint, AbandonReason> {
+    reexecute(SlotClaims::single(claimed()), inputs)
 }
 
 #[test]
 fn what_was_built_is_re_executed_to_the_same_bytes_at_a_later_l1_block() {
     let later = L1Inputs { l1_block: L1BlockNumber::new(103), ..inputs() };
-    for claims in [Claims::single(claimed()), several(2, 3)] {
+    for claims in [SlotClaims::single(claimed()), several(2, 3)] {
         assert_eq!(reexecute(claims.clone(), &later).map(|again| Some(again.checkpoint)), Ok(claims.checkpoint));
     }
 }
 
 #[test]
 fn only_the_first_block_tells_the_start_and_only_that_of_the_last_sub_slot_travels_with_the_checkpoint() {
-    let Claims { blocks, checkpoint } = several(1, 3);
+    let SlotClaims { blocks, checkpoint } = several(1, 3);
     let places: Vec<_> = blocks.iter().map(|block| (block.index.get(), block.start.is_some(), block.is_last)).collect();
     assert_eq!(places, [(0, true, false), (1, false, false), (2, false, false)]);
     assert_eq!(checkpoint.map(|checkpoint| (checkpoint.block_count, checkpoint.last_block)), Some((3, blocks[2].clone())));
@@ -35,7 +35,7 @@ fn blocks_of_two_proposals_make_no_checkpoint() {
     let mut mixed = several(1, 2);
     mixed.blocks[1] = several(2, 2).blocks.remove(1);
     assert!(matches!(reexecute(mixed, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
-    let too_few = Claims { checkpoint: several(1, 3).checkpoint, ..several(1, 2) };
+    let too_few = SlotClaims { checkpoint: several(1, 3).checkpoint, ..several(1, 2) };
     assert!(matches!(reexecute(too_few, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
 }
 
@@ -65,5 +65,5 @@ fn a_changed_parent_gives_the_slot_up() {
 fn a_claimed_header_that_execution_does_not_give_is_never_sent() {
     let mut forged = claimed();
     forged.header.total_mana_used = Fr::from_u64(1);
-    assert!(matches!(reexecute(Claims::single(forged), &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
+    assert!(matches!(reexecute(SlotClaims::single(forged), &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
 }

@@ -12,7 +12,7 @@ use super::AdminAccess;
 #[derive(Debug, Subcommand)]
 pub enum DutiesCommand {
     /// Show the attesters, the floor, the watermark, the closed slot and the bound duties
-    List(ListArgs),
+    List(ListDutiesArgs),
     /// Write an interchange file, which lists the signed duties and each attester's stop line
     Export(ExportArgs),
     /// Import the signing history in another cluster's interchange file. Do this before this cluster is created
@@ -27,7 +27,7 @@ pub enum DutiesCommand {
 #[derive(Debug, Subcommand)]
 pub enum AttesterCommand {
     /// Add an attester, for which the cluster signs from the next slot on
-    Add(AddArgs),
+    Add(AddAttesterArgs),
     /// Stop signing for an attester, irrevocably, so that another cluster can take over its key
     Release(ReleaseArgs),
     /// Resume signing for a frozen attester from the next slot on. Use this only after the other signer that held its key is gone
@@ -47,7 +47,7 @@ pub(crate) struct SourceArgs {
 
 /// The arguments of `ollin duties list`.
 #[derive(Debug, Args)]
-pub struct ListArgs {
+pub struct ListDutiesArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
     /// Show only the duties of this attester
@@ -135,7 +135,7 @@ pub struct MissedArgs {
 
 /// The arguments of `ollin attester add`.
 #[derive(Debug, Args)]
-pub struct AddArgs {
+pub struct AddAttesterArgs {
     /// The attester's address. Every replica's keystore must hold its key, unless --drop-in is given
     pub(crate) attester: Address,
     /// Interchange file from the cluster that released the attester, or from the official nodes' table. Nothing is signed at or

@@ -25,7 +25,7 @@ pub(crate) struct AdminAccess {
 #[derive(Debug, Args)]
 pub struct TransferArgs {
     /// The replica that should become leader. Defaults to the replica with the best fitness
-    #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
+    #[arg(long, value_name = "REPLICA", value_parser = parse_replica_id)]
     pub(crate) to: Option<ReplicaId>,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
@@ -35,7 +35,7 @@ pub struct TransferArgs {
 #[derive(Debug, Args)]
 pub struct DrainArgs {
     /// The replica that should not lead. Defaults to the replica at --admin-url
-    #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
+    #[arg(long, value_name = "REPLICA", value_parser = parse_replica_id)]
     pub(crate) replica: Option<ReplicaId>,
     /// Allow the replica to lead again
     #[arg(long)]
@@ -46,9 +46,9 @@ pub struct DrainArgs {
 
 /// The arguments of `ollin cluster proceed-without`.
 #[derive(Debug, Args)]
-pub struct ProceedArgs {
+pub struct ProceedWithoutArgs {
     /// The replica to stop waiting for. It must be down and stay down
-    #[arg(value_name = "REPLICA", value_parser = parse_replica)]
+    #[arg(value_name = "REPLICA", value_parser = parse_replica_id)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
@@ -64,29 +64,29 @@ pub struct UpgradeArgs {
 /// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected the number of a replica, such as 2")]
-pub(super) struct NotAReplica;
+pub(super) struct InvalidReplicaId;
 
-pub(super) fn parse_replica(text: &str) -> Result<ReplicaId, NotAReplica> {
-    text.parse().ok().filter(|id| *id != 0).map(ReplicaId::new).ok_or(NotAReplica)
+pub(super) fn parse_replica_id(text: &str) -> Result<ReplicaId, InvalidReplicaId> {
+    text.parse().ok().filter(|id| *id != 0).map(ReplicaId::new).ok_or(InvalidReplicaId)
 }
 
 #[cfg(test)]
 mod tests {
     use clap::Parser;
 
-    use crate::cli::{ClusterCommand, Command};
+    use crate::cli::{ClusterCommand, OperatorCommand};
 
     #[derive(Parser)]
     struct Cli {
         #[command(subcommand)]
-        command: Command,
+        command: OperatorCommand,
     }
 
     #[test]
     fn a_transfer_names_a_replica_or_none() {
         let parsed = |arguments: &[&str]| {
             let cli = Cli::try_parse_from(["ollin", "cluster", "transfer"].iter().chain(arguments)).ok()?;
-            let Command::Cluster(ClusterCommand::Transfer(transfer)) = cli.command else { return None };
+            let OperatorCommand::Cluster(ClusterCommand::Transfer(transfer)) = cli.command else { return None };
             Some(transfer.to.map(|to| to.get()))
         };
         assert_eq!(parsed(&[]), Some(None));

@@ -11,26 +11,26 @@ use super::AdminAccess;
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
     /// Add a new replica as a learner
-    Add(AddArgs),
+    Add(AddMemberArgs),
     /// Promote a learner to voter, once it has caught up with the log
-    Promote(OneArgs),
+    Promote(MemberArgs),
     /// Demote a voter to learner
-    Demote(OneArgs),
+    Demote(MemberArgs),
     /// Remove a member from the cluster for good
-    Remove(OneArgs),
+    Remove(MemberArgs),
     /// Replace a voter with a new replica, in one change of membership
     Replace(ReplaceArgs),
     /// Change the address at which the other replicas reach a member. The member must already answer at the new address
     Move(MoveArgs),
     /// Rejoin a replica under a new Raft id, after its store was lost, rolled back or copied
-    Heal(OneArgs),
+    Heal(MemberArgs),
     /// Move aside the old store of a replica that is being healed or was removed. Run this on the replica's host
     Discard(DiscardArgs),
 }
 
 /// The arguments shared by the membership commands: the admin port to use, the output format and the timeout.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Target {
+pub(crate) struct MembershipOptions {
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
     /// Maximum number of seconds to wait for a slow step, such as a learner catching up
@@ -40,7 +40,7 @@ pub(crate) struct Target {
 
 /// The argument that supplies a new replica's address and certificate fingerprint.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Newcomer {
+pub(crate) struct NewReplicaArgs {
     /// A cluster.json that lists the new replica's address and certificate. Use the new replica's copy, or the copy next to
     /// ca-key.pem
     #[arg(long, value_name = "FILE")]
@@ -49,31 +49,31 @@ pub(crate) struct Newcomer {
 
 /// The arguments of `ollin cluster add`.
 #[derive(Debug, Args)]
-pub struct AddArgs {
+pub struct AddMemberArgs {
     /// The new replica's id, as listed in its cluster.json
-    #[arg(value_name = "REPLICA", value_parser = parse_name)]
+    #[arg(value_name = "REPLICA", value_parser = parse_member_id)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
-    pub(crate) newcomer: Newcomer,
+    pub(crate) newcomer: NewReplicaArgs,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: MembershipOptions,
 }
 
 /// The arguments of a command that acts on one existing member.
 #[derive(Debug, Args)]
-pub struct OneArgs {
+pub struct MemberArgs {
     /// The replica's id, as listed in its cluster.json
-    #[arg(value_name = "REPLICA", value_parser = parse_name)]
+    #[arg(value_name = "REPLICA", value_parser = parse_member_id)]
     pub(crate) replica: ReplicaId,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: MembershipOptions,
 }
 
 /// The arguments of `ollin cluster move`.
 #[derive(Debug, Args)]
 pub struct MoveArgs {
     #[command(flatten)]
-    pub(crate) member: OneArgs,
+    pub(crate) member: MemberArgs,
     /// The member's new address, in the same format as in cluster.json
     #[arg(value_name = "HOST:PORT")]
     pub(crate) address: String,
@@ -83,15 +83,15 @@ pub struct MoveArgs {
 #[derive(Debug, Args)]
 pub struct ReplaceArgs {
     /// The voter to remove
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_member_id)]
     pub(crate) old: ReplicaId,
     /// The replica that becomes a voter instead. It is added first if it is not yet a member
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_member_id)]
     pub(crate) new: ReplicaId,
     #[command(flatten)]
-    pub(crate) newcomer: Newcomer,
+    pub(crate) newcomer: NewReplicaArgs,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: MembershipOptions,
 }
 
 /// The arguments of `ollin cluster discard`.
@@ -101,7 +101,7 @@ pub struct DiscardArgs {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) data_directory: PathBuf,
     /// The id of the replica that owns the store, as a confirmation
-    #[arg(long, value_name = "REPLICA", value_parser = parse_name)]
+    #[arg(long, value_name = "REPLICA", value_parser = parse_member_id)]
     pub(crate) confirm: ReplicaId,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
@@ -111,8 +111,8 @@ pub struct DiscardArgs {
 /// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a whole number, at least 1")]
-struct NotAName;
+struct InvalidMemberId;
 
-fn parse_name(text: &str) -> Result<ReplicaId, NotAName> {
-    text.parse().ok().filter(|number| *number != 0).map(ReplicaId::new).ok_or(NotAName)
+fn parse_member_id(text: &str) -> Result<ReplicaId, InvalidMemberId> {
+    text.parse().ok().filter(|number| *number != 0).map(ReplicaId::new).ok_or(InvalidMemberId)
 }

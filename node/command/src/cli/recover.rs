@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use ollin_protocol::units::ReplicaId;
 
-use super::leadership::parse_replica;
+use super::leadership::parse_replica_id;
 
 /// The arguments of `ollin cluster recover`.
 #[derive(Debug, Args)]
@@ -14,7 +14,7 @@ pub struct RecoverArgs {
     #[arg(long, required = true)]
     pub(crate) from_survivor: bool,
     /// The id of the surviving replica (OLLIN_REPLICA_ID). The replica must be stopped
-    #[arg(long, value_name = "REPLICA", value_parser = parse_replica)]
+    #[arg(long, value_name = "REPLICA", value_parser = parse_replica_id)]
     pub(crate) replica: ReplicaId,
     /// The surviving replica's data directory (DATA_DIRECTORY)
     #[arg(long, value_name = "DIRECTORY")]
@@ -27,7 +27,7 @@ pub struct RecoverArgs {
     pub(crate) anchor_directory: Option<PathBuf>,
     /// The ids of all other voters, separated by commas. This confirms that they will never run again with their old data
     /// directories
-    #[arg(long, value_name = "REPLICAS", value_delimiter = ',', value_parser = parse_replica)]
+    #[arg(long, value_name = "REPLICAS", value_delimiter = ',', value_parser = parse_replica_id)]
     pub(crate) confirm_lost: Vec<ReplicaId>,
     /// Confirm that the data directory was not restored from a backup, although its audit files contain newer records than its
     /// store

@@ -16,24 +16,24 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::refusal::Refusal;
+use crate::refusal::CliError;
 
 /// The time limit for connecting, the TLS handshake and the login together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The root certificates against which the server's certificate and host name are verified.
 #[derive(Debug, PartialEq, Eq)]
-enum Authority {
+enum TrustRoots {
     System,
     File(PathBuf),
     /// The certificate is not verified, because the URL does not request it. Servers that offer optional TLS mostly have
     /// self-signed certificates.
-    Nobody,
+    Unverified,
 }
 
 /// Connects to the database, runs `work`, and closes the connection. Error messages never include the URL, because it may contain
 /// a password.
-pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, Refusal>) -> Result<T, Refusal> {
+pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client) -> Result<T, CliError>) -> Result<T, CliError> {
     let connect = async {
         let (config, authority) = parse(url)?;
         anyhow::Ok(tokio::time::timeout(CONNECT_TIMEOUT, config.connect(tls(&authority)?)).await??)
@@ -49,7 +49,7 @@ pub(super) async fn with_client<T>(url: &str, work: impl AsyncFnOnce(&mut Client
 
 /// Parses a connection URL into a client configuration and the root certificates to trust. The query parameters that
 /// tokio-postgres does not support are removed first, and the rest is passed on unchanged.
-fn parse(url: &str) -> Result<(Config, Authority)> {
+fn parse(url: &str) -> Result<(Config, TrustRoots)> {
     let parsed = Url::parse(url).ok();
     let value = |name| parsed.as_ref()?.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned());
     let mut config: Config = match url.split_once('?').filter(|_| parsed.is_some()) {
@@ -60,12 +60,12 @@ fn parse(url: &str) -> Result<(Config, Authority)> {
         None => url.parse()?,
     };
     let (mode, authority) = match (value("sslmode").as_deref(), value("sslrootcert")) {
-        (Some("disable"), _) => (SslMode::Disable, Authority::Nobody),
-        (Some("no-verify"), _) => (SslMode::Require, Authority::Nobody),
-        (None, None) if config.get_ssl_mode() == SslMode::Require => (SslMode::Require, Authority::System),
-        (None | Some("prefer"), None) => (config.get_ssl_mode(), Authority::Nobody),
+        (Some("disable"), _) => (SslMode::Disable, TrustRoots::Unverified),
+        (Some("no-verify"), _) => (SslMode::Require, TrustRoots::Unverified),
+        (None, None) if config.get_ssl_mode() == SslMode::Require => (SslMode::Require, TrustRoots::System),
+        (None | Some("prefer"), None) => (config.get_ssl_mode(), TrustRoots::Unverified),
         (None | Some("prefer" | "require" | "verify-ca" | "verify-full"), file) => {
-            (SslMode::Require, file.map_or(Authority::System, |file| Authority::File(file.into())))
+            (SslMode::Require, file.map_or(TrustRoots::System, |file| TrustRoots::File(file.into())))
         }
         (Some(other), _) => bail!("sslmode is {other:?}, expected disable, prefer, no-verify, require, verify-ca or verify-full"),
     };
@@ -73,15 +73,15 @@ fn parse(url: &str) -> Result<(Config, Authority)> {
     Ok((config, authority))
 }
 
-fn tls(authority: &Authority) -> Result<MakeRustlsConnect> {
+fn tls(authority: &TrustRoots) -> Result<MakeRustlsConnect> {
     let builder = match authority {
-        Authority::System => {
+        TrustRoots::System => {
             let found = MakeRustlsConnect::with_native_certs();
             return found
                 .map(|(tls, _unread)| tls)
                 .map_err(|_| anyhow!("this system has no root certificates: add sslrootcert=FILE to the URL"));
         }
-        Authority::File(file) => {
+        TrustRoots::File(file) => {
             let certificates = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates.with_context(|| format!("sslrootcert {}", file.display()))?);
@@ -90,7 +90,7 @@ fn tls(authority: &Authority) -> Result<MakeRustlsConnect> {
             }
             ClientConfig::builder().with_root_certificates(roots)
         }
-        Authority::Nobody => {
+        TrustRoots::Unverified => {
             let unchecked = AnyCertificate(ring::default_provider().signature_verification_algorithms);
             ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(unchecked))
         }
@@ -146,17 +146,17 @@ mod tests {
     #[test]
     fn a_server_is_checked_wherever_the_url_asks_for_it() {
         for (query, mode, authority) in [
-            ("", SslMode::Prefer, Authority::Nobody),
-            ("?sslmode=disable", SslMode::Disable, Authority::Nobody),
-            ("?sslmode=no-verify", SslMode::Require, Authority::Nobody),
-            ("?query_timeout=4000&sslmode=require&application_name=a", SslMode::Require, Authority::System),
-            ("?sslmode=verify-full&sslrootcert=/a%20b.pem", SslMode::Require, Authority::File("/a b.pem".into())),
-            ("?sslrootcert=ca.pem", SslMode::Require, Authority::File("ca.pem".into())),
+            ("", SslMode::Prefer, TrustRoots::Unverified),
+            ("?sslmode=disable", SslMode::Disable, TrustRoots::Unverified),
+            ("?sslmode=no-verify", SslMode::Require, TrustRoots::Unverified),
+            ("?query_timeout=4000&sslmode=require&application_name=a", SslMode::Require, TrustRoots::System),
+            ("?sslmode=verify-full&sslrootcert=/a%20b.pem", SslMode::Require, TrustRoots::File("/a b.pem".into())),
+            ("?sslrootcert=ca.pem", SslMode::Require, TrustRoots::File("ca.pem".into())),
         ] {
             let (config, found) = parse(&format!("postgresql://owner:p%40ss@db.example/ha{query}")).unwrap();
             assert_eq!((config.get_ssl_mode(), found, config.get_password()), (mode, authority, Some(&b"p@ss"[..])), "{query}");
         }
-        assert_eq!(parse("host=db.example password=a?b sslmode=require").unwrap().1, Authority::System);
+        assert_eq!(parse("host=db.example password=a?b sslmode=require").unwrap().1, TrustRoots::System);
         let refused = parse("postgresql://owner:hunter2@db.example/ha?sslmode=always").unwrap_err().to_string();
         assert!(refused.contains("\"always\"") && !refused.contains("hunter2"), "{refused}");
     }

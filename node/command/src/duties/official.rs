@@ -23,7 +23,7 @@ use ollin_protocol::units::{BlockIndex, SigningRoot, Slot};
 
 /// One row of the official signers' PostgreSQL table `validator_duties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Row {
+pub(super) struct OfficialDutyRow {
     pub(super) validator_address: String,
     pub(super) slot: i64,
     pub(super) block_index: i32,
@@ -34,29 +34,29 @@ pub(super) struct Row {
 
 /// The data that was read from `validator_duties` for one rollup.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Table {
+pub(super) struct OfficialDutyTable {
     pub(super) rollup: Address,
     /// The address of each attester and its highest slot in the table. That slot becomes the attester's stop line.
-    pub(super) lines: Vec<(String, i64)>,
+    pub(super) stop_lines: Vec<(String, i64)>,
     /// The rows with the highest slots, at most `MAX_IMPORTED_DUTIES` of them.
-    pub(super) rows: Vec<Row>,
+    pub(super) rows: Vec<OfficialDutyRow>,
 }
 
 /// An error for table contents that an official signer never writes. It suggests that this is not the official signers' table.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum TableFault {
+pub(super) enum OfficialTableError {
     #[error("{column} is {found:?}, expected {expected}")]
     Field { column: &'static str, found: String, expected: &'static str },
     #[error(transparent)]
     Contents(#[from] InterchangeError),
 }
 
-impl Table {
+impl OfficialDutyTable {
     /// Converts the table into an interchange file. Also returns the number of rows that bind no signing root, which only the
     /// stop line protects.
-    pub(super) fn interchange(&self, chain_id: u64) -> Result<(Interchange, usize), TableFault> {
+    pub(super) fn to_interchange(&self, chain_id: u64) -> Result<(Interchange, usize), OfficialTableError> {
         let mut lines = BTreeMap::new();
-        for (attester, slot) in &self.lines {
+        for (attester, slot) in &self.stop_lines {
             lines.insert(address(attester)?, self::slot(*slot)?);
         }
         let mut duties = BTreeMap::new();
@@ -69,9 +69,9 @@ impl Table {
     }
 }
 
-impl Row {
+impl OfficialDutyRow {
     /// Returns the row's duty, and its signing root if the row's signature recovers to the attester under that root.
-    fn duty(&self) -> Result<(Duty, Option<SigningRoot>), TableFault> {
+    fn duty(&self) -> Result<(Duty, Option<SigningRoot>), OfficialTableError> {
         let kind = match (self.duty_type.as_str(), self.block_index) {
             ("BLOCK_PROPOSAL", index) => {
                 let expected = "a whole number, at least 0";
@@ -101,15 +101,15 @@ impl Row {
     }
 }
 
-fn field(column: &'static str, found: impl ToString, expected: &'static str) -> TableFault {
-    TableFault::Field { column, found: found.to_string(), expected }
+fn field(column: &'static str, found: impl ToString, expected: &'static str) -> OfficialTableError {
+    OfficialTableError::Field { column, found: found.to_string(), expected }
 }
 
-fn address(text: &str) -> Result<Address, TableFault> {
+fn address(text: &str) -> Result<Address, OfficialTableError> {
     Address::from_str(text).map_err(|_| field("validator_address", text, "an address"))
 }
 
-fn slot(number: i64) -> Result<Slot, TableFault> {
+fn slot(number: i64) -> Result<Slot, OfficialTableError> {
     u64::try_from(number).map(Slot::new).map_err(|_| field("slot", number, "a whole number, at least 0"))
 }
 
@@ -122,13 +122,13 @@ mod tests {
 
     const ROLLUP: Address = Address::repeat_byte(0xcc);
 
-    pub(super) fn signed(duty_type: &str, slot: i64, hash: B256, root: SigningRoot) -> Row {
+    pub(super) fn signed(duty_type: &str, slot: i64, hash: B256, root: SigningRoot) -> OfficialDutyRow {
         let key = SigningKey::from_slice(&[7; 32]).unwrap();
         let (signature, recovery) = key.sign_prehash_recoverable(root.get().as_slice()).unwrap();
         let mut bytes = signature.to_bytes().to_vec();
         bytes.push(27 + recovery.to_byte());
         let attester = Address::from_private_key(&key);
-        Row {
+        OfficialDutyRow {
             validator_address: attester.to_string().to_lowercase(),
             slot,
             block_index: -1,
@@ -138,9 +138,9 @@ mod tests {
         }
     }
 
-    fn table(rows: Vec<Row>) -> Table {
+    fn table(rows: Vec<OfficialDutyRow>) -> OfficialDutyTable {
         let line = rows.iter().map(|row| row.slot).max().unwrap();
-        Table { rollup: ROLLUP, lines: vec![(rows[0].validator_address.clone(), line)], rows }
+        OfficialDutyTable { rollup: ROLLUP, stop_lines: vec![(rows[0].validator_address.clone(), line)], rows }
     }
 
     #[test]
@@ -148,10 +148,10 @@ mod tests {
         let hash = B256::repeat_byte(3);
         let rows = vec![
             signed("ATTESTATION", 9, hash, eip191(hash)),
-            Row { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, SigningRoot::new(hash)) },
+            OfficialDutyRow { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, SigningRoot::new(hash)) },
             signed("SLASHING_VOTE", 8, hash, SigningRoot::new(hash)),
         ];
-        let (file, unproven) = table(rows).interchange(31337).unwrap();
+        let (file, unproven) = table(rows).to_interchange(31337).unwrap();
         assert_eq!((file.duties().len(), unproven, file.stop_line()), (3, 0, Slot::new(9)));
         let kinds: Vec<DutyKind> = file.duties().keys().map(|duty| duty.kind).collect();
         assert!(kinds.contains(&DutyKind::BlockProposal { index: BlockIndex::new(2) }));
@@ -165,12 +165,12 @@ mod tests {
         let (hash, other) = (B256::repeat_byte(3), B256::repeat_byte(4));
         let good = signed("ATTESTATION", 9, hash, eip191(hash));
         let unproven = [
-            Row { signature: None, slot: 12, ..good.clone() },
-            Row { message_hash: other.to_string(), slot: 11, ..good.clone() },
+            OfficialDutyRow { signature: None, slot: 12, ..good.clone() },
+            OfficialDutyRow { message_hash: other.to_string(), slot: 11, ..good.clone() },
             signed("CHECKPOINT_PROPOSAL", 10, hash, eip191(*eip191(hash).get())),
-            Row { message_hash: "0x12".to_owned(), slot: 8, ..good.clone() },
+            OfficialDutyRow { message_hash: "0x12".to_owned(), slot: 8, ..good.clone() },
         ];
-        let (file, count) = table([vec![good], unproven.to_vec()].concat()).interchange(31337).unwrap();
+        let (file, count) = table([vec![good], unproven.to_vec()].concat()).to_interchange(31337).unwrap();
         assert_eq!((file.duties().len(), count, file.stop_line()), (1, 4, Slot::new(12)));
     }
 
@@ -178,16 +178,16 @@ mod tests {
     fn what_no_official_signer_writes_is_refused_whole() {
         let good = signed("ATTESTATION", 9, B256::ZERO, eip191(B256::ZERO));
         let bad = [
-            Row { slot: -1, ..good.clone() },
-            Row { duty_type: "TXS".to_owned(), ..good.clone() },
-            Row { duty_type: "BLOCK_PROPOSAL".to_owned(), ..good.clone() },
-            Row { validator_address: "0x1".to_owned(), ..good.clone() },
+            OfficialDutyRow { slot: -1, ..good.clone() },
+            OfficialDutyRow { duty_type: "TXS".to_owned(), ..good.clone() },
+            OfficialDutyRow { duty_type: "BLOCK_PROPOSAL".to_owned(), ..good.clone() },
+            OfficialDutyRow { validator_address: "0x1".to_owned(), ..good.clone() },
         ];
         for row in bad {
-            let refused = Table { rows: vec![row.clone()], ..table(vec![good.clone()]) }.interchange(1);
-            assert!(matches!(refused, Err(TableFault::Field { .. })), "{row:?}: {refused:?}");
+            let refused = OfficialDutyTable { rows: vec![row.clone()], ..table(vec![good.clone()]) }.to_interchange(1);
+            assert!(matches!(refused, Err(OfficialTableError::Field { .. })), "{row:?}: {refused:?}");
         }
-        let empty = Table { rollup: ROLLUP, lines: Vec::new(), rows: Vec::new() }.interchange(1);
-        assert!(matches!(empty, Err(TableFault::Contents(InterchangeError::NoAttesters))));
+        let empty = OfficialDutyTable { rollup: ROLLUP, stop_lines: Vec::new(), rows: Vec::new() }.to_interchange(1);
+        assert!(matches!(empty, Err(OfficialTableError::Contents(InterchangeError::NoAttesters))));
     }
 }

@@ -7,13 +7,13 @@ use std::path::Path;
 use alloy_primitives::Address;
 use anyhow::anyhow;
 use ollin_consensus::{DirectoryError, OfflineError, OfflineLog};
-use ollin_journal::list::Held;
+use ollin_journal::list::SigningStateView;
 use ollin_journal::missed::read_missed;
 use ollin_protocol::units::Slot;
-use ollin_schema::DutiesAnswer;
+use ollin_schema::DutiesResponse;
 use ollin_schema::view::MissedDuties;
 
-use crate::refusal::{Refusal, require_access};
+use crate::refusal::{CliError, require_access};
 
 /// Lists the newest duties in a stopped replica's signing log.
 pub(super) fn list(
@@ -21,10 +21,10 @@ pub(super) fn list(
     attester: Option<Address>,
     slot: Option<Slot>,
     limit: usize,
-) -> Result<DutiesAnswer, Refusal> {
+) -> Result<DutiesResponse, CliError> {
     let log = read(data_directory)?;
     let guard = log.state().guard();
-    let held = Held {
+    let held = SigningStateView {
         cluster_id: log.cluster_id(),
         replica: log.replica(),
         phase: guard.phase().to_string(),
@@ -37,26 +37,26 @@ pub(super) fn list(
         duties: guard.duties().map(|(duty, root)| (*duty, *root)).collect(),
     };
     // Show all signing roots, because anyone who can read the data directory can read them anyway.
-    Ok(DutiesAnswer::List(held.list((attester, slot, limit), |_| None, |_| true)))
+    Ok(DutiesResponse::List(held.list((attester, slot, limit), |_| None, |_| true)))
 }
 
 /// Returns an interchange file, as JSON, built from the log entries that the stopped replica knew to be committed.
-pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<String, Refusal> {
+pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<String, CliError> {
     let log = read(data_directory)?;
     let only: BTreeSet<Address> = attesters.iter().copied().collect();
     let interchange = log.export((!only.is_empty()).then_some(&only));
-    let interchange = interchange.map_err(|error| Refusal::of("export", error.to_string()))?;
+    let interchange = interchange.map_err(|error| CliError::new("export", error.to_string()))?;
     eprintln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
     Ok(interchange.to_json())
 }
 
 /// Returns the missed duties that the stopped replica recorded.
-pub(super) fn missed(data_directory: &Path) -> Result<MissedDuties, Refusal> {
+pub(super) fn missed(data_directory: &Path) -> Result<MissedDuties, CliError> {
     let replica = read(data_directory)?.replica();
     Ok(read_missed(data_directory, replica)?)
 }
 
-fn read(data_directory: &Path) -> Result<OfflineLog, Refusal> {
+fn read(data_directory: &Path) -> Result<OfflineLog, CliError> {
     let directory = data_directory.join("consensus");
     require_access(&directory, "duties")?;
     if !directory.is_dir() {
@@ -65,7 +65,7 @@ fn read(data_directory: &Path) -> Result<OfflineLog, Refusal> {
     }
     let log = OfflineLog::read(&directory).map_err(|error| {
         if matches!(error, OfflineError::Directory(DirectoryError::InUse { .. })) {
-            return Refusal::of("running", format!("{error}. While the replica runs, use its admin port instead"));
+            return CliError::new("running", format!("{error}. While the replica runs, use its admin port instead"));
         }
         anyhow::Error::new(error).context(format!("reading {}", directory.display())).into()
     })?;

@@ -14,24 +14,24 @@ use tokio_postgres::{Client, IsolationLevel, Transaction};
 
 use super::advice;
 use super::connection::with_client;
-use super::official::{Row, Table};
-use crate::refusal::Refusal;
+use super::official::{OfficialDutyRow, OfficialDutyTable};
+use crate::refusal::CliError;
 
 /// The families of official nodes whose tables can be imported. The columns that the import reads are the same in both.
 const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
 
 /// The SQL that starts each transaction by setting a lock timeout. The timeout is longer than any statement of an official
 /// signer, so writes in progress can finish. New writers queue behind our lock.
-const PREPARE: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
+const SET_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
 
 /// A query for the table's schema, its owner, the current role, and whether that role has the owner's privileges.
-const OWNER: &str = "
+const OWNER_QUERY: &str = "
 SELECT n.nspname::text, o.rolname::text, current_user::text, pg_has_role(current_user, c.relowner, 'USAGE')
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_roles o ON o.oid = c.relowner
 WHERE c.oid = to_regclass('validator_duties')";
 
 /// A query for all roles that may write to the table, including the owner. A NULL name stands for `PUBLIC`.
-const WRITERS: &str = "
+const WRITERS_QUERY: &str = "
 SELECT DISTINCT r.rolname::text
 FROM pg_class c
 LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attacl IS NOT NULL
@@ -43,27 +43,27 @@ LEFT JOIN pg_roles r ON r.oid = granted.grantee
 WHERE c.oid = to_regclass('validator_duties') AND granted.privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')";
 
 /// An insert like the one that an official signer makes before it signs. It must fail once the table is locked.
-const TRY_TO_WRITE: &str = "
+const PROBE_INSERT: &str = "
 INSERT INTO validator_duties (rollup_address, validator_address, slot, block_number, block_index_within_checkpoint, duty_type, status,
     message_hash, node_id, lock_token)
 VALUES ('0x', '0x', 0, 0, -1, 'ATTESTATION', 'signing', '0x', 'ollin', 'ollin')";
 
 /// The result of taking over the official signers' table.
-pub(super) struct TakenOver {
-    pub(super) table: Table,
+pub(super) struct TableTakeover {
+    pub(super) table: OfficialDutyTable,
     /// The names of the roles whose write privileges were revoked, for display to the operator.
     pub(super) writers: Vec<String>,
 }
 
 /// Reads the table and its schema version without locking out any writer. Fails if the connecting role could not take over the
 /// table. `rollup` selects the rollup if the table holds duties of several.
-pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table, i32), Refusal> {
+pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(OfficialDutyTable, i32), CliError> {
     with_client(url, async |client| {
         // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
         let transaction =
             client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
-        transaction.batch_execute(PREPARE).await.map_err(failed)?;
-        let (_, family) = owned(&transaction).await?;
+        transaction.batch_execute(SET_LOCK_TIMEOUT).await.map_err(failed)?;
+        let (_, family) = check_table_ownership(&transaction).await?;
         Ok((read(&transaction, rollup, family).await?, family.schema_version()))
     })
     .await
@@ -72,29 +72,29 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Table
 /// Locks all writers out of the table permanently, and reads the duties of `rollup`.
 ///
 /// # Errors
-/// A [`Refusal`] with the code `postgres`. In that case nothing was changed.
-pub(super) async fn take_over(url: &str, rollup: Address) -> Result<TakenOver, Refusal> {
+/// A [`CliError`] with the code `postgres`. In that case nothing was changed.
+pub(super) async fn take_over(url: &str, rollup: Address) -> Result<TableTakeover, CliError> {
     with_client(url, async |client| in_transaction(client, rollup).await).await
 }
 
-async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TakenOver, Refusal> {
+async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TableTakeover, CliError> {
     // Use READ COMMITTED regardless of the server's default. A snapshot taken before the lock would miss the rows of the writers
     // that the lock waited for.
     let mut transaction =
         client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
-    transaction.batch_execute(PREPARE).await.map_err(failed)?;
-    let (schema, family) = owned(&transaction).await?;
+    transaction.batch_execute(SET_LOCK_TIMEOUT).await.map_err(failed)?;
+    let (schema, family) = check_table_ownership(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
-    refuses_to_be_written(&mut transaction).await?;
+    verify_writes_fail(&mut transaction).await?;
     let table = read(&transaction, Some(rollup), family).await?;
     transaction.commit().await.map_err(failed)?;
-    Ok(TakenOver { table, writers })
+    Ok(TableTakeover { table, writers })
 }
 
 /// Checks that the database has the official table and that the current role may revoke privileges on it. Returns the name of the
 /// table's schema and the family of the nodes that use it.
-async fn owned(transaction: &Transaction<'_>) -> Result<(String, Family), Refusal> {
-    let found = transaction.query_opt(OWNER, &[]).await.map_err(failed)?;
+async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String, Family), CliError> {
+    let found = transaction.query_opt(OWNER_QUERY, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
     let (schema, owner, own, may): (String, String, String, bool) = (found.get(0), found.get(1), found.get(2), found.get(3));
     if !may {
@@ -116,8 +116,8 @@ async fn owned(transaction: &Transaction<'_>) -> Result<(String, Family), Refusa
 
 /// Installs a trigger that rejects every write, revokes all write privileges, and returns the roles that had them. Creating the
 /// trigger waits for writes in progress, and blocks new writes until the transaction ends.
-async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<String>, Refusal> {
-    let schema = quoted(schema);
+async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<String>, CliError> {
+    let schema = quote_identifier(schema);
     let trigger = format!(
         "CREATE OR REPLACE FUNCTION {schema}.ollin_has_taken_over() RETURNS trigger LANGUAGE plpgsql AS $$
          BEGIN RAISE EXCEPTION 'validator_duties was taken over by an Ollin cluster: nothing may be signed by it any more'; END $$;
@@ -127,16 +127,16 @@ async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<Str
          ALTER TABLE {schema}.validator_duties ENABLE ALWAYS TRIGGER ollin_has_taken_over"
     );
     transaction.batch_execute(&trigger).await.map_err(failed)?;
-    let found = transaction.query(WRITERS, &[]).await.map_err(failed)?;
+    let found = transaction.query(WRITERS_QUERY, &[]).await.map_err(failed)?;
     let mut writers = Vec::new();
     for row in found {
         let role: Option<String> = row.get(0);
-        let grantee = role.as_deref().map_or_else(|| "PUBLIC".to_owned(), quoted);
+        let grantee = role.as_deref().map_or_else(|| "PUBLIC".to_owned(), quote_identifier);
         let revoke = format!("REVOKE INSERT, UPDATE, DELETE, TRUNCATE ON {schema}.validator_duties FROM {grantee} CASCADE");
         transaction.batch_execute(&revoke).await.map_err(failed)?;
         writers.push(role.unwrap_or_else(|| "PUBLIC".to_owned()));
     }
-    let left = transaction.query(WRITERS, &[]).await.map_err(failed)?;
+    let left = transaction.query(WRITERS_QUERY, &[]).await.map_err(failed)?;
     if let Some(row) = left.first() {
         let role: Option<String> = row.get(0);
         let role = role.unwrap_or_else(|| "PUBLIC".to_owned());
@@ -148,9 +148,9 @@ async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<Str
 }
 
 /// Verifies that the table now rejects an insert like an official signer's, even if the current role is a superuser.
-async fn refuses_to_be_written(transaction: &mut Transaction<'_>) -> Result<(), Refusal> {
+async fn verify_writes_fail(transaction: &mut Transaction<'_>) -> Result<(), CliError> {
     let attempt = transaction.savepoint("attempt").await.map_err(failed)?;
-    let written = attempt.batch_execute(TRY_TO_WRITE).await;
+    let written = attempt.batch_execute(PROBE_INSERT).await;
     attempt.rollback().await.map_err(failed)?;
     if written.is_ok() {
         return Err(refused("validator_duties can still be written after all rights were revoked".to_owned()));
@@ -158,7 +158,7 @@ async fn refuses_to_be_written(transaction: &mut Transaction<'_>) -> Result<(), 
     Ok(())
 }
 
-async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Family) -> Result<Table, Refusal> {
+async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Family) -> Result<OfficialDutyTable, CliError> {
     let rollups = "SELECT DISTINCT lower(rollup_address) FROM validator_duties ORDER BY 1";
     let found: Vec<String> = transaction.query(rollups, &[]).await.map_err(failed)?.iter().map(|row| row.get(0)).collect();
     let wanted = match (rollup, found.as_slice()) {
@@ -179,7 +179,7 @@ async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Fa
          WHERE lower(rollup_address) = $1 ORDER BY slot DESC LIMIT {MAX_IMPORTED_DUTIES}"
     );
     let rows = transaction.query(&rows, &[&wanted]).await.map_err(failed)?;
-    let rows = rows.iter().map(|row| Row {
+    let rows = rows.iter().map(|row| OfficialDutyRow {
         validator_address: row.get(0),
         slot: row.get(1),
         block_index: row.get(2),
@@ -187,20 +187,20 @@ async fn read(transaction: &Transaction<'_>, rollup: Option<Address>, family: Fa
         message_hash: row.get(4),
         signature: row.get(5),
     });
-    Ok(Table { rollup, lines, rows: rows.collect() })
+    Ok(OfficialDutyTable { rollup, stop_lines: lines, rows: rows.collect() })
 }
 
 /// Quotes an SQL identifier, escaping any double quotes in it.
-fn quoted(name: &str) -> String {
+fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-fn refused(message: String) -> Refusal {
-    Refusal::of("postgres", format!("{message}. Nothing was changed"))
+fn refused(message: String) -> CliError {
+    CliError::new("postgres", format!("{message}. Nothing was changed"))
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for map_err")]
-fn failed(error: tokio_postgres::Error) -> Refusal {
+fn failed(error: tokio_postgres::Error) -> CliError {
     // Print the whole error chain, because the database's own message is in the error's source.
     refused(format!("database error: {:#}", anyhow::Error::new(error)))
 }
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn an_identifier_cannot_end_early() {
-        assert_eq!(quoted("aztec"), "\"aztec\"");
-        assert_eq!(quoted("a\" FROM PUBLIC; --"), "\"a\"\" FROM PUBLIC; --\"");
+        assert_eq!(quote_identifier("aztec"), "\"aztec\"");
+        assert_eq!(quote_identifier("a\" FROM PUBLIC; --"), "\"a\"\" FROM PUBLIC; --\"");
     }
 }

@@ -3,18 +3,18 @@
 use std::fmt::Write as _;
 
 use ollin_protocol::units::Slot;
-use ollin_schema::DutiesAnswer;
-use ollin_schema::view::{AttesterStanding, DutyList, ListedDuty, MissedDuties};
-use ollin_stake::words::date;
+use ollin_schema::DutiesResponse;
+use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties};
+use ollin_stake::display::date;
 
-use crate::status_text::duty_word;
+use crate::status_text::duty_label;
 
-pub(super) fn text(answer: &DutiesAnswer) -> String {
+pub(super) fn text(answer: &DutiesResponse) -> String {
     match answer {
-        DutiesAnswer::List(list) => list_text(list),
-        DutiesAnswer::Exported(file) => file.clone(),
-        DutiesAnswer::Missed(missed) => missed_text(missed),
-        DutiesAnswer::Imported(imported) => {
+        DutiesResponse::List(list) => list_text(list),
+        DutiesResponse::Exported(file) => file.clone(),
+        DutiesResponse::Missed(missed) => missed_text(missed),
+        DutiesResponse::Imported(imported) => {
             let mut text = format!(
                 "{} duties of {} attesters taken over, stop line {}: nothing is signed at or below it\n",
                 imported.duties,
@@ -26,16 +26,16 @@ pub(super) fn text(answer: &DutiesAnswer) -> String {
             }
             text + "now create the cluster: ollin cluster create, at the same replica\n"
         }
-        DutiesAnswer::Added(moved) => {
+        DutiesResponse::Added(moved) => {
             format!("attester {} added: its first slot is after {}\n", moved.attester, moved.slot)
         }
-        DutiesAnswer::Unfrozen(moved) => {
+        DutiesResponse::Unfrozen(moved) => {
             format!(
                 "attester {} unfrozen: its first slot is after {}, and up to there nothing is signed\n",
                 moved.attester, moved.slot
             )
         }
-        DutiesAnswer::Released(moved) => {
+        DutiesResponse::Released(moved) => {
             let (attester, slot) = (moved.attester, moved.slot);
             let over = moved
                 .over_at
@@ -59,7 +59,7 @@ fn list_text(list: &DutyList) -> String {
     let _ = writeln!(text, "floor {}, watermark {}, closed {}", slot(list.floor), slot(list.watermark), slot(list.closed));
     let _ = writeln!(text, "audit {} records, head {}", list.audit.records, list.audit.hash);
     for attester in &list.attesters {
-        let _ = writeln!(text, "attester {}{}", attester.address, standing(attester));
+        let _ = writeln!(text, "attester {}{}", attester.address, attester_status_text(attester));
     }
     let _ = writeln!(text, "{} duties{}", list.total, if list.total > list.duties.len() { ", the newest are" } else { "" });
     for duty in &list.duties {
@@ -68,7 +68,7 @@ fn list_text(list: &DutyList) -> String {
     text
 }
 
-fn standing(attester: &AttesterStanding) -> String {
+fn attester_status_text(attester: &AttesterSummary) -> String {
     let mut text = String::new();
     if attester.drop_in {
         text += ", drop-in";
@@ -95,7 +95,7 @@ fn standing(attester: &AttesterStanding) -> String {
 fn line(duty: &ListedDuty) -> String {
     let index = duty.index.map_or(String::new(), |index| format!(" {index}"));
     let root = duty.root.map_or("(not over)".to_owned(), |root| root.to_string());
-    format!("slot {} {}{index} of {} {root}", duty.slot, duty_word(duty.kind), duty.attester)
+    format!("slot {} {}{index} of {} {root}", duty.slot, duty_label(duty.kind), duty.attester)
 }
 
 fn count(missed: &MissedDuties) -> u64 {
@@ -113,7 +113,7 @@ fn missed_text(missed: &MissedDuties) -> String {
             [one] => one.to_string(),
             several => format!("{} attesters", several.len()),
         };
-        let (slot, until, kind) = (duty.slot, duty.until, duty_word(duty.kind));
+        let (slot, until, kind) = (duty.slot, duty.until, duty_label(duty.kind));
         let what = if slot == until {
             format!("slot {slot} {kind}")
         } else {

@@ -15,15 +15,15 @@ use serde_json::json;
 
 /// The verification result for one path.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+pub(super) struct PathReport {
     path: PathBuf,
     #[serde(flatten)]
-    finding: Finding,
+    finding: PathFinding,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "is", rename_all = "snake_case")]
-enum Finding {
+enum PathFinding {
     Audit {
         cluster: String,
         records: u64,
@@ -50,10 +50,10 @@ enum Finding {
 
 /// The verification results for all paths.
 #[derive(Debug, Serialize)]
-pub(super) struct Verified {
+pub(super) struct VerifyReport {
     /// True if no problem was found.
     pub(super) valid: bool,
-    reports: Vec<Report>,
+    reports: Vec<PathReport>,
     /// The problems that do not belong to a single file: audits that disagree, or that lack the hash given with `--head`.
     faults: Vec<String>,
 }
@@ -62,28 +62,28 @@ pub(super) struct Verified {
 ///
 /// # Errors
 /// If a path cannot be read, or is neither an audit nor an interchange file.
-pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Result<Verified> {
+pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Result<VerifyReport> {
     let (mut reports, mut audits, mut faults) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
         let finding = match read(path)? {
-            Read::Audit(texts) => match check(&texts) {
+            VerifyInput::Audit(texts) => match check(&texts) {
                 Ok(check) => {
-                    let finding = Finding::of(&check.summary());
+                    let finding = PathFinding::of(&check.summary());
                     audits.push((path.clone(), check));
                     finding
                 }
-                Err(fault) => Finding::Fault { fault: ollin_consensus::in_full(&fault) },
+                Err(fault) => PathFinding::Fault { fault: ollin_consensus::format_error_chain(&fault) },
             },
-            Read::Interchange(bytes) => match ollin_text::decode(&bytes).map(|text| Interchange::parse(text.as_bytes())) {
-                Ok(Ok(file)) => Finding::of_file(&file),
-                Ok(Err(fault)) => Finding::Fault { fault: ollin_consensus::in_full(&fault) },
-                Err(encoding) => Finding::Fault { fault: encoding.to_string() },
+            VerifyInput::Interchange(bytes) => match ollin_text::decode(&bytes).map(|text| Interchange::parse(text.as_bytes())) {
+                Ok(Ok(file)) => PathFinding::of_file(&file),
+                Ok(Err(fault)) => PathFinding::Fault { fault: ollin_consensus::format_error_chain(&fault) },
+                Err(encoding) => PathFinding::Fault { fault: encoding.to_string() },
             },
         };
-        reports.push(Report { path: path.clone(), finding });
+        reports.push(PathReport { path: path.clone(), finding });
     }
     for ((one_path, one), (other_path, other)) in audits.iter().zip(audits.iter().skip(1)) {
-        if let Err(fault) = one.agree(other) {
+        if let Err(fault) = one.compare_with_replica(other) {
             faults.push(format!("{} and {} disagree: {fault}", one_path.display(), other_path.display()));
         }
     }
@@ -94,18 +94,18 @@ pub(super) fn verify(paths: &[PathBuf], head: Option<&[u8; 32]>) -> anyhow::Resu
             faults.push("--head was given, but none of the paths is a valid audit".to_owned());
         }
     }
-    let valid = faults.is_empty() && !reports.iter().any(|report| matches!(report.finding, Finding::Fault { .. }));
-    Ok(Verified { valid, reports, faults })
+    let valid = faults.is_empty() && !reports.iter().any(|report| matches!(report.finding, PathFinding::Fault { .. }));
+    Ok(VerifyReport { valid, reports, faults })
 }
 
-enum Read {
+enum VerifyInput {
     Audit(Vec<String>),
     Interchange(Vec<u8>),
 }
 
 /// Reads the audit or interchange file at `path`. A directory must be an audit directory, or a data directory that contains one.
 /// A file counts as an audit segment if its first line is an audit header.
-fn read(path: &Path) -> anyhow::Result<Read> {
+fn read(path: &Path) -> anyhow::Result<VerifyInput> {
     let within = path.join("audit");
     let directory = if within.is_dir() { &within } else { path };
     if directory.is_dir() {
@@ -114,22 +114,22 @@ fn read(path: &Path) -> anyhow::Result<Read> {
             bail!("{} holds no audit: it has no segment such as {:020}.jsonl", directory.display(), 0);
         }
         let texts = segments.iter().map(|path| text(path)).collect::<anyhow::Result<_>>()?;
-        return Ok(Read::Audit(texts));
+        return Ok(VerifyInput::Audit(texts));
     }
     let bytes = fs::read(path).with_context(|| format!("{} cannot be read", path.display()))?;
     let first = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let format = serde_json::from_slice::<serde_json::Value>(first).ok();
     if format.is_some_and(|header| header["format"] == json!(FORMAT)) {
-        return Ok(Read::Audit(vec![text(path)?]));
+        return Ok(VerifyInput::Audit(vec![text(path)?]));
     }
-    Ok(Read::Interchange(bytes))
+    Ok(VerifyInput::Interchange(bytes))
 }
 
 /// Reads and verifies the audit in a directory. Returns `None` if the directory has no audit segment.
 ///
 /// # Errors
 /// The outer error means that the audit cannot be read. The inner error means that it is invalid.
-pub(crate) fn audit_of(directory: &Path) -> anyhow::Result<Result<Option<AuditCheck>, AuditFault>> {
+pub(crate) fn read_audit(directory: &Path) -> anyhow::Result<Result<Option<AuditCheck>, AuditFault>> {
     let segments = if directory.is_dir() { segments(directory)? } else { Vec::new() };
     if segments.is_empty() {
         return Ok(Ok(None));
@@ -148,12 +148,12 @@ fn text(path: &Path) -> anyhow::Result<String> {
 fn check(texts: &[String]) -> Result<AuditCheck, AuditFault> {
     let mut check = AuditCheck::default();
     for text in texts {
-        check.segment(text)?;
+        check.add_segment(text)?;
     }
     Ok(check)
 }
 
-impl Finding {
+impl PathFinding {
     fn of(summary: &AuditSummary) -> Self {
         Self::Audit {
             cluster: summary.cluster.clone(),
@@ -211,11 +211,11 @@ impl Finding {
     }
 }
 
-impl Verified {
+impl VerifyReport {
     /// Formats the results as human-readable text.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
-        for Report { path, finding } in &self.reports {
+        for PathReport { path, finding } in &self.reports {
             text += &format!("{}\n", path.display());
             for line in finding.lines() {
                 text += &format!("  {line}\n");

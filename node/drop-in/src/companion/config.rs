@@ -10,12 +10,12 @@ use rustls::pki_types::{ServerName, pem};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
-use super::replica::{Endpoint, Replica};
+use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::config::{PortsError, read_certificates};
 use crate::secrets::Secrets;
 
 /// The maximum number of secrets in a companion's secrets file: the node's secret, and a second one during rotation.
-const SECRETS: usize = 2;
+const MAX_SECRETS: usize = 2;
 
 /// A companion's settings: the replicas that it forwards to, and the ports that it offers to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct ReplicaHost(pub(super) ServerName<'static>);
 /// An error from parsing text that is neither a host name nor an IP address.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a host name or an IP address, without a port")]
-pub struct NoHost;
+pub struct InvalidReplicaHost;
 
 /// An error that prevents a companion from starting.
 #[derive(Debug, thiserror::Error)]
@@ -80,22 +80,23 @@ impl CompanionConfig {
     pub const DEFAULT_SIGNER_PORT: u16 = 19000;
 
     pub(super) fn secrets(&self) -> Result<Secrets, PortsError> {
-        Secrets::open(&self.secret_file, SECRETS).map_err(|source| PortsError::Secrets { path: self.secret_file.clone(), source })
+        Secrets::open(&self.secret_file, MAX_SECRETS)
+            .map_err(|source| PortsError::Secrets { path: self.secret_file.clone(), source })
     }
 
-    pub(super) fn replicas(&self) -> Result<Vec<Replica>, CompanionError> {
+    pub(super) fn replicas(&self) -> Result<Vec<ReplicaClient>, CompanionError> {
         let tls = self.authority.as_deref().map(connector).transpose()?;
         if let Some(host) = self.replica_hosts.iter().find(|host| tls.is_none() && !host.is_loopback()) {
             return Err(CompanionError::NoAuthority { host: host.clone() });
         }
-        let endpoint = |host: &ReplicaHost| Endpoint {
+        let endpoint = |host: &ReplicaHost| ReplicaEndpoint {
             host: host.clone(),
             database_port: self.replica_database_port,
             signer_port: self.replica_signer_port,
             database_name: self.database_name.clone(),
             tls: tls.clone(),
         };
-        Ok(self.replica_hosts.iter().map(endpoint).map(Replica::new).collect())
+        Ok(self.replica_hosts.iter().map(endpoint).map(ReplicaClient::new).collect())
     }
 }
 
@@ -113,12 +114,12 @@ impl ReplicaHost {
 }
 
 impl FromStr for ReplicaHost {
-    type Err = NoHost;
+    type Err = InvalidReplicaHost;
 
-    fn from_str(text: &str) -> Result<Self, NoHost> {
+    fn from_str(text: &str) -> Result<Self, InvalidReplicaHost> {
         let bracketed = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         let host = bracketed.filter(|inner| inner.contains(':')).unwrap_or(text);
-        ServerName::try_from(host.to_ascii_lowercase()).map(Self).map_err(|_| NoHost)
+        ServerName::try_from(host.to_ascii_lowercase()).map(Self).map_err(|_| InvalidReplicaHost)
     }
 }
 

@@ -7,22 +7,22 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::{spawn_blocking, unconstrained};
 
-use super::failure::Failure;
-use super::frame::{ErrorFrame, Frame, find_answer};
-use super::pool::{Connection, Pool};
-use super::replica::{Endpoint, Replica};
+use super::failure::ForwardFailure;
+use super::frame::{ErrorFrame, PgFrame, find_response};
+use super::pool::{ConnectionPool, ReplicaConnection};
+use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::COMPANION_NAME;
-use crate::database::{ASK_ELSEWHERE, FRAME_BYTES, NO_REPLICA, TOO_MANY_CONNECTIONS, WRONG_PASSWORD, Wire};
+use crate::database::{ASK_ELSEWHERE, MAX_FRAME_BYTES, NOT_A_REPLICA, PgConnection, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
 use crate::secrets::Login;
 
 /// A connection to a replica's database port, logged in with the node's name and secret.
 pub(super) struct DatabaseConnection {
-    pub(super) wire: Wire,
+    pub(super) wire: PgConnection,
 }
 
 /// A replica's response to an SQL statement.
 #[derive(Debug)]
-pub(super) struct StatementAnswer {
+pub(super) struct StatementResponse {
     /// The frames, exactly as the replica sent them.
     pub(super) frames: Bytes,
     /// True if the frames end with a fatal error. The companion then closes the node's connection too.
@@ -31,34 +31,34 @@ pub(super) struct StatementAnswer {
     pub(super) error: Option<String>,
 }
 
-impl Connection for DatabaseConnection {
-    type Answer = StatementAnswer;
+impl ReplicaConnection for DatabaseConnection {
+    type Answer = StatementResponse;
 
     const PORT: &'static str = "database";
 
-    fn pool(replica: &Replica) -> &Pool<Self> {
+    fn pool(replica: &ReplicaClient) -> &ConnectionPool<Self> {
         &replica.database
     }
 
-    async fn open(endpoint: &Endpoint, login: &Login) -> Result<Self, Failure> {
+    async fn open(endpoint: &ReplicaEndpoint, login: &Login) -> Result<Self, ForwardFailure> {
         Self::open_as(COMPANION_NAME, endpoint, login).await
     }
 
-    async fn exchange(&mut self, request: Bytes) -> Result<StatementAnswer, Failure> {
+    async fn exchange(&mut self, request: Bytes) -> Result<StatementResponse, ForwardFailure> {
         self.wire.write(&request).await?;
         let end = loop {
-            match find_answer(&self.wire.inbox).map_err(Failure::broken)? {
+            match find_response(&self.wire.inbox).map_err(ForwardFailure::broken)? {
                 Some(end) => break end,
                 None => self.wire.read_more().await?,
             }
         };
         let frames = self.wire.inbox.split_to(end.bytes).freeze();
         match end.error {
-            Some(error) if error.code == ASK_ELSEWHERE => Err(Failure::ask_elsewhere(&error.message)),
+            Some(error) if error.code == ASK_ELSEWHERE => Err(ForwardFailure::ask_elsewhere(&error.message)),
             // Either the node's secret was removed from the replica's secrets file after the login, or the host is another
             // companion rather than a replica.
-            Some(error) if [WRONG_PASSWORD, NO_REPLICA].contains(&error.code.as_str()) => Err(refused_login(&error)),
-            error => Ok(StatementAnswer { frames, is_fatal: end.is_fatal, error: error.map(|error| error.message) }),
+            Some(error) if [WRONG_PASSWORD, NOT_A_REPLICA].contains(&error.code.as_str()) => Err(refused_login(&error)),
+            error => Ok(StatementResponse { frames, is_fatal: end.is_fatal, error: error.map(|error| error.message) }),
         }
     }
 
@@ -71,7 +71,7 @@ impl Connection for DatabaseConnection {
 
 impl DatabaseConnection {
     /// Connects to the replica and logs in, sending `application` as the `application_name`.
-    pub(super) async fn open_as(application: &str, endpoint: &Endpoint, login: &Login) -> Result<Self, Failure> {
+    pub(super) async fn open_as(application: &str, endpoint: &ReplicaEndpoint, login: &Login) -> Result<Self, ForwardFailure> {
         let mut connection = Self { wire: connect(endpoint).await? };
         let parameters =
             [("user", login.name()), ("database", endpoint.database_name.as_str()), ("application_name", application)];
@@ -81,7 +81,7 @@ impl DatabaseConnection {
     }
 
     /// Performs SCRAM authentication, and returns once the replica is ready for statements.
-    async fn log_in(&mut self, login: &Login) -> Result<(), Failure> {
+    async fn log_in(&mut self, login: &Login) -> Result<(), ForwardFailure> {
         let mut scram = ScramSha256::new(login.secret().as_bytes(), ChannelBinding::unsupported());
         loop {
             let (kind, body) = self.receive().await?;
@@ -93,12 +93,14 @@ impl DatabaseConnection {
                 (b'R', [0, 0, 0, 11, ..]) => {
                     // Hashing the secret takes milliseconds, so it runs on a blocking thread to avoid delaying other requests.
                     let hashed = spawn_blocking(move || scram.update(&body[4..]).map(|()| scram));
-                    scram = hashed.await.map_err(Failure::broken)??;
+                    scram = hashed.await.map_err(ForwardFailure::broken)??;
                     self.send(|frame| frontend::sasl_response(scram.message(), frame)).await?;
                 }
                 (b'R', [0, 0, 0, 12, proof @ ..]) => scram.finish(proof)?,
                 (b'R', [0, 0, 0, 0]) => {}
-                (b'R', _) => return Err(Failure::misconfigured("the server is not a replica: it does not offer SCRAM-SHA-256")),
+                (b'R', _) => {
+                    return Err(ForwardFailure::misconfigured("the server is not a replica: it does not offer SCRAM-SHA-256"));
+                }
                 (b'E', fields) => return Err(refused_login(&ErrorFrame::read(fields))),
                 (b'Z', _) => return Ok(()),
                 _ => {}
@@ -106,16 +108,16 @@ impl DatabaseConnection {
         }
     }
 
-    async fn send(&mut self, encode: impl FnOnce(&mut BytesMut) -> std::io::Result<()>) -> Result<(), Failure> {
+    async fn send(&mut self, encode: impl FnOnce(&mut BytesMut) -> std::io::Result<()>) -> Result<(), ForwardFailure> {
         let mut frame = BytesMut::new();
         encode(&mut frame)?;
         Ok(self.wire.write(&frame).await?)
     }
 
     /// Reads one frame, and returns its type and body.
-    async fn receive(&mut self) -> Result<(u8, Vec<u8>), Failure> {
+    async fn receive(&mut self) -> Result<(u8, Vec<u8>), ForwardFailure> {
         loop {
-            if let Some(frame) = Frame::at(&self.wire.inbox, 0, FRAME_BYTES).map_err(Failure::broken)? {
+            if let Some(frame) = PgFrame::at(&self.wire.inbox, 0, MAX_FRAME_BYTES).map_err(ForwardFailure::broken)? {
                 let (received, size) = ((frame.kind, frame.body.to_vec()), frame.size());
                 drop(self.wire.inbox.split_to(size));
                 return Ok(received);
@@ -126,25 +128,25 @@ impl DatabaseConnection {
 }
 
 /// Connects to the replica's database port and, if TLS is configured, negotiates it with PostgreSQL's `SSLRequest`.
-async fn connect(endpoint: &Endpoint) -> Result<Wire, Failure> {
+async fn connect(endpoint: &ReplicaEndpoint) -> Result<PgConnection, ForwardFailure> {
     let mut stream = endpoint.connect(endpoint.database_port).await?;
-    let Some(tls) = &endpoint.tls else { return Ok(Wire::new(stream, &[])) };
+    let Some(tls) = &endpoint.tls else { return Ok(PgConnection::new(stream, &[])) };
     let mut request = BytesMut::new();
     frontend::ssl_request(&mut request);
     stream.write_all(&request).await?;
     if stream.read_u8().await? != b'S' {
-        return Err(Failure::misconfigured(
+        return Err(ForwardFailure::misconfigured(
             "it offers no TLS: check OLLIN_REPLICA_DATABASE_PORT, and its OLLIN_PORTS_CERTIFICATE",
         ));
     }
-    Ok(Wire::new(tls.connect(endpoint.host.0.clone(), stream).await?, &[]))
+    Ok(PgConnection::new(tls.connect(endpoint.host.0.clone(), stream).await?, &[]))
 }
 
-fn refused_login(error: &ErrorFrame) -> Failure {
+fn refused_login(error: &ErrorFrame) -> ForwardFailure {
     let said = format!("{} {}", error.code, error.message);
     match error.code.as_str() {
-        ASK_ELSEWHERE | TOO_MANY_CONNECTIONS => Failure::ask_elsewhere(&said),
-        "28000" => Failure::misconfigured("28000 it demands TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem"),
-        _ => Failure::misconfigured(&said),
+        ASK_ELSEWHERE | TOO_MANY_CONNECTIONS => ForwardFailure::ask_elsewhere(&said),
+        "28000" => ForwardFailure::misconfigured("28000 it demands TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem"),
+        _ => ForwardFailure::misconfigured(&said),
     }
 }

@@ -10,26 +10,26 @@ use pgwire::messages::PgWireBackendMessage as Backend;
 use pgwire::messages::response::{CommandComplete, ReadyForQuery, TransactionStatus};
 use tokio::time::{Instant, timeout_at};
 
-use super::Shared;
+use super::CompanionState;
 use super::database_connection::DatabaseConnection;
-use super::forwarder::NoAnswer;
-use super::frame::{Request, find_request};
+use super::forwarder::NoFinalResponse;
+use super::frame::{RequestScan, find_request};
 use crate::client_kind::ClientKind;
-use crate::database::{Client, Ended, SqlError, Wire, admit, close, report};
-use crate::listener::Arrival;
+use crate::database::{CloseReason, DatabaseClient, PgConnection, SqlError, admit, close, report};
+use crate::listener::AcceptedConnection;
 
 /// The maximum time between the first and the last byte of a node's request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves a connection until the node closes it.
-pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
+pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
     let Some((mut wire, client)) = admit(arrival, &shared.access, &shared.database_name, &shared.activity).await else { return };
     if let Err(ended) = forward_requests(&mut wire, &client, &shared).await {
         close(wire, client.peer, ended, &shared.activity).await;
     }
 }
 
-async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> Result<(), Ended> {
+async fn forward_requests(wire: &mut PgConnection, client: &DatabaseClient, shared: &CompanionState) -> Result<(), CloseReason> {
     let login = client.login.as_ref().ok_or(SqlError::Login)?;
     loop {
         shared.last_use.touch();
@@ -45,7 +45,7 @@ async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> 
             Ok(answer) => {
                 wire.write(&answer.frames).await?;
                 if answer.is_fatal {
-                    return Err(Ended::Closed);
+                    return Err(CloseReason::Closed);
                 }
             }
             Err(unanswered) => {
@@ -59,23 +59,23 @@ async fn forward_requests(wire: &mut Wire, client: &Client, shared: &Shared) -> 
 
 /// Reads the frames of one request. The wait for the first byte has no timeout, because the companion never closes a node's idle
 /// connection.
-async fn read_request(wire: &mut Wire) -> Result<Bytes, Ended> {
+async fn read_request(wire: &mut PgConnection) -> Result<Bytes, CloseReason> {
     if wire.inbox.is_empty() {
         wire.read_more().await?;
     }
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     loop {
         match find_request(&wire.inbox)? {
-            Request::Whole(bytes) => return Ok(wire.inbox.split_to(bytes).freeze()),
-            Request::Terminate => return Err(Ended::Closed),
-            Request::Partial => timeout_at(deadline, wire.read_more()).await.map_err(|_| SqlError::PartialRequest)??,
+            RequestScan::Whole(bytes) => return Ok(wire.inbox.split_to(bytes).freeze()),
+            RequestScan::Terminate => return Err(CloseReason::Closed),
+            RequestScan::Partial => timeout_at(deadline, wire.read_more()).await.map_err(|_| SqlError::PartialRequest)??,
         }
     }
 }
 
 /// Builds the error that the node gets when no replica gave a final response. This is the only result of a statement that the
 /// companion creates itself.
-fn error_frame(unanswered: &NoAnswer, peer: SocketAddr, shared: &Shared) -> Backend {
+fn error_frame(unanswered: &NoFinalResponse, peer: SocketAddr, shared: &CompanionState) -> Backend {
     if planted(Fault::UpdateMadeUp) {
         return Backend::CommandComplete(CommandComplete::new("UPDATE 0".to_owned()));
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ollin_planted::{Fault, planted};
 
 /// The maximum time that the companion spends on one request. If no replica has responded by then, the node gets an error.
-pub(super) const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
+pub(super) const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a request is retried at a replica that was unavailable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -15,7 +15,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Replicas are numbered in the order in which they are tried. Times are measured from the request's arrival.
 #[derive(Debug)]
 pub(super) struct Dispatch {
-    replicas: Vec<ReplicaState>,
+    replicas: Vec<CopyState>,
     /// The time to wait for a response before the request is also sent to the next replica.
     copy_delay: Duration,
     next_copy_at: Duration,
@@ -25,18 +25,18 @@ pub(super) struct Dispatch {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ReplicaState {
+enum CopyState {
     /// The replica may be sent a copy of the request at or after the time `from`.
     Free { from: Duration },
     /// The replica was sent a copy of the request, and has not responded yet.
-    Asked,
+    InFlight,
     /// The replica rejects this companion's settings, so a retry would not help.
     Misconfigured,
 }
 
 /// The result of sending a copy of the request to one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum CopyOutcome {
     /// The replica gave a final response, which may be a refusal.
     Answered,
     /// The connection failed, or the replica responded that it is unavailable.
@@ -47,7 +47,7 @@ pub(super) enum Outcome {
 
 /// The next step that the caller of `Dispatch::next` must take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum DispatchAction {
     /// The caller sends a copy of the request to the replica with this index.
     Send(usize),
     /// The caller waits until this time, or until an outstanding copy succeeds or fails.
@@ -58,39 +58,39 @@ pub(super) enum Action {
 
 impl Dispatch {
     pub(super) fn new(replicas: usize, copy_delay: Duration) -> Self {
-        let replicas = vec![ReplicaState::Free { from: Duration::ZERO }; replicas];
+        let replicas = vec![CopyState::Free { from: Duration::ZERO }; replicas];
         Self { replicas, copy_delay, next_copy_at: Duration::ZERO, next_in_turn: 0, is_answered: false }
     }
 
     /// Returns the caller's next action, given the time since the request arrived.
-    pub(super) fn next(&mut self, now: Duration) -> Action {
-        let is_hopeless = self.replicas.iter().all(|state| *state == ReplicaState::Misconfigured);
-        if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= GIVE_UP_AFTER {
-            return Action::Stop;
+    pub(super) fn next(&mut self, now: Duration) -> DispatchAction {
+        let is_hopeless = self.replicas.iter().all(|state| *state == CopyState::Misconfigured);
+        if (self.is_answered && !planted(Fault::AsksOnAfterRefusal)) || is_hopeless || now >= FORWARD_TIMEOUT {
+            return DispatchAction::Stop;
         }
         let in_turn = (0..self.replicas.len()).map(|step| (self.next_in_turn + step) % self.replicas.len());
         let due = |replica| match self.replicas[replica] {
-            ReplicaState::Free { from } => Some((replica, from.max(self.next_copy_at).max(now))),
-            ReplicaState::Asked | ReplicaState::Misconfigured => None,
+            CopyState::Free { from } => Some((replica, from.max(self.next_copy_at).max(now))),
+            CopyState::InFlight | CopyState::Misconfigured => None,
         };
         match in_turn.filter_map(due).min_by_key(|(_, at)| *at) {
             Some((replica, at)) if at == now => {
-                self.replicas[replica] = ReplicaState::Asked;
+                self.replicas[replica] = CopyState::InFlight;
                 (self.next_copy_at, self.next_in_turn) = (now + self.copy_delay, replica + 1);
-                Action::Send(replica)
+                DispatchAction::Send(replica)
             }
-            Some((_, at)) => Action::WaitUntil(at.min(GIVE_UP_AFTER)),
-            None => Action::WaitUntil(GIVE_UP_AFTER),
+            Some((_, at)) => DispatchAction::WaitUntil(at.min(FORWARD_TIMEOUT)),
+            None => DispatchAction::WaitUntil(FORWARD_TIMEOUT),
         }
     }
 
     /// Records the result of the copy that was sent to `replica`.
-    pub(super) fn report(&mut self, replica: usize, outcome: Outcome, now: Duration) {
+    pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
         match outcome {
-            Outcome::Answered => self.is_answered = true,
-            Outcome::Unavailable => self.replicas[replica] = ReplicaState::Free { from: now + RETRY_BACKOFF },
-            Outcome::Misconfigured => self.replicas[replica] = ReplicaState::Misconfigured,
+            CopyOutcome::Answered => self.is_answered = true,
+            CopyOutcome::Unavailable => self.replicas[replica] = CopyState::Free { from: now + RETRY_BACKOFF },
+            CopyOutcome::Misconfigured => self.replicas[replica] = CopyState::Misconfigured,
         }
     }
 }
@@ -108,7 +108,7 @@ mod tests {
 
     /// The trace of one simulated request: the copies that were sent, and the time at which `Dispatch` stopped.
     #[derive(Debug, Default)]
-    struct Run {
+    struct DispatchTrace {
         /// The send time in milliseconds and the replica of each copy.
         copies: Vec<(u128, usize)>,
         answered_by: Vec<usize>,
@@ -117,13 +117,13 @@ mod tests {
 
     /// Simulates one request. The n-th entry of `script` gives the duration in milliseconds and the outcome of the n-th copy. The
     /// script repeats.
-    fn play(replicas: usize, script: &[(u64, Outcome)]) -> Run {
+    fn simulate(replicas: usize, script: &[(u64, CopyOutcome)]) -> DispatchTrace {
         let (mut dispatch, mut script) = (Dispatch::new(replicas, COPY_DELAY), script.iter().cycle());
-        let (mut run, mut now, mut pending) = (Run::default(), Duration::ZERO, BTreeMap::new());
+        let (mut run, mut now, mut pending) = (DispatchTrace::default(), Duration::ZERO, BTreeMap::new());
         let mut may_be_asked_from = vec![Duration::ZERO; replicas];
         loop {
             match dispatch.next(now) {
-                Action::Send(replica) => {
+                DispatchAction::Send(replica) => {
                     assert_eq!(run.answered_by, [0; 0], "a copy was sent after a final answer");
                     assert!(now >= may_be_asked_from[replica], "replica {replica} was asked again too early");
                     let (after_ms, outcome) = script.next().unwrap();
@@ -131,22 +131,22 @@ mod tests {
                     assert_eq!(earlier, None, "replica {replica} has two copies");
                     run.copies.push((now.as_millis(), replica));
                 }
-                Action::WaitUntil(until) => {
-                    assert!(until > now && until <= GIVE_UP_AFTER);
+                DispatchAction::WaitUntil(until) => {
+                    assert!(until > now && until <= FORWARD_TIMEOUT);
                     now = pending.values().map(|(at, _)| *at).fold(until, Duration::min);
                     let Some((&replica, &(_, outcome))) = pending.iter().find(|(_, (at, _))| *at == now) else { continue };
                     pending.remove(&replica);
                     dispatch.report(replica, outcome, now);
                     match outcome {
-                        Outcome::Answered => run.answered_by.push(replica),
-                        Outcome::Unavailable => may_be_asked_from[replica] = now + RETRY_BACKOFF,
-                        Outcome::Misconfigured => may_be_asked_from[replica] = Duration::MAX,
+                        CopyOutcome::Answered => run.answered_by.push(replica),
+                        CopyOutcome::Unavailable => may_be_asked_from[replica] = now + RETRY_BACKOFF,
+                        CopyOutcome::Misconfigured => may_be_asked_from[replica] = Duration::MAX,
                     }
                 }
-                Action::Stop => {
+                DispatchAction::Stop => {
                     let is_hopeless = may_be_asked_from.iter().all(|from| *from == Duration::MAX);
-                    assert!(!run.answered_by.is_empty() || is_hopeless || now == GIVE_UP_AFTER, "it gave up early");
-                    return Run { stopped_at: now, ..run };
+                    assert!(!run.answered_by.is_empty() || is_hopeless || now == FORWARD_TIMEOUT, "it gave up early");
+                    return DispatchTrace { stopped_at: now, ..run };
                 }
             }
         }
@@ -154,26 +154,30 @@ mod tests {
 
     #[test]
     fn a_prompt_answer_needs_one_copy() {
-        assert_eq!(play(3, &[(99, Outcome::Answered)]).copies, [(0, 0)]);
+        assert_eq!(simulate(3, &[(99, CopyOutcome::Answered)]).copies, [(0, 0)]);
     }
 
     #[test]
     fn a_failure_moves_on_at_once_and_silence_after_the_delay() {
-        let run = play(
+        let run = simulate(
             3,
-            &[(5, Outcome::Unavailable), (4000, Outcome::Unavailable), (300, Outcome::Answered), (4000, Outcome::Answered)],
+            &[
+                (5, CopyOutcome::Unavailable),
+                (4000, CopyOutcome::Unavailable),
+                (300, CopyOutcome::Answered),
+                (4000, CopyOutcome::Answered),
+            ],
         );
         assert_eq!((run.copies, run.answered_by), (vec![(0, 0), (5, 1), (105, 2), (205, 0)], vec![2]));
     }
 
     #[test]
     fn the_node_hears_at_once_that_no_replica_accepts_the_companion() {
-        assert_eq!(play(3, &[(2, Outcome::Misconfigured)]).stopped_at, Duration::from_millis(6));
+        assert_eq!(simulate(3, &[(2, CopyOutcome::Misconfigured)]).stopped_at, Duration::from_millis(6));
     }
 
-    fn ending() -> impl Strategy<Value = (u64, Outcome)> {
-        let outcome =
-            prop_oneof![6 => Just(Outcome::Unavailable), 2 => Just(Outcome::Misconfigured), 1 => Just(Outcome::Answered)];
+    fn ending() -> impl Strategy<Value = (u64, CopyOutcome)> {
+        let outcome = prop_oneof![6 => Just(CopyOutcome::Unavailable), 2 => Just(CopyOutcome::Misconfigured), 1 => Just(CopyOutcome::Answered)];
         (prop_oneof![0..3_u64, 0..300_u64, Just(4000)], outcome)
     }
 
@@ -185,8 +189,8 @@ mod tests {
             replicas in 1..6_usize,
             script in prop::collection::vec(ending(), 1..12),
         ) {
-            let run = play(replicas, &script);
-            prop_assert!(run.answered_by.len() <= 1 && run.stopped_at <= GIVE_UP_AFTER);
+            let run = simulate(replicas, &script);
+            prop_assert!(run.answered_by.len() <= 1 && run.stopped_at <= FORWARD_TIMEOUT);
             prop_assert_eq!(run.copies[0], (0, 0));
         }
     }

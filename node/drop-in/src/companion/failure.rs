@@ -2,15 +2,15 @@
 
 use std::io;
 
-use super::dispatch::Outcome;
+use super::dispatch::CopyOutcome;
 use crate::activity::one_line;
 
 /// The maximum number of characters kept of an error message from a replica or a library.
-const MESSAGE_CHARACTERS: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// The reason why a request to one replica produced no final response. The message is a single line and contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum ForwardFailure {
     /// The replica could not be reached, or the connection broke or timed out.
     #[error("{0}")]
     Connection(String),
@@ -22,24 +22,24 @@ pub(super) enum Failure {
     Misconfigured(String),
 }
 
-impl Failure {
+impl ForwardFailure {
     /// Creates a `Connection` failure from an IO error, a timeout or a protocol violation.
     pub(super) fn broken(reason: impl ToString) -> Self {
-        Self::Connection(one_line(&reason.to_string(), MESSAGE_CHARACTERS))
+        Self::Connection(one_line(&reason.to_string(), MAX_MESSAGE_CHARS))
     }
 
     pub(super) fn ask_elsewhere(message: &str) -> Self {
-        Self::AskElsewhere(one_line(message, MESSAGE_CHARACTERS))
+        Self::AskElsewhere(one_line(message, MAX_MESSAGE_CHARS))
     }
 
     pub(super) fn misconfigured(message: &str) -> Self {
-        Self::Misconfigured(one_line(message, MESSAGE_CHARACTERS))
+        Self::Misconfigured(one_line(message, MAX_MESSAGE_CHARS))
     }
 
-    pub(super) const fn outcome(&self) -> Outcome {
+    pub(super) const fn outcome(&self) -> CopyOutcome {
         match self {
-            Self::Connection(_) | Self::AskElsewhere(_) => Outcome::Unavailable,
-            Self::Misconfigured(_) => Outcome::Misconfigured,
+            Self::Connection(_) | Self::AskElsewhere(_) => CopyOutcome::Unavailable,
+            Self::Misconfigured(_) => CopyOutcome::Misconfigured,
         }
     }
 
@@ -53,7 +53,7 @@ impl Failure {
     }
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for ForwardFailure {
     fn from(error: io::Error) -> Self {
         match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(rustls::Error::InvalidCertificate(_)) => Self::misconfigured(&format!(

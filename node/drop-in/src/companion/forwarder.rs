@@ -13,16 +13,16 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::dispatch::{Action, Dispatch, GIVE_UP_AFTER, Outcome};
-use super::failure::Failure;
+use super::dispatch::{CopyOutcome, Dispatch, DispatchAction, FORWARD_TIMEOUT};
+use super::failure::ForwardFailure;
 use super::latency::Latency;
-use super::pool::Connection;
-use super::replica::Replica;
+use super::pool::ReplicaConnection;
+use super::replica::ReplicaClient;
 use crate::secrets::{Login, Secrets};
 
 /// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
-    pub(super) replicas: Vec<Arc<Replica>>,
+    pub(super) replicas: Vec<Arc<ReplicaClient>>,
     /// The index of the replica whose response was used last, which is tried first.
     ///
     /// A node's signer call therefore reaches the replica that cached the grant of the preceding `INSERT`.
@@ -34,36 +34,40 @@ pub(super) struct Forwarder {
 
 /// The error for a request to which no replica gave a final response. Its message lists each replica's latest failure.
 #[derive(Debug)]
-pub(super) struct NoAnswer {
+pub(super) struct NoFinalResponse {
     /// Each replica's host and latest failure. The failure is `None` if the replica did not respond.
-    failures: Vec<(String, Option<Failure>)>,
+    failures: Vec<(String, Option<ForwardFailure>)>,
 }
 
 impl Forwarder {
-    pub(super) fn new(replicas: Vec<Replica>) -> Self {
+    pub(super) fn new(replicas: Vec<ReplicaClient>) -> Self {
         let replicas = replicas.into_iter().map(Arc::new).collect();
         Self { replicas, preferred: AtomicUsize::new(0), latency: Mutex::default(), late_copies: Mutex::default() }
     }
 
     /// Returns the first final response that any replica gives to `request`.
-    pub(super) async fn forward<C: Connection>(&self, login: &Login, request: Bytes) -> Result<C::Answer, NoAnswer> {
+    pub(super) async fn forward<C: ReplicaConnection>(
+        &self,
+        login: &Login,
+        request: Bytes,
+    ) -> Result<C::Answer, NoFinalResponse> {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.latency.lock().copy_delay());
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
         let mut counter = "ollin_companion_requests_total";
         loop {
             match dispatch.next(started.elapsed()) {
-                Action::Send(turn) => {
+                DispatchAction::Send(turn) => {
                     let replica = Arc::clone(&self.replicas[order[turn]]);
                     metrics::counter!(counter, "replica" => replica.endpoint.host.to_string(), "port" => C::PORT).increment(1);
                     counter = "ollin_companion_copies_total";
                     let (login, request, answered, sent) = (login.clone(), request.clone(), answered.clone(), Instant::now());
-                    copies.push(async move { (turn, replica.ask::<C>(&login, request, &answered).await, sent) });
+                    copies.push(async move { (turn, replica.send_copy::<C>(&login, request, &answered).await, sent) });
                 }
-                Action::WaitUntil(until) => tokio::select! {
+                DispatchAction::WaitUntil(until) => tokio::select! {
                     biased;
                     Some((turn, Some(outcome), sent)) = copies.next() => {
-                        dispatch.report(turn, outcome.as_ref().map_or_else(Failure::outcome, |_| Outcome::Answered), started.elapsed());
+                        dispatch.report(turn, outcome.as_ref().map_or_else(ForwardFailure::outcome, |_| CopyOutcome::Answered), started.elapsed());
                         match outcome {
                             Ok(given) => answer = Some((turn, given, sent)),
                             Err(failure) => failures[turn] = Some(failure),
@@ -71,7 +75,7 @@ impl Forwarder {
                     }
                     () = sleep_until(started + until) => {}
                 },
-                Action::Stop => break,
+                DispatchAction::Stop => break,
             }
         }
         answered.cancel();
@@ -81,7 +85,7 @@ impl Forwarder {
         let Some((turn, answer, sent)) = answer else {
             metrics::counter!("ollin_companion_unanswered_total", "port" => C::PORT).increment(1);
             let hosts = order.iter().map(|index| self.replicas[*index].endpoint.host.to_string());
-            return Err(NoAnswer { failures: hosts.zip(failures).collect() });
+            return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
         };
         self.preferred.store(order[turn], Ordering::Relaxed);
         self.latency.lock().record(sent, Instant::now());
@@ -89,7 +93,7 @@ impl Forwarder {
     }
 
     /// Checks whether at least one replica passed its latest health probe.
-    pub(super) fn is_served(&self) -> bool {
+    pub(super) fn has_healthy_replica(&self) -> bool {
         self.replicas.iter().any(|replica| replica.health().serves == Some(true))
     }
 
@@ -118,19 +122,19 @@ impl Forwarder {
     }
 }
 
-impl NoAnswer {
+impl NoFinalResponse {
     /// Checks whether every replica failed because the secret, the certificate authority or the database name does not match.
     pub(super) fn is_misconfigured(&self) -> bool {
-        self.failures.iter().all(|(_, failure)| matches!(failure, Some(Failure::Misconfigured(_))))
+        self.failures.iter().all(|(_, failure)| matches!(failure, Some(ForwardFailure::Misconfigured(_))))
     }
 }
 
-impl fmt::Display for NoAnswer {
+impl fmt::Display for NoFinalResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_misconfigured() {
             f.write_str("no replica accepts this companion's settings")?;
         } else {
-            write!(f, "no replica has answered within {} s, see `ollin status`", GIVE_UP_AFTER.as_secs())?;
+            write!(f, "no replica has answered within {} s, see `ollin status`", FORWARD_TIMEOUT.as_secs())?;
         }
         self.failures.iter().try_for_each(|(host, failure)| match failure {
             Some(failure) => write!(f, "; {host}: {failure}"),

@@ -1,16 +1,16 @@
 //! Finds the boundaries of requests and responses in a stream of PostgreSQL frames. The contents of a request are never parsed.
 
-use crate::database::{FRAME_BYTES, SqlError};
+use crate::database::{MAX_FRAME_BYTES, SqlError};
 
 /// The size of a frame's header: one byte for the type and four for the length.
-const HEAD_BYTES: usize = 5;
+const FRAME_HEADER_BYTES: usize = 5;
 /// The maximum size of a replica's response. Responses to a node are below 2 KiB. Only the operator's query for duties by node
 /// can return more.
-const ANSWER_BYTES: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// The result of scanning the bytes received from a node for a complete request.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum RequestScan {
     /// More bytes are needed.
     Partial,
     /// The given number of leading bytes form a complete request: all frames up to `Sync`, or one simple `Query`. A replica's
@@ -22,7 +22,7 @@ pub(super) enum Request {
 
 /// A summary of a complete response found in the bytes received from a replica.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct AnswerEnd {
+pub(super) struct ResponseEnd {
     /// The length of the response in bytes.
     pub(super) bytes: usize,
     /// The first error in the response, if any.
@@ -41,19 +41,21 @@ pub(super) struct ErrorFrame {
 }
 
 /// One PostgreSQL frame: its type byte, and the body that follows the length field.
-pub(super) struct Frame<'a> {
+pub(super) struct PgFrame<'a> {
     pub(super) kind: u8,
     pub(super) body: &'a [u8],
 }
 
-impl<'a> Frame<'a> {
+impl<'a> PgFrame<'a> {
     /// Returns the frame that starts at `offset`, or `None` if it is still incomplete. Fails if the frame would end beyond the
     /// first `limit` bytes.
     pub(super) fn at(bytes: &'a [u8], offset: usize, limit: usize) -> Result<Option<Self>, SqlError> {
-        let Some(([kind, length @ ..], rest)) = bytes[offset..].split_first_chunk::<HEAD_BYTES>() else { return Ok(None) };
+        let Some(([kind, length @ ..], rest)) = bytes[offset..].split_first_chunk::<FRAME_HEADER_BYTES>() else {
+            return Ok(None);
+        };
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         let body_bytes = length.checked_sub(4).ok_or(SqlError::NO_FRAME)?;
-        let end = (offset + HEAD_BYTES).saturating_add(body_bytes);
+        let end = (offset + FRAME_HEADER_BYTES).saturating_add(body_bytes);
         if end > limit {
             return Err(SqlError::Frame { bytes: end, limit });
         }
@@ -62,7 +64,7 @@ impl<'a> Frame<'a> {
 
     /// Returns the size of the frame in bytes, including its header.
     pub(super) const fn size(&self) -> usize {
-        HEAD_BYTES + self.body.len()
+        FRAME_HEADER_BYTES + self.body.len()
     }
 }
 
@@ -77,35 +79,35 @@ impl ErrorFrame {
 }
 
 /// Finds the end of the first request in the bytes received from a node.
-pub(super) fn find_request(bytes: &[u8]) -> Result<Request, SqlError> {
+pub(super) fn find_request(bytes: &[u8]) -> Result<RequestScan, SqlError> {
     let mut end = 0;
-    while let Some(frame) = Frame::at(bytes, end, FRAME_BYTES)? {
+    while let Some(frame) = PgFrame::at(bytes, end, MAX_FRAME_BYTES)? {
         end += frame.size();
         match frame.kind {
-            b'S' => return Ok(Request::Whole(end)),
+            b'S' => return Ok(RequestScan::Whole(end)),
             // Accept `Query` only as the first frame. After an error a replica skips every frame up to `Sync`, so it might never
             // respond to a later `Query`.
-            b'Q' if end == frame.size() => return Ok(Request::Whole(end)),
-            b'X' => return Ok(Request::Terminate),
+            b'Q' if end == frame.size() => return Ok(RequestScan::Whole(end)),
+            b'X' => return Ok(RequestScan::Terminate),
             // These are the frame types Parse, Bind, Describe, Execute, Close and Flush.
             b'P' | b'B' | b'D' | b'E' | b'C' | b'H' => {}
             _ => return Err(SqlError::NO_QUERY),
         }
     }
-    Ok(Request::Partial)
+    Ok(RequestScan::Partial)
 }
 
 /// Finds the end of the first response in the bytes received from a replica. A response ends with `ReadyForQuery` or a fatal
 /// error.
-pub(super) fn find_answer(bytes: &[u8]) -> Result<Option<AnswerEnd>, SqlError> {
+pub(super) fn find_response(bytes: &[u8]) -> Result<Option<ResponseEnd>, SqlError> {
     let (mut end, mut first_error) = (0, None);
-    while let Some(frame) = Frame::at(bytes, end, ANSWER_BYTES)? {
+    while let Some(frame) = PgFrame::at(bytes, end, MAX_RESPONSE_BYTES)? {
         end += frame.size();
         let error = (frame.kind == b'E').then(|| ErrorFrame::read(frame.body));
         let is_fatal = error.as_ref().is_some_and(|error| error.is_fatal);
         first_error = first_error.or(error);
         if is_fatal || frame.kind == b'Z' {
-            return Ok(Some(AnswerEnd { bytes: end, error: first_error, is_fatal }));
+            return Ok(Some(ResponseEnd { bytes: end, error: first_error, is_fatal }));
         }
     }
     Ok(None)

@@ -2,20 +2,20 @@
 
 use ollin_fuzz::Fuzz;
 
-use super::frame::{Request, find_answer, find_request};
+use super::frame::{RequestScan, find_request, find_response};
 use super::tests::{error, frame, ready};
-use crate::database::FRAME_BYTES;
-use crate::database::fuzz::{ANNOUNCED, answers_of_a_replica, statement_frames};
+use crate::database::MAX_FRAME_BYTES;
+use crate::database::fuzz::{BIND_ALLOCATION_BYTES, answers_of_a_replica, statement_frames};
 
 /// Checks that a replica sends at most one response per request. A second response would stay on the connection and be taken for
 /// that of the next request.
 #[test]
 fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
-    Fuzz::new("companion-request").seeds(statement_frames()).free_bytes(ANNOUNCED).run(|bytes| {
-        let Ok(Request::Whole(size)) = find_request(bytes) else { return };
-        assert!(size <= FRAME_BYTES && find_request(&bytes[..size - 1]).is_ok_and(|start| start == Request::Partial));
+    Fuzz::new("companion-request").seeds(statement_frames()).base_memory_bytes(BIND_ALLOCATION_BYTES).run(|bytes| {
+        let Ok(RequestScan::Whole(size)) = find_request(bytes) else { return };
+        assert!(size <= MAX_FRAME_BYTES && find_request(&bytes[..size - 1]).is_ok_and(|start| start == RequestScan::Partial));
         let answers = answers_of_a_replica(&bytes[..size]);
-        assert!(find_answer(&answers).unwrap().is_none_or(|end| end.bytes == answers.len()));
+        assert!(find_response(&answers).unwrap().is_none_or(|end| end.bytes == answers.len()));
     });
 }
 
@@ -24,8 +24,8 @@ fn the_end_of_an_answer_does_not_depend_on_what_follows_it() {
     let seeds =
         [[frame(b'C', b"UPDATE 1\0"), ready()].concat(), [error("ERROR", "57P03"), ready()].concat(), error("FATAL", "28P01")];
     Fuzz::new("companion-answer").seeds(seeds).run(|bytes| {
-        let Ok(Some(end)) = find_answer(bytes) else { return };
-        assert!(matches!(find_answer(&bytes[..end.bytes - 1]), Ok(None)));
-        assert_eq!(find_answer(&bytes[..end.bytes]).ok().flatten(), Some(end));
+        let Ok(Some(end)) = find_response(bytes) else { return };
+        assert!(matches!(find_response(&bytes[..end.bytes - 1]), Ok(None)));
+        assert_eq!(find_response(&bytes[..end.bytes]).ok().flatten(), Some(end));
     });
 }

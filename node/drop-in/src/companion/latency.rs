@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// The number of recent response times whose median is taken as the typical time. A median ignores the few responses that waited
 /// for an election.
-const SAMPLES: usize = 31;
+const MAX_SAMPLES: usize = 31;
 const SHORTEST_COPY_DELAY: Duration = Duration::from_millis(100);
 /// The upper limit of the delay before the next replica is tried. It still allows several attempts within a request's overall
 /// timeout.
@@ -29,7 +29,7 @@ impl Latency {
         if self.last_answered.is_some_and(|last| sent < last) {
             return;
         }
-        if self.times.len() == SAMPLES {
+        if self.times.len() == MAX_SAMPLES {
             self.times.pop_front();
         }
         self.times.push_back(answered.saturating_duration_since(sent));
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn the_delay_follows_distant_replicas() {
         assert_eq!([delay_ms(&[]), delay_ms(&[(1, 150), (1, 160), (1, 320)]), delay_ms(&[(1, 3000)])], [100, 480, 1500]);
-        assert_eq!(delay_ms(&[[(1, 3000); SAMPLES], [(1, 2); SAMPLES]].concat()), 100);
+        assert_eq!(delay_ms(&[[(1, 3000); MAX_SAMPLES], [(1, 2); MAX_SAMPLES]].concat()), 100);
     }
 
     #[test]

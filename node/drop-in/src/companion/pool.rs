@@ -4,16 +4,16 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::failure::Failure;
-use super::replica::{Endpoint, Replica};
+use super::failure::ForwardFailure;
+use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::secrets::Login;
 
 /// The maximum number of connections in use at once, and also the maximum kept idle. A replica's port accepts 256 from all nodes
 /// together.
-const CONNECTIONS: usize = 48;
+const MAX_CONNECTIONS: usize = 48;
 
 /// A connection to a replica that carries one request at a time.
-pub(super) trait Connection: Sized + Send + 'static {
+pub(super) trait ReplicaConnection: Sized + Send + 'static {
     /// The replica's final response, in the form in which it is passed to the node.
     type Answer: Send + 'static;
 
@@ -21,29 +21,29 @@ pub(super) trait Connection: Sized + Send + 'static {
     const PORT: &'static str;
 
     /// Returns the replica's pool for this kind of connection.
-    fn pool(replica: &Replica) -> &Pool<Self>;
+    fn pool(replica: &ReplicaClient) -> &ConnectionPool<Self>;
 
     /// Connects to the replica, using the node's secret.
-    fn open(endpoint: &Endpoint, login: &Login) -> impl Future<Output = Result<Self, Failure>> + Send;
+    fn open(endpoint: &ReplicaEndpoint, login: &Login) -> impl Future<Output = Result<Self, ForwardFailure>> + Send;
 
     /// Sends a request and reads the whole response. If the future is dropped before it completes, the connection must be dropped
     /// too.
-    fn exchange(&mut self, request: Bytes) -> impl Future<Output = Result<Self::Answer, Failure>> + Send;
+    fn exchange(&mut self, request: Bytes) -> impl Future<Output = Result<Self::Answer, ForwardFailure>> + Send;
 
     /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;
 }
 
 /// A pool of idle connections, each stored with the login that opened it. No connection in the pool has a response outstanding.
-pub(super) struct Pool<C> {
+pub(super) struct ConnectionPool<C> {
     /// The idle connections, most recently used last. The lock is held only to add or remove connections.
     idle: Mutex<Vec<(Login, C)>>,
     in_use: Semaphore,
 }
 
-impl<C: Connection> Pool<C> {
+impl<C: ReplicaConnection> ConnectionPool<C> {
     pub(super) fn new() -> Self {
-        Self { idle: Mutex::default(), in_use: Semaphore::new(CONNECTIONS) }
+        Self { idle: Mutex::default(), in_use: Semaphore::new(MAX_CONNECTIONS) }
     }
 
     /// Waits until the number of connections in use is below the limit, and returns a permit for one more.
@@ -66,7 +66,7 @@ impl<C: Connection> Pool<C> {
     /// Returns a connection to the pool. The connection must have no response outstanding.
     pub(super) fn keep(&self, login: &Login, connection: C) {
         let mut idle = self.idle.lock();
-        if idle.len() == CONNECTIONS {
+        if idle.len() == MAX_CONNECTIONS {
             idle.remove(0);
         }
         idle.push((login.clone(), connection));

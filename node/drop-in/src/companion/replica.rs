@@ -15,34 +15,34 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::ReplicaHost;
 use super::database_connection::DatabaseConnection;
-use super::failure::Failure;
-use super::pool::{Connection, Pool};
+use super::failure::ForwardFailure;
+use super::pool::{ConnectionPool, ReplicaConnection};
 use super::signer_connection::SignerConnection;
-use crate::listener::tune;
+use crate::listener::set_socket_options;
 use crate::secrets::{Login, Secrets};
 
 /// The maximum wait for a replica's response, after which the connection is closed. A running replica responds sooner, because
 /// its own timeouts are shorter.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The frame of the simple query `SELECT 1`.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
 const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":[]}"#);
 
 /// A replica and the companion's connections to it.
-pub(super) struct Replica {
-    pub(super) endpoint: Endpoint,
-    pub(super) database: Pool<DatabaseConnection>,
-    pub(super) signer: Pool<SignerConnection>,
+pub(super) struct ReplicaClient {
+    pub(super) endpoint: ReplicaEndpoint,
+    pub(super) database: ConnectionPool<DatabaseConnection>,
+    pub(super) signer: ConnectionPool<SignerConnection>,
     /// True if the replica accepted the database name at the latest use of its database port, which shows that it belongs to this
     /// cluster.
     is_name_accepted: AtomicBool,
     /// The replica's recent health. The lock is held for a single read or update.
-    health: Mutex<Health>,
+    health: Mutex<ReplicaHealth>,
 }
 
 /// The address of a replica, with the database name and the TLS settings that verify its identity.
-pub(super) struct Endpoint {
+pub(super) struct ReplicaEndpoint {
     pub(super) host: ReplicaHost,
     pub(super) database_port: u16,
     pub(super) signer_port: Option<u16>,
@@ -53,20 +53,26 @@ pub(super) struct Endpoint {
 
 /// The results of a replica's latest probe and requests.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Health {
+pub(super) struct ReplicaHealth {
     /// True if the latest health probe succeeded. `None` until the first probe has finished.
     pub(super) serves: Option<bool>,
     /// The latest failure of a probe or a request, and its time.
     pub(super) last_error: Option<(String, Instant)>,
 }
 
-impl Replica {
-    pub(super) fn new(endpoint: Endpoint) -> Self {
+impl ReplicaClient {
+    pub(super) fn new(endpoint: ReplicaEndpoint) -> Self {
         let is_name_accepted = AtomicBool::new(false);
-        Self { endpoint, database: Pool::new(), signer: Pool::new(), is_name_accepted, health: Mutex::default() }
+        Self {
+            endpoint,
+            database: ConnectionPool::new(),
+            signer: ConnectionPool::new(),
+            is_name_accepted,
+            health: Mutex::default(),
+        }
     }
 
-    pub(super) fn health(&self) -> Health {
+    pub(super) fn health(&self) -> ReplicaHealth {
         self.health.lock().clone()
     }
 
@@ -74,12 +80,12 @@ impl Replica {
     ///
     /// Returns `None` if `answered` was cancelled before the copy was sent, which means that the request no longer needs a
     /// response.
-    pub(super) async fn ask<C: Connection>(
+    pub(super) async fn send_copy<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
-    ) -> Option<Result<C::Answer, Failure>> {
+    ) -> Option<Result<C::Answer, ForwardFailure>> {
         let copy = async {
             if C::PORT != DatabaseConnection::PORT {
                 self.require_accepted_name(login).await?;
@@ -112,30 +118,30 @@ impl Replica {
     }
 
     /// Checks that the replica's database port, and its signer port if configured, would serve a duty now.
-    async fn probe(&self, login: &Login) -> Result<(), Failure> {
+    async fn probe(&self, login: &Login) -> Result<(), ForwardFailure> {
         self.probe_database(login).await?;
         if self.endpoint.signer_port.is_none() {
             return Ok(());
         }
         match self.exchange::<SignerConnection>(login, SIGNER_PROBE, &CancellationToken::new()).await? {
             Some(answer) if !answer.status.is_success() => {
-                Err(self.note_failure::<SignerConnection>(Failure::broken(answer.status)))
+                Err(self.note_failure::<SignerConnection>(ForwardFailure::broken(answer.status)))
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    async fn probe_database(&self, login: &Login) -> Result<(), Failure> {
+    async fn probe_database(&self, login: &Login) -> Result<(), ForwardFailure> {
         let answer = self.exchange::<DatabaseConnection>(login, DATABASE_PROBE, &CancellationToken::new()).await?;
         let error = answer.and_then(|answer| answer.error);
-        error.map_or(Ok(()), |message| Err(self.note_failure::<DatabaseConnection>(Failure::ask_elsewhere(&message))))
+        error.map_or(Ok(()), |message| Err(self.note_failure::<DatabaseConnection>(ForwardFailure::ask_elsewhere(&message))))
     }
 
     /// Verifies that the replica belongs to this cluster, by checking that its database port accepts the database name.
     ///
     /// This must precede any use of the signer port. A signer call does not name the cluster, and a cluster created by `ollin
     /// cluster recover` has the same certificate authority and secrets as the old cluster.
-    async fn require_accepted_name(&self, login: &Login) -> Result<(), Failure> {
+    async fn require_accepted_name(&self, login: &Login) -> Result<(), ForwardFailure> {
         let is_accepted = || self.is_name_accepted.load(Ordering::Relaxed);
         if is_accepted() {
             return Ok(());
@@ -144,12 +150,12 @@ impl Replica {
     }
 
     /// Stores a failure as the replica's latest error, and returns it.
-    fn note_failure<C: Connection>(&self, failure: Failure) -> Failure {
+    fn note_failure<C: ReplicaConnection>(&self, failure: ForwardFailure) -> ForwardFailure {
         self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now()));
         failure
     }
 
-    fn note_probe(&self, failure: Option<Failure>) {
+    fn note_probe(&self, failure: Option<ForwardFailure>) {
         let (replica, serves) = (self.endpoint.host.to_string(), failure.is_none());
         metrics::gauge!("ollin_companion_replica_serves", "replica" => replica.clone()).set(u8::from(serves));
         if self.health.lock().serves.replace(serves) == Some(serves) {
@@ -161,37 +167,39 @@ impl Replica {
         }
     }
 
-    /// Runs one request within [`ANSWER_TIMEOUT`], and updates the replica's latest error and `is_name_accepted` from the result.
-    async fn exchange<C: Connection>(
+    /// Runs one request within [`RESPONSE_TIMEOUT`], and updates the replica's latest error and `is_name_accepted` from the result.
+    async fn exchange<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
-    ) -> Result<Option<C::Answer>, Failure> {
-        let outcome = timeout(ANSWER_TIMEOUT, self.exchange_on_connection::<C>(login, request, answered)).await;
+    ) -> Result<Option<C::Answer>, ForwardFailure> {
+        let outcome = timeout(RESPONSE_TIMEOUT, self.exchange_on_connection::<C>(login, request, answered)).await;
         let outcome = outcome.unwrap_or_else(|_| {
             // Drop all idle connections after a timeout. If the host has vanished, they would still appear to be open.
             self.database.retain(&[]);
             self.signer.retain(&[]);
-            Err(Failure::broken(format!("no answer within {} s", ANSWER_TIMEOUT.as_secs())))
+            Err(ForwardFailure::broken(format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs())))
         });
         match &outcome {
             // A replica sends a response, including "ask elsewhere", only after it has accepted the database name.
-            Ok(Some(_)) | Err(Failure::AskElsewhere(_)) if C::PORT == DatabaseConnection::PORT => {
+            Ok(Some(_)) | Err(ForwardFailure::AskElsewhere(_)) if C::PORT == DatabaseConnection::PORT => {
                 self.is_name_accepted.store(true, Ordering::Relaxed);
             }
-            Err(Failure::Connection(_) | Failure::Misconfigured(_)) => self.is_name_accepted.store(false, Ordering::Relaxed),
-            Ok(_) | Err(Failure::AskElsewhere(_)) => {}
+            Err(ForwardFailure::Connection(_) | ForwardFailure::Misconfigured(_)) => {
+                self.is_name_accepted.store(false, Ordering::Relaxed)
+            }
+            Ok(_) | Err(ForwardFailure::AskElsewhere(_)) => {}
         }
         outcome.map_err(|failure| self.note_failure::<C>(failure))
     }
 
-    async fn exchange_on_connection<C: Connection>(
+    async fn exchange_on_connection<C: ReplicaConnection>(
         &self,
         login: &Login,
         request: Bytes,
         answered: &CancellationToken,
-    ) -> Result<Option<C::Answer>, Failure> {
+    ) -> Result<Option<C::Answer>, ForwardFailure> {
         let pool = C::pool(self);
         let Some(_place) = answered.run_until_cancelled(pool.reserve()).await else { return Ok(None) };
         let mut connection = match pool.take(login) {
@@ -207,19 +215,19 @@ impl Replica {
             Some(connection.exchange(request).await)
         };
         match &outcome {
-            None | Some(Ok(_) | Err(Failure::AskElsewhere(_))) => pool.keep(login, connection),
+            None | Some(Ok(_) | Err(ForwardFailure::AskElsewhere(_))) => pool.keep(login, connection),
             // The replica's process has probably exited, so drop the idle connections to it too.
-            Some(Err(Failure::Connection(_))) => pool.retain(&[]),
-            Some(Err(Failure::Misconfigured(_))) => {}
+            Some(Err(ForwardFailure::Connection(_))) => pool.retain(&[]),
+            Some(Err(ForwardFailure::Misconfigured(_))) => {}
         }
         outcome.transpose()
     }
 }
 
-impl Endpoint {
+impl ReplicaEndpoint {
     /// Opens a TCP connection to one of the replica's ports.
-    pub(super) async fn connect(&self, port: u16) -> Result<TcpStream, Failure> {
-        let connected = TcpStream::connect((self.host.to_string(), port)).await.and_then(tune);
-        connected.map_err(|error| Failure::broken(format!("cannot connect to port {port}: {error}")))
+    pub(super) async fn connect(&self, port: u16) -> Result<TcpStream, ForwardFailure> {
+        let connected = TcpStream::connect((self.host.to_string(), port)).await.and_then(set_socket_options);
+        connected.map_err(|error| ForwardFailure::broken(format!("cannot connect to port {port}: {error}")))
     }
 }

@@ -9,16 +9,16 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::failure::Failure;
-use super::pool::{Connection, Pool};
-use super::replica::{Endpoint, Replica};
+use super::failure::ForwardFailure;
+use super::pool::{ConnectionPool, ReplicaConnection};
+use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::client_kind::COMPANION_NAME;
-use crate::listener::Stream;
+use crate::listener::ByteStream;
 use crate::secrets::Login;
 use crate::signer::ASK_ELSEWHERE;
 
 /// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
-const ANSWER_BYTES: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// An HTTP/1.1 connection whose requests carry the node's secret as their path.
 pub(super) struct SignerConnection {
@@ -31,49 +31,51 @@ pub(super) struct SignerConnection {
 
 /// A replica's response to a signer call, exactly as it was sent.
 #[derive(Debug)]
-pub(super) struct CallAnswer {
+pub(super) struct SignerResponse {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
 }
 
-impl Connection for SignerConnection {
-    type Answer = CallAnswer;
+impl ReplicaConnection for SignerConnection {
+    type Answer = SignerResponse;
 
     const PORT: &'static str = "signer";
 
-    fn pool(replica: &Replica) -> &Pool<Self> {
+    fn pool(replica: &ReplicaClient) -> &ConnectionPool<Self> {
         &replica.signer
     }
 
-    async fn open(endpoint: &Endpoint, login: &Login) -> Result<Self, Failure> {
-        let port = endpoint.signer_port.ok_or_else(|| Failure::misconfigured("OLLIN_REPLICA_SIGNER_PORT is not set"))?;
+    async fn open(endpoint: &ReplicaEndpoint, login: &Login) -> Result<Self, ForwardFailure> {
+        let port = endpoint.signer_port.ok_or_else(|| ForwardFailure::misconfigured("OLLIN_REPLICA_SIGNER_PORT is not set"))?;
         let stream = endpoint.connect(port).await?;
-        let stream: Box<dyn Stream> = match &endpoint.tls {
+        let stream: Box<dyn ByteStream> = match &endpoint.tls {
             Some(tls) => Box::new(tls.connect(endpoint.host.0.clone(), stream).await?),
             None => Box::new(stream),
         };
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Failure::broken)?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ForwardFailure::broken)?;
         let mut driver = JoinSet::new();
         driver.spawn(connection);
         Ok(Self { sender, host: endpoint.host.with_port(port), login: login.clone(), _driver: driver })
     }
 
-    async fn exchange(&mut self, body: Bytes) -> Result<CallAnswer, Failure> {
+    async fn exchange(&mut self, body: Bytes) -> Result<SignerResponse, ForwardFailure> {
         let request = Request::post(format!("/{}", self.login.secret())).header(HOST, &self.host);
         let request = request.header(USER_AGENT, COMPANION_NAME).header(CONTENT_TYPE, "application/json");
-        self.sender.ready().await.map_err(Failure::broken)?;
-        let response = self.sender.send_request(request.body(Full::new(body)).map_err(Failure::broken)?).await;
-        let (head, body) = response.map_err(Failure::broken)?.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES).collect().await.map_err(Failure::broken)?.to_bytes();
+        self.sender.ready().await.map_err(ForwardFailure::broken)?;
+        let response = self.sender.send_request(request.body(Full::new(body)).map_err(ForwardFailure::broken)?).await;
+        let (head, body) = response.map_err(ForwardFailure::broken)?.into_parts();
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(ForwardFailure::broken)?.to_bytes();
         if head.status == StatusCode::NOT_FOUND {
-            return Err(Failure::misconfigured("404, because its OLLIN_PORTS_SECRET_FILE does not have this node's secret"));
+            return Err(ForwardFailure::misconfigured(
+                "404, because its OLLIN_PORTS_SECRET_FILE does not have this node's secret",
+            ));
         }
         let error =
             serde_json::from_slice::<Value>(&body).unwrap_or_default().get_mut("error").map(Value::take).unwrap_or_default();
         if error["code"] == ASK_ELSEWHERE {
-            return Err(Failure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
+            return Err(ForwardFailure::ask_elsewhere(error["message"].as_str().unwrap_or("it cannot sign now")));
         }
-        Ok(CallAnswer { status: head.status, body })
+        Ok(SignerResponse { status: head.status, body })
     }
 
     fn is_reusable(&mut self) -> bool {

@@ -5,37 +5,38 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::StatusCode;
 
-use super::Shared;
+use super::CompanionState;
 use super::signer_connection::SignerConnection;
-use crate::activity::Activity;
+use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
-use crate::listener::Arrival;
-use crate::signer::{self, ASK_ELSEWHERE, Backend, Caller};
+use crate::listener::AcceptedConnection;
+use crate::signer::{self, ASK_ELSEWHERE, Caller, SignerBackend};
 
 /// Serves a connection until the node closes it.
-pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
+pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
     signer::serve_http(arrival, &shared.access, &*shared).await;
 }
 
-impl Backend for Shared {
+impl SignerBackend for CompanionState {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let Some(login) = &caller.login else { return (StatusCode::NOT_FOUND, Bytes::new()) };
         self.last_use.touch();
         match self.forwarder.forward::<SignerConnection>(login, body.clone()).await {
             Ok(answer) => (answer.status, answer.body),
             Err(unanswered) => {
-                self.activity.refused("unanswered", &format!("a call of {} at the signer port: {unanswered}", caller.name));
+                self.activity
+                    .record_refusal("unanswered", &format!("a call of {} at the signer port: {unanswered}", caller.name));
                 (StatusCode::OK, signer::error_body(&signer::call_id(&body), ASK_ELSEWHERE, &unanswered.to_string()))
             }
         }
     }
 
-    fn activity(&self) -> &Activity {
+    fn activity(&self) -> &PortActivity {
         &self.activity
     }
 
     fn is_up(&self) -> bool {
-        self.forwarder.is_served()
+        self.forwarder.has_healthy_replica()
     }
 
     fn keeps_connections(&self) -> bool {

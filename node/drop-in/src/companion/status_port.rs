@@ -12,22 +12,22 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
-use super::Shared;
-use super::replica::Replica;
-use crate::listener::Arrival;
-use crate::signer::{HEAD_BYTES, JSON, TEXT, response};
+use super::CompanionState;
+use super::replica::ReplicaClient;
+use crate::listener::AcceptedConnection;
+use crate::signer::{JSON, MAX_HEADER_BYTES, TEXT, response};
 
 /// Serves one HTTP request. The login timeout of the other ports limits the whole exchange.
-pub(super) async fn serve(arrival: Arrival, shared: Arc<Shared>) {
-    let Arrival { stream, peer, mut guest } = arrival;
+pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
+    let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
     let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(respond(&request, &shared))));
-    let serving = Builder::new().keep_alive(false).max_buf_size(HEAD_BYTES).serve_connection(TokioIo::new(stream), service);
-    if let Some(Err(error)) = guest.during(serving).await {
+    let serving = Builder::new().keep_alive(false).max_buf_size(MAX_HEADER_BYTES).serve_connection(TokioIo::new(stream), service);
+    if let Some(Err(error)) = guest.run_step(serving).await {
         tracing::debug!(%peer, %error, "a connection of the status port has broken");
     }
 }
 
-fn respond(request: &Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
+fn respond(request: &Request<Incoming>, shared: &CompanionState) -> Response<Full<Bytes>> {
     match (request.method(), request.uri().path()) {
         (&Method::GET | &Method::HEAD, "/status") => status(shared),
         (&Method::GET | &Method::HEAD, "/metrics") => response(StatusCode::OK, TEXT, (shared.render_metrics)()),
@@ -36,15 +36,15 @@ fn respond(request: &Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>
     }
 }
 
-fn status(shared: &Shared) -> Response<Full<Bytes>> {
-    let (forwarder, serves) = (&shared.forwarder, shared.forwarder.is_served());
+fn status(shared: &CompanionState) -> Response<Full<Bytes>> {
+    let (forwarder, serves) = (&shared.forwarder, shared.forwarder.has_healthy_replica());
     let preferred = forwarder.order().first().map(|index| forwarder.replicas[*index].endpoint.host.to_string());
     let replicas: Vec<Value> = forwarder.replicas.iter().map(|replica| describe(replica)).collect();
     let status = json!({"serves": serves, "database": shared.database_name, "preferred": preferred, "replicas": replicas});
     response(if serves { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, JSON, format!("{status:#}\n"))
 }
 
-fn describe(replica: &Replica) -> Value {
+fn describe(replica: &ReplicaClient) -> Value {
     let health = replica.health();
     let last_error = health.last_error.map(|(message, at)| json!({"message": message, "ago_ms": at.elapsed().as_millis()}));
     json!({"host": replica.endpoint.host.to_string(), "serves": health.serves == Some(true), "last_error": last_error})

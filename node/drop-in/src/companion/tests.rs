@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::frame::{ErrorFrame, Frame, Request, find_request};
-use super::replica::{Endpoint, Replica};
+use super::frame::{ErrorFrame, PgFrame, RequestScan, find_request};
+use super::replica::{ReplicaClient, ReplicaEndpoint};
 use super::*;
-use crate::database::{FRAME_BYTES, Wire};
+use crate::database::{MAX_FRAME_BYTES, PgConnection};
 use crate::secrets::Login;
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn frame(kind: u8, body: &[u8]) -> Vec<u8> {
     [&[kind][..], &u32::try_from(body.len() + 4).unwrap().to_be_bytes(), body].concat()
@@ -39,8 +39,14 @@ fn query(text: &str) -> Vec<u8> {
     frame(b'Q', format!("{text}\0").as_bytes())
 }
 
-fn endpoint(port: u16) -> Endpoint {
-    Endpoint { host: "127.0.0.1".parse().unwrap(), database_port: port, signer_port: None, database_name: "db".into(), tls: None }
+fn endpoint(port: u16) -> ReplicaEndpoint {
+    ReplicaEndpoint {
+        host: "127.0.0.1".parse().unwrap(),
+        database_port: port,
+        signer_port: None,
+        database_name: "db".into(),
+        tls: None,
+    }
 }
 
 /// A request that a mock replica has received, with the channel for its response.
@@ -51,15 +57,15 @@ struct Received {
 }
 
 /// The test fixture: a companion without health probes, its mock replicas, and a logged-in node.
-struct Setup {
-    shared: Arc<Shared>,
+struct CompanionFixture {
+    shared: Arc<CompanionState>,
     node: DatabaseConnection,
     received: mpsc::Receiver<Received>,
     _secrets: NamedTempFile,
     _tasks: JoinSet<()>,
 }
 
-impl Setup {
+impl CompanionFixture {
     async fn new(replicas: usize) -> Self {
         let (mut tasks, mut endpoints, (sender, received)) = (JoinSet::new(), Vec::new(), mpsc::channel(64));
         for replica in 0..replicas {
@@ -69,18 +75,18 @@ impl Setup {
         }
         let secrets = NamedTempFile::new().unwrap();
         std::fs::write(secrets.path(), format!("node-1 {SECRET}")).unwrap();
-        let shared = Arc::new(Shared {
-            access: Arc::new(Access { tls: None, secrets: Some(Secrets::open(secrets.path(), 1).unwrap()) }),
+        let shared = Arc::new(CompanionState {
+            access: Arc::new(AccessControl { tls: None, secrets: Some(Secrets::open(secrets.path(), 1).unwrap()) }),
             database_name: "db".into(),
-            forwarder: Forwarder::new(endpoints.into_iter().map(Replica::new).collect()),
-            activity: Activity::default(),
+            forwarder: Forwarder::new(endpoints.into_iter().map(ReplicaClient::new).collect()),
+            activity: PortActivity::default(),
             last_use: LastUse::default(),
             render_metrics: Box::new(String::new),
             stop: CancellationToken::new(),
         });
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let (companion, served) = (endpoint(listener.local_addr().unwrap().port()), Arc::clone(&shared));
-        tasks.spawn(async move { database_port::serve(Listener::of(listener).accept().await, served).await });
+        tasks.spawn(async move { database_port::serve(PortListener::of(listener).accept().await, served).await });
         let node = DatabaseConnection::open_as("node", &companion, &Login::new("node-1", SECRET)).await.unwrap();
         Self { shared, node, received, _secrets: secrets, _tasks: tasks }
     }
@@ -90,7 +96,7 @@ impl Setup {
     }
 
     async fn next_request(&mut self) -> Received {
-        timeout(PATIENCE, self.received.recv()).await.unwrap().unwrap()
+        timeout(TEST_TIMEOUT, self.received.recv()).await.unwrap().unwrap()
     }
 
     /// Reads the next response that the node receives. Meanwhile, the closure `replicas` responds to each request that reaches a
@@ -98,11 +104,11 @@ impl Setup {
     async fn answer(&mut self, mut replicas: impl FnMut(&Received) -> Option<Vec<u8>>) -> Vec<u8> {
         let (wire, mut unanswered) = (&mut self.node.wire, Vec::new());
         loop {
-            if let Some(end) = frame::find_answer(&wire.inbox).unwrap() {
+            if let Some(end) = frame::find_response(&wire.inbox).unwrap() {
                 return wire.inbox.split_to(end.bytes).to_vec();
             }
             tokio::select! {
-                read = timeout(PATIENCE, wire.read_more()) => read.unwrap().unwrap(),
+                read = timeout(TEST_TIMEOUT, wire.read_more()) => read.unwrap().unwrap(),
                 Some(received) = self.received.recv() => match replicas(&received) {
                     Some(answer) => drop(received.answer.send(answer)),
                     None => unanswered.push(received),
@@ -124,9 +130,9 @@ async fn serve_as_replica(mut stream: TcpStream, replica: usize, received: mpsc:
     let mut startup = vec![0; usize::try_from(stream.read_u32().await.ok()?).ok()? - 4];
     stream.read_exact(&mut startup).await.ok()?;
     stream.write_all(&[frame(b'R', &[0; 4]), ready()].concat()).await.ok()?;
-    let mut wire = Wire::new(stream, &[]);
+    let mut wire = PgConnection::new(stream, &[]);
     loop {
-        let Request::Whole(size) = find_request(&wire.inbox).ok()? else {
+        let RequestScan::Whole(size) = find_request(&wire.inbox).ok()? else {
             wire.read_more().await.ok()?;
             continue;
         };
@@ -137,12 +143,12 @@ async fn serve_as_replica(mut stream: TcpStream, replica: usize, received: mpsc:
 }
 
 fn error_in(answer: &[u8]) -> Option<ErrorFrame> {
-    Frame::at(answer, 0, usize::MAX).unwrap().filter(|frame| frame.kind == b'E').map(|frame| ErrorFrame::read(frame.body))
+    PgFrame::at(answer, 0, usize::MAX).unwrap().filter(|frame| frame.kind == b'E').map(|frame| ErrorFrame::read(frame.body))
 }
 
 #[tokio::test]
 async fn a_request_goes_on_unchanged_until_a_replica_answers_and_that_replica_is_preferred() {
-    let mut setup = Setup::new(3).await;
+    let mut setup = CompanionFixture::new(3).await;
     let request = [frame(b'P', b"\0update\0\0\0"), frame(b'E', &[0; 5]), frame(b'S', &[])].concat();
     setup.send(&request).await;
     let answer = setup.answer(|received| {
@@ -156,7 +162,7 @@ async fn a_request_goes_on_unchanged_until_a_replica_answers_and_that_replica_is
 #[tokio::test]
 async fn a_refusal_is_final_whatever_its_code() {
     for code in ["55000", "XX999"] {
-        let (mut setup, refusal) = (Setup::new(3).await, [error("ERROR", code), ready()].concat());
+        let (mut setup, refusal) = (CompanionFixture::new(3).await, [error("ERROR", code), ready()].concat());
         setup.send(&query("update")).await;
         assert_eq!(setup.answer(|received| (received.replica == 0).then(|| refusal.clone())).await, refusal);
     }
@@ -164,7 +170,7 @@ async fn a_refusal_is_final_whatever_its_code() {
 
 #[tokio::test]
 async fn a_late_answer_never_reaches_the_next_request() {
-    let mut setup = Setup::new(2).await;
+    let mut setup = CompanionFixture::new(2).await;
     setup.send(&query("first")).await;
     let (one, other) = (setup.next_request().await, setup.next_request().await);
     let (slow, slow_replica) = (one.answer, one.replica);
@@ -187,7 +193,7 @@ async fn a_late_answer_never_reaches_the_next_request() {
 
 #[tokio::test]
 async fn without_any_answer_the_node_gets_an_error_and_keeps_its_connection() {
-    let mut setup = Setup::new(2).await;
+    let mut setup = CompanionFixture::new(2).await;
     setup.send(&query("update")).await;
     let answer = setup.answer(|_| Some(error("FATAL", "28P01"))).await;
     let error = error_in(&answer).expect("an answer was made up");
@@ -198,15 +204,15 @@ async fn without_any_answer_the_node_gets_an_error_and_keeps_its_connection() {
 
 #[tokio::test]
 async fn a_request_that_is_too_large_or_no_statement_reaches_no_replica() {
-    let many_small_frames = frame(b'H', &[]).repeat(FRAME_BYTES / 5 + 1);
+    let many_small_frames = frame(b'H', &[]).repeat(MAX_FRAME_BYTES / 5 + 1);
     for bytes in [
-        frame(b'Q', &vec![0; FRAME_BYTES])[..5].to_vec(),
+        frame(b'Q', &vec![0; MAX_FRAME_BYTES])[..5].to_vec(),
         many_small_frames,
         frame(b'F', &[]),
         [frame(b'H', &[]), query("after other frames")].concat(),
         b"Q\0\0\0\x03".to_vec(),
     ] {
-        let mut setup = Setup::new(1).await;
+        let mut setup = CompanionFixture::new(1).await;
         setup.send(&bytes).await;
         let answer = setup.answer(|_| panic!("it was forwarded")).await;
         assert_eq!(error_in(&answer).unwrap().code, "08P01");

@@ -7,23 +7,23 @@ use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::ErrorResponse;
 
 use crate::client_kind::ClientKind;
-use crate::desk::{Unavailable, is_unavailability};
-use crate::listener::CONNECTIONS;
+use crate::listener::MAX_CONNECTIONS;
+use crate::signing_service::{ReplicaUnavailable, is_unavailability};
 
 /// The SQLSTATE that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: &str = "57P03";
 pub(crate) const TOO_MANY_CONNECTIONS: &str = "53300";
 pub(crate) const WRONG_PASSWORD: &str = "28P01";
 /// The SQLSTATE with which a companion rejects a request from another companion.
-pub(crate) const NO_REPLICA: &str = "08004";
+pub(crate) const NOT_A_REPLICA: &str = "08004";
 
 /// An error for which the database port rejects a statement or a connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SqlError {
     #[error("Ollin answers the statements of official nodes of {family}, and this is not one of them: {beginning}")]
-    Statement { family: Family, beginning: String },
+    UnknownNodeStatement { family: Family, beginning: String },
     #[error("Ollin is no SQL database, and answers little beyond the statements of official nodes; not this one: {beginning}")]
-    NotOfANode { beginning: String },
+    UnsupportedStatement { beginning: String },
     #[error("results are sent as text, not in the binary format")]
     BinaryResults,
     #[error("{column}: expected {rule}")]
@@ -37,7 +37,7 @@ pub(crate) enum SqlError {
     #[error("the signature for {0} must not be used: its slot is closed, or its attester is frozen")]
     Withdrawn(Duty),
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    Unavailable(#[from] ReplicaUnavailable),
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
     #[error(transparent)]
@@ -51,7 +51,7 @@ pub(crate) enum SqlError {
          `ollin status`, and see that each host name leads to one cluster only"
     )]
     OtherDatabase { name: String },
-    #[error("more than {CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]
+    #[error("more than {MAX_CONNECTIONS} connections: lower VALIDATOR_HA_POOL_MAX")]
     TooManyConnections,
     #[error("a frame of {bytes} bytes, expected at most {limit}")]
     Frame { bytes: usize, limit: usize },
@@ -80,7 +80,7 @@ impl SqlError {
     /// `ERROR` otherwise.
     pub(crate) fn response(&self, severity: &str, client: ClientKind) -> PgWireBackendMessage {
         let message = self.to_string();
-        let hint = matches!(self, Self::Statement { .. } | Self::NotOfANode { .. })
+        let hint = matches!(self, Self::UnknownNodeStatement { .. } | Self::UnsupportedStatement { .. })
             .then_some((b'H', "`ollin duties list` shows what is signed"));
         let fields = [(b'S', severity), (b'V', severity), (b'C', self.code(client)), (b'M', &message)].into_iter().chain(hint);
         PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
@@ -95,10 +95,10 @@ impl SqlError {
     /// Returns the SQLSTATE for a client that is not a companion, and the reason code for the status and the metrics.
     const fn class(&self) -> (&'static str, &'static str) {
         match self {
-            Self::Statement { .. } => ("0A000", "statement"),
+            Self::UnknownNodeStatement { .. } => ("0A000", "statement"),
             Self::Parameter { .. } | Self::Count { .. } => ("22023", "parameters"),
             Self::OtherRollup { .. } => ("42501", "other_rollup"),
-            Self::NotOfANode { .. } => ("0A000", "other_statement"),
+            Self::UnsupportedStatement { .. } => ("0A000", "other_statement"),
             Self::BinaryResults => ("22023", "other_statement"),
             Self::ReadOnly => ("25006", "other_statement"),
             Self::Unavailable(_) | Self::DropIn(_) | Self::Log(_) => ("55000", "unavailable"),
@@ -108,7 +108,7 @@ impl SqlError {
             Self::OtherDatabase { .. } => ("3D000", "other_database"),
             Self::TooManyConnections => (TOO_MANY_CONNECTIONS, "connections"),
             Self::Frame { .. } | Self::PartialRequest | Self::Protocol(_) => ("08P01", "protocol"),
-            Self::CompanionAsksCompanion => (NO_REPLICA, "login"),
+            Self::CompanionAsksCompanion => (NOT_A_REPLICA, "login"),
             Self::NoReplicaAccepts(_) => ("08001", "unanswered"),
             Self::NoReplicaAnswers(_) => (ASK_ELSEWHERE, "unanswered"),
         }

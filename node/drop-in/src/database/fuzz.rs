@@ -9,19 +9,19 @@ use pgwire::messages::simplequery::Query;
 use pgwire::messages::startup::{PasswordMessageFamily, SASLInitialResponse, SASLResponse, Startup};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
-use super::harmless::{Harmless, Names, looks_like_a_nodes};
-use super::parameters::Parameters;
-use super::session::{Answer, Next, Session};
+use super::harmless::{HarmlessStatement, LoginNames, looks_like_node_statement};
+use super::parameters::ParameterReader;
+use super::session::{Session, SessionAction, StatementResult};
 use super::statement::{Statement, texts};
-use super::wire::{Stage, decode};
+use super::wire::{ConnectionPhase, decode};
 use super::{login, row};
 use crate::client_kind::ClientKind;
-use crate::desk::Inserted;
 use crate::secrets::Login;
+use crate::signing_service::InsertOutcome;
 
 /// The extra memory, in bytes, that a fuzz case may allocate. pgwire briefly allocates 32 bytes for each parameter that a `Bind`
 /// announces, up to 65,535 of them.
-pub(crate) const ANNOUNCED: usize = 3 << 20;
+pub(crate) const BIND_ALLOCATION_BYTES: usize = 3 << 20;
 
 fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
     let mut bytes = BytesMut::new();
@@ -47,12 +47,12 @@ pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
 /// Returns the bytes that a replica would send in response to `frames`, with one dummy row for each statement.
 pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
     let (mut inbox, mut answers) = (BytesMut::from(frames), BytesMut::new());
-    let mut session = Session::new(ClientKind::Direct, Names::default());
-    while let Ok(Some(message)) = decode(&mut inbox, Stage::Statements) {
+    let mut session = Session::new(ClientKind::Direct, LoginNames::default());
+    while let Ok(Some(message)) = decode(&mut inbox, ConnectionPhase::Statements) {
         let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
         match session.step(message, Ok(Family::V5), &mut out) {
-            Ok(Next::Read | Next::End) => {}
-            Ok(Next::Execute(_)) => session.conclude(Ok(Answer::Rows(vec![vec![None]])), &mut out),
+            Ok(SessionAction::Read | SessionAction::End) => {}
+            Ok(SessionAction::Execute(_)) => session.conclude(Ok(StatementResult::Rows(vec![vec![None]])), &mut out),
             Err(error) => session.conclude(Err(error), &mut out),
         }
         assert!(!is_sync || matches!(out[..], [Backend::ReadyForQuery(_)]));
@@ -63,7 +63,10 @@ pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
 
 #[test]
 fn every_sync_is_answered_and_every_answer_can_be_written() {
-    Fuzz::new("database-frames").seeds(statement_frames()).free_bytes(ANNOUNCED).run(|bytes| drop(answers_of_a_replica(bytes)));
+    Fuzz::new("database-frames")
+        .seeds(statement_frames())
+        .base_memory_bytes(BIND_ALLOCATION_BYTES)
+        .run(|bytes| drop(answers_of_a_replica(bytes)));
 }
 
 #[test]
@@ -77,9 +80,9 @@ fn nobody_logs_in_without_the_secret() {
     let (login, cancel) = (Login::decoy(), vec![0, 0, 0, 16, 4, 210, 22, 46, 0, 0, 0, 1, 0, 0, 0, 2]);
     let is_let_in = |bytes: &[u8]| {
         let mut inbox = BytesMut::from(bytes);
-        decode(&mut inbox, Stage::Startup).ok()??;
+        decode(&mut inbox, ConnectionPhase::Startup).ok()??;
         let mut password = || {
-            if let Ok(Some(Frontend::PasswordMessageFamily(one))) = decode(&mut inbox, Stage::Password) {
+            if let Ok(Some(Frontend::PasswordMessageFamily(one))) = decode(&mut inbox, ConnectionPhase::Password) {
                 Some(one)
             } else {
                 None
@@ -94,13 +97,16 @@ fn nobody_logs_in_without_the_secret() {
         Some(waiting.on_client_final_message(last.as_bytes()).is_ok())
     };
     assert_eq!(is_let_in(&seed), Some(false));
-    Fuzz::new("database-login").seeds([seed, cancel]).free_bytes(ANNOUNCED).run(|bytes| assert_ne!(is_let_in(bytes), Some(true)));
+    Fuzz::new("database-login")
+        .seeds([seed, cancel])
+        .base_memory_bytes(BIND_ALLOCATION_BYTES)
+        .run(|bytes| assert_ne!(is_let_in(bytes), Some(true)));
 }
 
 #[test]
 fn no_text_is_the_insert_of_both_families() {
     let seeds = [Family::V4, Family::V5].into_iter().flat_map(texts).map(|(_, text)| text.clone().into_bytes());
-    Fuzz::new("database-statement").seeds(seeds).words(&[";", "\n", "--"]).run(|bytes| {
+    Fuzz::new("database-statement").seeds(seeds).dictionary(&[";", "\n", "--"]).run(|bytes| {
         let meanings = [Family::V4, Family::V5].map(|family| Statement::of(&String::from_utf8_lossy(bytes), family));
         assert_ne!(meanings, [Some(Statement::Insert), Some(Statement::Insert)]);
     });
@@ -109,10 +115,10 @@ fn no_text_is_the_insert_of_both_families() {
 #[test]
 fn a_harmless_statement_gets_a_small_answer_with_a_value_for_each_column() {
     let seeds = ["/* a */ SELECT 1 AS b, now(); -- c", "SHOW TimeZone", "SET a = 1"].map(|text| text.as_bytes().to_vec());
-    Fuzz::new("database-harmless").seeds(seeds).words(&["--", "/*", "*/", ",", " as ", "true", "é"]).run(|bytes| {
+    Fuzz::new("database-harmless").seeds(seeds).dictionary(&["--", "/*", "*/", ",", " as ", "true", "é"]).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
-        let Some(harmless) = Harmless::of(&text, &Names::default()) else {
-            looks_like_a_nodes(&text);
+        let Some(harmless) = HarmlessStatement::of(&text, &LoginNames::default()) else {
+            looks_like_node_statement(&text);
             return;
         };
         let (columns, rows) = (harmless.columns(), harmless.rows(""));
@@ -126,12 +132,12 @@ fn the_row_of_an_insert_names_the_duty_that_was_claimed() {
     let (address, hash) = (Address::repeat_byte(0xab), B256::repeat_byte(1));
     let seeds = ["0|BLOCK_PROPOSAL", "-1|ATTESTATION"]
         .map(|kind| format!("{address}|{address}|7|8|{kind}|{hash}|node|token").into_bytes());
-    Fuzz::new("database-parameters").seeds(seeds).words(&["|", "-", "9223372036854775808", "SLASHING_VOTE"]).run(|bytes| {
+    Fuzz::new("database-parameters").seeds(seeds).dictionary(&["|", "-", "9223372036854775808", "SLASHING_VOTE"]).run(|bytes| {
         let values: Vec<_> = bytes.split(|byte| *byte == b'|').take(9).map(|value| Some(Bytes::copy_from_slice(value))).collect();
-        let Ok(asked) = Parameters::new(&values).insert(Family::V4) else { return };
-        let row = row::inserted(&asked, &Inserted::Granted, 0);
+        let Ok(asked) = ParameterReader::new(&values).insert(Family::V4) else { return };
+        let row = row::inserted(&asked, &InsertOutcome::Granted, 0);
         assert_eq!(row.len(), Statement::Insert.columns(Family::V4).len());
-        let held = Parameters::new(&[0, 1, 2, 5, 4, 10].map(|column| row[column].clone().map(Bytes::from))).held().unwrap();
+        let held = ParameterReader::new(&[0, 1, 2, 5, 4, 10].map(|column| row[column].clone().map(Bytes::from))).held().unwrap();
         assert_eq!((held.rollup, held.duty, held.token), (asked.rollup, asked.insert.duty, asked.insert.token));
     });
 }

@@ -25,40 +25,40 @@ const OTHER_SETTINGS: [(&str, &str); 4] = [
 /// The tables that an official node's database migrations create.
 const TABLES: [&str; 3] = ["pgmigrations", "schema_version", "validator_duties"];
 /// The maximum number of values in one `SELECT`.
-const VALUES: usize = 16;
+const MAX_SELECT_VALUES: usize = 16;
 
 /// The user name and the database name with which a client logged in.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
+pub(super) struct LoginNames {
     pub(super) user: String,
     pub(super) database: String,
 }
 
 /// A recognised statement that neither reads nor changes the signing log, together with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Harmless {
+pub(super) enum HarmlessStatement {
     /// The statement is empty, or only a comment.
     Empty,
     /// The statement is a command without effect here, such as `SET`. The value is the command tag to return.
     Command(&'static str),
     /// The statement returns one row with these values.
-    Values(Vec<Value>),
+    Values(Vec<SelectValue>),
     /// The statement is the query with which `psql` lists tables for `\dt`.
     Tables,
 }
 
 /// One column of a `SELECT` without a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Value {
+pub(super) struct SelectValue {
     column: String,
     kind: Type,
     /// The value as text. `None` stands for the time at which the statement is executed.
     text: Option<String>,
 }
 
-impl Harmless {
+impl HarmlessStatement {
     /// Parses a harmless statement, ignoring case, comments and white space. Returns `None` for any other statement.
-    pub(super) fn of(text: &str, names: &Names) -> Option<Self> {
+    pub(super) fn of(text: &str, names: &LoginNames) -> Option<Self> {
         let text = normalized(text);
         let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
         match first {
@@ -71,8 +71,8 @@ impl Harmless {
             "rollback" => Some(Self::Command("ROLLBACK")),
             "show" => setting(rest).map(|value| Self::Values(vec![value])),
             "select" if lists_tables(rest) => Some(Self::Tables),
-            "select" if rest.matches(',').count() < VALUES => {
-                rest.split(',').map(|item| Value::of(item.trim(), names)).collect::<Option<_>>().map(Self::Values)
+            "select" if rest.matches(',').count() < MAX_SELECT_VALUES => {
+                rest.split(',').map(|item| SelectValue::of(item.trim(), names)).collect::<Option<_>>().map(Self::Values)
             }
             _ => None,
         }
@@ -99,9 +99,9 @@ impl Harmless {
     }
 }
 
-impl Value {
+impl SelectValue {
     /// Parses one item of a `SELECT` list: an expression, optionally followed by `AS` and a name.
-    fn of(item: &str, names: &Names) -> Option<Self> {
+    fn of(item: &str, names: &LoginNames) -> Option<Self> {
         let (expression, alias) =
             item.split_once(" as ").map_or((item, None), |(left, right)| (left, Some(right.trim_matches('"'))));
         let function = expression.strip_suffix("()").unwrap_or(expression).trim_end();
@@ -131,7 +131,7 @@ impl Value {
 ///
 /// A node passes its values as parameters and writes to its tables. A person who reads a table, or a tool that reads the system
 /// catalogue, puts no duty at risk.
-pub(super) fn looks_like_a_nodes(text: &str) -> bool {
+pub(super) fn looks_like_node_statement(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     let has_word =
         |wanted: &[&str]| lower.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').any(|word| wanted.contains(&word));
@@ -140,9 +140,9 @@ pub(super) fn looks_like_a_nodes(text: &str) -> bool {
     (lower.contains("$1") && (writes || reads_a_table)) || (writes && has_word(&TABLES))
 }
 
-fn setting(name: &str) -> Option<Value> {
+fn setting(name: &str) -> Option<SelectValue> {
     let (column, text) = REPORTED_SETTINGS.iter().chain(&OTHER_SETTINGS).find(|(known, _)| known.eq_ignore_ascii_case(name))?;
-    Some(Value { column: (*column).to_owned(), kind: Type::TEXT, text: Some((*text).to_owned()) })
+    Some(SelectValue { column: (*column).to_owned(), kind: Type::TEXT, text: Some((*text).to_owned()) })
 }
 
 /// Checks whether this is the query that `psql` sends for `\dt` or `\d` without a pattern. Only fragments are compared, because
@@ -179,7 +179,7 @@ mod tests {
 
     /// Returns the first row as `column=value` pairs, or the variant's name.
     fn answer(text: &str) -> Option<String> {
-        let harmless = Harmless::of(text, &Names { user: "node-1".into(), database: "ollin-1".into() })?;
+        let harmless = HarmlessStatement::of(text, &LoginNames { user: "node-1".into(), database: "ollin-1".into() })?;
         let Some(row) = harmless.rows("NOW").into_iter().next() else { return Some(format!("{harmless:?}")) };
         let pairs = harmless.columns().into_iter().zip(row).map(|((column, _), value)| format!("{column}={}", value.unwrap()));
         Some(pairs.collect::<Vec<_>>().join(" "))
@@ -227,7 +227,7 @@ mod tests {
             "DELETE FROM validator_duties",
             "ALTER TABLE schema_version ADD COLUMN x int",
         ];
-        assert_eq!(of_nodes.map(looks_like_a_nodes), [true; 5]);
+        assert_eq!(of_nodes.map(looks_like_node_statement), [true; 5]);
         let of_others = [
             "select count(*) from validator_duties;",
             "/* by hand */ TABLE schema_version",
@@ -239,6 +239,6 @@ mod tests {
             "ANALYZE validator_duties",
             "SELECT $1::int",
         ];
-        assert_eq!(of_others.map(looks_like_a_nodes), [false; 9]);
+        assert_eq!(of_others.map(looks_like_node_statement), [false; 9]);
     }
 }

@@ -4,13 +4,13 @@ use std::str::FromStr;
 
 use alloy_primitives::Address;
 use bytes::Bytes;
-use ollin_consensus::{Duty, DutyKind, NodeId, Token};
+use ollin_consensus::{Duty, DutyKind, HolderToken, NodeId};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{BlockIndex, Slot};
 
 use super::error::SqlError;
-use crate::desk::Insert;
+use crate::signing_service::InsertRequest;
 
 const ADDRESS: &str = "0x and 40 hexadecimal digits";
 const INDEX: (&str, &str) = ("block_index_within_checkpoint", "0 to 2^31-1 for a block, and -1 for every other duty");
@@ -18,32 +18,32 @@ const DUTY_TYPE: (&str, &str) =
     ("duty_type", "BLOCK_PROPOSAL, CHECKPOINT_PROPOSAL, ATTESTATION, ATTESTATIONS_AND_SIGNERS, GOVERNANCE_VOTE or SLASHING_VOTE");
 
 /// A reader that parses a statement's parameters in order. Its errors never include a parameter's value.
-pub(super) struct Parameters<'a>(std::slice::Iter<'a, Option<Bytes>>);
+pub(super) struct ParameterReader<'a>(std::slice::Iter<'a, Option<Bytes>>);
 
 /// The parsed parameters of an official node's `INSERT`.
 #[derive(Debug)]
 pub(super) struct InsertParameters {
     pub(super) rollup: Address,
-    pub(super) insert: Insert,
+    pub(super) insert: InsertRequest,
     /// The block number and, for nodes of 5 and 6, the checkpoint number. They are echoed in the result row, but do not identify
     /// the duty.
     pub(super) numbers: Vec<u64>,
 }
 
 /// The parameters with which an `UPDATE` or a `DELETE` identifies a duty and the node's lock on it.
-pub(super) struct Held {
+pub(super) struct HeldDutyParameters {
     pub(super) rollup: Address,
     pub(super) duty: Duty,
-    pub(super) token: Token,
+    pub(super) token: HolderToken,
 }
 
-impl<'a> Parameters<'a> {
+impl<'a> ParameterReader<'a> {
     pub(super) fn new(values: &'a [Option<Bytes>]) -> Self {
         Self(values.iter())
     }
 
     pub(super) fn insert(mut self, family: Family) -> Result<InsertParameters, SqlError> {
-        let (rollup, attester, slot) = self.place()?;
+        let (rollup, attester, slot) = self.rollup_attester_and_slot()?;
         let mut numbers = vec![self.number("block_number")?];
         if family == Family::V5 {
             numbers.push(self.number("checkpoint_number")?);
@@ -51,13 +51,13 @@ impl<'a> Parameters<'a> {
         let index = self.next(INDEX, |text| text.parse().ok())?;
         let duty = Duty { slot, kind: kind(self.next(DUTY_TYPE, Some)?, index)?, attester };
         let hash = self.next(("message_hash", "0x and 64 hexadecimal digits"), hexadecimal)?;
-        Ok(InsertParameters { rollup, insert: Insert { duty, hash, node: self.node()?, token: self.token()? }, numbers })
+        Ok(InsertParameters { rollup, insert: InsertRequest { duty, hash, node: self.node()?, token: self.token()? }, numbers })
     }
 
-    pub(super) fn held(mut self) -> Result<Held, SqlError> {
-        let (rollup, attester, slot) = self.place()?;
+    pub(super) fn held(mut self) -> Result<HeldDutyParameters, SqlError> {
+        let (rollup, attester, slot) = self.rollup_attester_and_slot()?;
         let kind = kind(self.next(DUTY_TYPE, Some)?, self.next(INDEX, |text| text.parse().ok())?)?;
-        Ok(Held { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
+        Ok(HeldDutyParameters { rollup, duty: Duty { slot, kind, attester }, token: self.token()? })
     }
 
     /// Parses the signature parameter. Text that is not a well-formed signature yields `None`, and is treated like a wrong
@@ -74,11 +74,11 @@ impl<'a> Parameters<'a> {
         self.next(("node_id", "1 to 255 bytes without control characters"), |text| text.to_owned().try_into().ok())
     }
 
-    fn token(&mut self) -> Result<Token, SqlError> {
+    fn token(&mut self) -> Result<HolderToken, SqlError> {
         self.next(("lock_token", "1 to 64 bytes without control characters"), |text| text.to_owned().try_into().ok())
     }
 
-    fn place(&mut self) -> Result<(Address, Address, Slot), SqlError> {
+    fn rollup_attester_and_slot(&mut self) -> Result<(Address, Address, Slot), SqlError> {
         Ok((self.rollup()?, self.next(("validator_address", ADDRESS), hexadecimal)?, Slot::new(self.number("slot")?)))
     }
 

@@ -7,35 +7,35 @@ use ollin_consensus::{Duty, DutyKind, DutyRecord};
 use time::OffsetDateTime;
 
 use super::parameters::{InsertParameters, duty_type};
-use crate::desk::{Insert, Inserted};
+use crate::signing_service::{InsertOutcome, InsertRequest};
 
 const HOUR_MS: u64 = 3_600_000;
 
 /// One result row, with each value as text. `None` is SQL's NULL.
-pub(super) type Row = Vec<Option<String>>;
+pub(super) type ResultRow = Vec<Option<String>>;
 
 /// Builds the result row for an official node's `INSERT`.
 ///
 /// A duty that the node must never sign is reported with the status `signed` rather than as an error. After an error, the node
 /// would discard the signatures of all its attesters for that attestation.
-pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u64) -> Row {
-    let Insert { duty, hash, node, token } = &asked.insert;
+pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_ms: u64) -> ResultRow {
+    let InsertRequest { duty, hash, node, token } = &asked.insert;
     let (status, record) = match inserted {
-        Inserted::Granted => ("signing", None),
-        Inserted::Held(record) => ("signing", Some(record)),
-        Inserted::Signed(record) | Inserted::OtherRoot(record) => ("signed", Some(record)),
-        Inserted::Refused(_) => ("signed", None),
+        InsertOutcome::Granted => ("signing", None),
+        InsertOutcome::Held(record) => ("signing", Some(record)),
+        InsertOutcome::Signed(record) | InsertOutcome::OtherRoot(record) => ("signed", Some(record)),
+        InsertOutcome::Refused(_) => ("signed", None),
     };
     let holder = record.and_then(|record| record.holder.as_ref());
     let (node, token, is_new) = match (inserted, holder) {
-        (Inserted::Granted, _) => (node.to_string(), token.to_string(), "t"),
-        (Inserted::Refused(refusal), _) => (format!("ollin: {refusal}"), String::new(), "f"),
+        (InsertOutcome::Granted, _) => (node.to_string(), token.to_string(), "t"),
+        (InsertOutcome::Refused(refusal), _) => (format!("ollin: {refusal}"), String::new(), "f"),
         (_, Some(holder)) => (holder.node.to_string(), String::new(), "f"),
         (_, None) => ("ollin: not claimed here by an official node".to_owned(), String::new(), "f"),
     };
-    let hash = if let Inserted::OtherRoot(record) = inserted { record.hash.unwrap_or(*record.root.get()) } else { *hash };
+    let hash = if let InsertOutcome::OtherRoot(record) = inserted { record.hash.unwrap_or(*record.root.get()) } else { *hash };
     // Reveal the signature only if the same claim would be granted now (safety rule R4).
-    let signature = if let Inserted::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
+    let signature = if let InsertOutcome::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
     let index = if let DutyKind::BlockProposal { index } = duty.kind { index.to_string() } else { "-1".to_owned() };
     let started = timestamp(holder.map_or(now_ms, |holder| holder.since_ms));
     let completed = started.clone().filter(|_| status == "signed");
@@ -48,7 +48,7 @@ pub(super) fn inserted(asked: &InsertParameters, inserted: &Inserted, now_ms: u6
 }
 
 /// Returns the rows of the ten duties that nodes started most recently.
-pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<Row> {
+pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<ResultRow> {
     let mut held: Vec<_> = duties.iter().filter_map(|(duty, record)| Some((duty, record, record.held_by()?))).collect();
     held.sort_by_key(|(_, _, holder)| Reverse(holder.since_ms));
     let rows = held.into_iter().take(10).map(|(duty, record, holder)| {
@@ -66,7 +66,7 @@ pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<Row> {
 }
 
 /// Returns one row per duty type and node, with the number of duties that the node started and signed in the last hour.
-pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<Row> {
+pub(super) fn by_node(duties: &[(Duty, DutyRecord)], now_ms: u64) -> Vec<ResultRow> {
     let mut counts = BTreeMap::<_, (u64, u64)>::new();
     for (duty, record) in duties {
         let Some(holder) = record.held_by().filter(|holder| now_ms.saturating_sub(holder.since_ms) < HOUR_MS) else { continue };

@@ -14,25 +14,25 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQu
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
 use super::error::SqlError;
-use super::harmless::{Harmless, Names, looks_like_a_nodes};
-use super::row::Row;
+use super::harmless::{HarmlessStatement, LoginNames, looks_like_node_statement};
+use super::row::ResultRow;
 use super::statement::Statement;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
 
 /// The maximum number of prepared statements per connection. Official nodes use only the unnamed statement.
-const PREPARED: usize = 64;
-const NAME_BYTES: usize = 63;
+const MAX_PREPARED_STATEMENTS: usize = 64;
+const MAX_STATEMENT_NAME_BYTES: usize = 63;
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 
 /// The protocol state of one database connection, including its prepared statements and its portal.
 pub(super) struct Session {
     client: ClientKind,
-    names: Names,
+    names: LoginNames,
     prepared: BTreeMap<Option<String>, Statement>,
     /// The most recently bound portal and its name. A portal can be executed only once.
     portal: Option<(Option<String>, Portal)>,
-    mode: Mode,
+    mode: QueryMode,
 }
 
 /// A statement with its parameter values, ready to execute. PostgreSQL calls this a portal.
@@ -44,15 +44,15 @@ pub(super) struct Portal {
 
 /// The caller's next step after the session has processed a frame. After `Execute`, and after an error, the caller must call
 /// [`Session::conclude`].
-pub(super) enum Next {
+pub(super) enum SessionAction {
     Read,
     Execute(Portal),
     End,
 }
 
 /// The result of a successfully executed statement.
-pub(super) enum Answer {
-    Rows(Vec<Row>),
+pub(super) enum StatementResult {
+    Rows(Vec<ResultRow>),
     /// The statement returned no rows. The value is its command tag, such as `DELETE 0`.
     Done(&'static str),
     /// The statement was empty.
@@ -60,7 +60,7 @@ pub(super) enum Answer {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum QueryMode {
     /// No frame has arrived since the last `ReadyForQuery`.
     Ready,
     Extended,
@@ -71,12 +71,12 @@ enum Mode {
 }
 
 impl Session {
-    pub(super) const fn new(client: ClientKind, names: Names) -> Self {
-        Self { client, names, prepared: BTreeMap::new(), portal: None, mode: Mode::Ready }
+    pub(super) const fn new(client: ClientKind, names: LoginNames) -> Self {
+        Self { client, names, prepared: BTreeMap::new(), portal: None, mode: QueryMode::Ready }
     }
 
     pub(super) fn is_between_requests(&self) -> bool {
-        self.mode == Mode::Ready
+        self.mode == QueryMode::Ready
     }
 
     pub(super) fn step(
@@ -84,19 +84,19 @@ impl Session {
         message: Frontend,
         family: Result<Family, DropInRefusal>,
         out: &mut Vec<Backend>,
-    ) -> Result<Next, SqlError> {
-        if self.mode == Mode::Ready {
-            self.mode = Mode::Extended;
+    ) -> Result<SessionAction, SqlError> {
+        if self.mode == QueryMode::Ready {
+            self.mode = QueryMode::Extended;
         }
         match (message, self.mode) {
-            (Frontend::Terminate(_), _) => return Ok(Next::End),
+            (Frontend::Terminate(_), _) => return Ok(SessionAction::End),
             (Frontend::Sync(_), _) => self.ready(out),
-            (Frontend::Flush(_), _) | (_, Mode::Failed) => {}
+            (Frontend::Flush(_), _) | (_, QueryMode::Failed) => {}
             (Frontend::Query(query), _) => {
-                self.mode = Mode::Simple;
+                self.mode = QueryMode::Simple;
                 let portal = Portal::new(family?, self.recognise(&query.query, family?)?, Vec::new())?;
                 out.extend(description(&portal.statement, portal.family));
-                return Ok(Next::Execute(portal));
+                return Ok(SessionAction::Execute(portal));
             }
             (Frontend::Parse(parse), _) => out.push(self.parse(parse, family?)?),
             (Frontend::Bind(bind), _) => out.push(self.bind(bind, family?)?),
@@ -105,7 +105,7 @@ impl Session {
                 return self
                     .portal
                     .take_if(|(name, _)| *name == execute.name)
-                    .map(|(_, portal)| Next::Execute(portal))
+                    .map(|(_, portal)| SessionAction::Execute(portal))
                     .ok_or(NO_PORTAL);
             }
             (Frontend::Close(close), _) => {
@@ -116,26 +116,28 @@ impl Session {
             }
             _ => return Err(SqlError::NO_QUERY),
         }
-        Ok(Next::Read)
+        Ok(SessionAction::Read)
     }
 
-    pub(super) fn conclude(&mut self, outcome: Result<Answer, SqlError>, out: &mut Vec<Backend>) {
+    pub(super) fn conclude(&mut self, outcome: Result<StatementResult, SqlError>, out: &mut Vec<Backend>) {
         let complete = |tag| Backend::CommandComplete(CommandComplete::new(tag));
         match &outcome {
-            Ok(Answer::Rows(rows)) => out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))])),
-            Ok(Answer::Done(tag)) => out.push(complete((*tag).to_owned())),
-            Ok(Answer::Empty) => out.push(Backend::EmptyQueryResponse(EmptyQueryResponse::new())),
+            Ok(StatementResult::Rows(rows)) => {
+                out.extend(rows.iter().map(data_row).chain([complete(format!("SELECT {}", rows.len()))]))
+            }
+            Ok(StatementResult::Done(tag)) => out.push(complete((*tag).to_owned())),
+            Ok(StatementResult::Empty) => out.push(Backend::EmptyQueryResponse(EmptyQueryResponse::new())),
             Err(error) => out.push(error.response("ERROR", self.client)),
         }
-        if self.mode == Mode::Simple {
+        if self.mode == QueryMode::Simple {
             self.ready(out);
         } else if outcome.is_err() {
-            self.mode = Mode::Failed;
+            self.mode = QueryMode::Failed;
         }
     }
 
     fn ready(&mut self, out: &mut Vec<Backend>) {
-        (self.mode, self.portal) = (Mode::Ready, None);
+        (self.mode, self.portal) = (QueryMode::Ready, None);
         if self.client == ClientKind::Companion {
             // A companion pools its connections, so the next request may come from a different connection of the node.
             self.prepared.clear();
@@ -146,7 +148,9 @@ impl Session {
     fn parse(&mut self, parse: Parse, family: Family) -> Result<Backend, SqlError> {
         // Remove the old statement first, so that it does not stay prepared under this name if the new text is rejected.
         self.prepared.remove(&parse.name);
-        if self.prepared.len() >= PREPARED || parse.name.as_ref().is_some_and(|name| name.len() > NAME_BYTES) {
+        if self.prepared.len() >= MAX_PREPARED_STATEMENTS
+            || parse.name.as_ref().is_some_and(|name| name.len() > MAX_STATEMENT_NAME_BYTES)
+        {
             return Err(SqlError::Protocol("too many prepared statements, or too long a name"));
         }
         self.prepared.insert(parse.name, self.recognise(&parse.query, family)?);
@@ -188,10 +192,14 @@ impl Session {
     }
 
     fn recognise(&self, text: &str, family: Family) -> Result<Statement, SqlError> {
-        let harmless = || Harmless::of(text, &self.names).map(|harmless| Statement::Harmless(harmless.into()));
+        let harmless = || HarmlessStatement::of(text, &self.names).map(|harmless| Statement::Harmless(harmless.into()));
         Statement::of(text, family).or_else(harmless).ok_or_else(|| {
             let beginning = excerpt(text);
-            if looks_like_a_nodes(text) { SqlError::Statement { family, beginning } } else { SqlError::NotOfANode { beginning } }
+            if looks_like_node_statement(text) {
+                SqlError::UnknownNodeStatement { family, beginning }
+            } else {
+                SqlError::UnsupportedStatement { beginning }
+            }
         })
     }
 }
@@ -209,7 +217,7 @@ fn description(statement: &Statement, family: Family) -> Option<Backend> {
     (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))
 }
 
-fn data_row(row: &Row) -> Backend {
+fn data_row(row: &ResultRow) -> Backend {
     let mut bytes = BytesMut::new();
     for value in row {
         bytes.put_i32(value.as_ref().map_or(-1, |text| text.len().try_into().expect("a value has some hundred bytes")));

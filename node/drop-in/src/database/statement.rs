@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use ollin_protocol::official::Family;
 use pgwire::api::Type;
 
-use super::harmless::Harmless;
+use super::harmless::HarmlessStatement;
 
 /// An SQL statement that the database port supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(super) enum Statement {
     /// The statement is a query that always returns this single value in this column.
     Constant(&'static Column, &'static str),
     /// The statement comes from a person or a tool, such as `SELECT 1`. No node sends it.
-    Harmless(Arc<Harmless>),
+    Harmless(Arc<HarmlessStatement>),
 }
 
 /// A column's name and PostgreSQL type. The type determines how the node's JavaScript driver converts the text.
@@ -40,7 +40,7 @@ static TABLE: Column = ("table_name", Type::NAME);
 static CONSTRAINT: Column = ("constraint_name", Type::NAME);
 
 /// The columns of the row that an `INSERT` returns. The 4.x schema has no `checkpoint_number`.
-const ROW: [Column; 16] = [
+const INSERT_COLUMNS: [Column; 16] = [
     ("rollup_address", Type::VARCHAR),
     ("validator_address", Type::VARCHAR),
     ("slot", Type::INT8),
@@ -84,7 +84,9 @@ impl Statement {
     pub(super) fn columns(&self, family: Family) -> Vec<(&str, Type)> {
         let text = |name| (name, Type::VARCHAR);
         match self {
-            Self::Insert => ROW.into_iter().filter(|(name, _)| family == Family::V5 || *name != "checkpoint_number").collect(),
+            Self::Insert => {
+                INSERT_COLUMNS.into_iter().filter(|(name, _)| family == Family::V5 || *name != "checkpoint_number").collect()
+            }
             Self::SchemaVersion => vec![("version", Type::INT4)],
             Self::Migrations => vec![text("name")],
             Self::LatestDuties => {

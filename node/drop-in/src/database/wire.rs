@@ -13,50 +13,56 @@ use tokio::time::timeout;
 
 use super::error::SqlError;
 use crate::client_kind::ClientKind;
-use crate::listener::Stream;
+use crate::listener::ByteStream;
 
-pub(crate) const FRAME_BYTES: usize = 64 << 10;
-const GUEST_FRAME_BYTES: usize = 8 << 10;
+pub(crate) const MAX_FRAME_BYTES: usize = 64 << 10;
+const MAX_LOGIN_FRAME_BYTES: usize = 8 << 10;
 const READ_BYTES: usize = 4 << 10;
 /// The number of queued outgoing frames at which they are written, even if more requests are waiting.
-const OUTBOX: usize = 64;
+const MAX_QUEUED_FRAMES: usize = 64;
 /// The timeout for a write, which expires if the client does not read its responses.
-const WRITE: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that carries PostgreSQL's frames.
-pub(crate) struct Wire {
-    stream: Box<dyn Stream>,
+pub(crate) struct PgConnection {
+    stream: Box<dyn ByteStream>,
     /// The bytes that have been received but not yet consumed.
     pub(crate) inbox: BytesMut,
     /// The queued outgoing frames. They are written before the next wait for client data.
     pub(crate) outbox: Vec<PgWireBackendMessage>,
-    pub(super) stage: Stage,
+    pub(super) stage: ConnectionPhase,
     pub(super) is_encrypted: bool,
 }
 
 /// The protocol phase of a connection, which determines the frame format and the size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum ConnectionPhase {
     Startup,
     Password,
     Statements,
 }
 
 /// The reason why a database connection ends.
-pub(crate) enum Ended {
+pub(crate) enum CloseReason {
     /// The connection is closed or broken, or ends without an error message to the client.
     Closed,
     Fatal(SqlError),
 }
 
-impl Wire {
+impl PgConnection {
     /// Wraps a stream. `read` holds any bytes that were already read from it.
-    pub(crate) fn new(stream: impl Stream + 'static, read: &[u8]) -> Self {
-        Self { stream: Box::new(stream), inbox: read.into(), outbox: Vec::new(), stage: Stage::Startup, is_encrypted: false }
+    pub(crate) fn new(stream: impl ByteStream + 'static, read: &[u8]) -> Self {
+        Self {
+            stream: Box::new(stream),
+            inbox: read.into(),
+            outbox: Vec::new(),
+            stage: ConnectionPhase::Startup,
+            is_encrypted: false,
+        }
     }
 
-    pub(super) async fn receive(&mut self) -> Result<PgWireFrontendMessage, Ended> {
-        if self.outbox.len() >= OUTBOX {
+    pub(super) async fn receive(&mut self) -> Result<PgWireFrontendMessage, CloseReason> {
+        if self.outbox.len() >= MAX_QUEUED_FRAMES {
             self.flush().await?;
         }
         loop {
@@ -89,39 +95,41 @@ impl Wire {
             self.stream.write_all(frames).await?;
             self.stream.flush().await
         };
-        timeout(WRITE, write).await?
+        timeout(WRITE_TIMEOUT, write).await?
     }
 
     /// Sends a fatal error to the client, if it is still connected, and closes the connection.
-    pub(super) async fn dismiss(mut self, error: &SqlError) {
+    pub(super) async fn close_with_error(mut self, error: &SqlError) {
         self.outbox.push(error.response("FATAL", ClientKind::Direct));
         if self.flush().await.is_ok() {
-            drop(timeout(WRITE, self.stream.shutdown()).await);
+            drop(timeout(WRITE_TIMEOUT, self.stream.shutdown()).await);
         }
     }
 }
 
 /// Removes and returns the next frame from `inbox`, or returns `None` if the frame is still incomplete.
-pub(super) fn decode(inbox: &mut BytesMut, stage: Stage) -> Result<Option<PgWireFrontendMessage>, SqlError> {
+pub(super) fn decode(inbox: &mut BytesMut, stage: ConnectionPhase) -> Result<Option<PgWireFrontendMessage>, SqlError> {
     // Every frame except the startup frame has a type byte before its length.
-    let Some(length) = inbox.get(usize::from(stage != Stage::Startup)..).and_then(<[u8]>::first_chunk) else { return Ok(None) };
+    let Some(length) = inbox.get(usize::from(stage != ConnectionPhase::Startup)..).and_then(<[u8]>::first_chunk) else {
+        return Ok(None);
+    };
     let bytes = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-    let limit = if stage == Stage::Statements { FRAME_BYTES } else { GUEST_FRAME_BYTES };
+    let limit = if stage == ConnectionPhase::Statements { MAX_FRAME_BYTES } else { MAX_LOGIN_FRAME_BYTES };
     if bytes > limit {
         return Err(SqlError::Frame { bytes, limit });
     }
     let mut context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
-    (context.awaiting_frontend_ssl, context.awaiting_frontend_startup) = (false, stage == Stage::Startup);
+    (context.awaiting_frontend_ssl, context.awaiting_frontend_startup) = (false, stage == ConnectionPhase::Startup);
     PgWireFrontendMessage::decode(inbox, &context).map_err(|_| SqlError::NO_FRAME)
 }
 
-impl From<io::Error> for Ended {
+impl From<io::Error> for CloseReason {
     fn from(_: io::Error) -> Self {
         Self::Closed
     }
 }
 
-impl From<SqlError> for Ended {
+impl From<SqlError> for CloseReason {
     fn from(error: SqlError) -> Self {
         Self::Fatal(error)
     }

@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 use super::typed_data::TypedDataError;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
-use crate::desk::NotSigned;
+use crate::signing_service::SignRequestError;
 
-pub(super) const BODY_BYTES: usize = 64 << 10;
+pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 
 /// A JSON-RPC call that the signer port supports.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Call {
+pub(super) enum SignerCall {
     Accounts,
     Sign(Address, B256),
     SignTypedData(Address, String),
@@ -25,7 +25,7 @@ pub(super) enum Call {
 
 /// An error from parsing or executing a call at the signer port.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CallError {
+pub(super) enum SignerCallError {
     #[error("the body is over 64 KiB: if it is a transaction, give the node a publisher key of its own")]
     TooLarge,
     #[error("the body is not JSON: {0}")]
@@ -41,10 +41,10 @@ pub(super) enum CallError {
     #[error(transparent)]
     TypedData(#[from] TypedDataError),
     #[error(transparent)]
-    NotSigned(#[from] NotSigned),
+    NotSigned(#[from] SignRequestError),
 }
 
-impl CallError {
+impl SignerCallError {
     /// Returns the JSON-RPC error code for the given kind of client.
     pub(super) fn code(&self, client: ClientKind) -> i32 {
         match self {
@@ -61,17 +61,17 @@ impl CallError {
     pub(super) const fn reason(&self) -> &'static str {
         let Self::NotSigned(not_signed) = self else { return "call" };
         match not_signed {
-            NotSigned::Unavailable(_) | NotSigned::DropIn(_) | NotSigned::Log(_) => "unavailable",
-            NotSigned::NoDuty(_) | NotSigned::OtherDuty(_) => "no_duty",
-            NotSigned::NoKey(_) | NotSigned::KeyMissing(_) | NotSigned::Keystore(_) => "keystore",
-            NotSigned::Withdrawn(_) => "closed",
-            NotSigned::Refused(refusal) => refusal.reason,
+            SignRequestError::Unavailable(_) | SignRequestError::DropIn(_) | SignRequestError::Log(_) => "unavailable",
+            SignRequestError::NoDuty(_) | SignRequestError::OtherDuty(_) => "no_duty",
+            SignRequestError::NoKey(_) | SignRequestError::KeyMissing(_) | SignRequestError::Keystore(_) => "keystore",
+            SignRequestError::Withdrawn(_) => "closed",
+            SignRequestError::Refused(refusal) => refusal.reason,
         }
     }
 }
 
 /// Parses a request body. Returns the JSON-RPC id to echo in the response, and the call.
-pub(super) fn read(body: &[u8]) -> (Value, Result<Call, CallError>) {
+pub(super) fn read(body: &[u8]) -> (Value, Result<SignerCall, SignerCallError>) {
     match serde_json::from_slice::<Value>(body) {
         Ok(request) => (id(&request), call(&request)),
         Err(error) => (Value::Null, Err(error.into())),
@@ -92,21 +92,21 @@ fn id(request: &Value) -> Value {
     request.get("id").filter(|id| id.is_number() || id.is_string()).cloned().unwrap_or_default()
 }
 
-fn call(request: &Value) -> Result<Call, CallError> {
+fn call(request: &Value) -> Result<SignerCall, SignerCallError> {
     let pair = match request["params"].as_array().map(Vec::as_slice) {
         Some([Value::String(address), Value::String(second)]) => address.parse().ok().zip(Some(second)),
         Some(_) | None => None,
     };
-    match request["method"].as_str().ok_or(CallError::NoMethod)? {
-        "eth_accounts" => Ok(Call::Accounts),
+    match request["method"].as_str().ok_or(SignerCallError::NoMethod)? {
+        "eth_accounts" => Ok(SignerCall::Accounts),
         "eth_sign" => pair
-            .and_then(|(address, hash)| Some(Call::Sign(address, hash.parse().ok()?)))
-            .ok_or(CallError::Parameters("an address and a hash of 32 bytes")),
+            .and_then(|(address, hash)| Some(SignerCall::Sign(address, hash.parse().ok()?)))
+            .ok_or(SignerCallError::Parameters("an address and a hash of 32 bytes")),
         "eth_signTypedData" => pair
-            .map(|(address, text)| Call::SignTypedData(address, text.clone()))
-            .ok_or(CallError::Parameters("an address and typed data as a string")),
-        "eth_signTransaction" => Err(CallError::Transaction),
-        other => Err(CallError::Method(excerpt(other))),
+            .map(|(address, text)| SignerCall::SignTypedData(address, text.clone()))
+            .ok_or(SignerCallError::Parameters("an address and typed data as a string")),
+        "eth_signTransaction" => Err(SignerCallError::Transaction),
+        other => Err(SignerCallError::Method(excerpt(other))),
     }
 }
 
@@ -117,30 +117,30 @@ mod tests {
     use ollin_protocol::units::Slot;
 
     use super::*;
-    use crate::desk::Unavailable;
+    use crate::signing_service::ReplicaUnavailable;
 
     #[test]
     fn only_a_companion_is_told_to_ask_elsewhere_and_never_for_a_verdict() {
         let (address, slot) = (Address::ZERO, Slot::new(7));
         let duty = Duty { slot, kind: DutyKind::Attestation, attester: address };
-        let codes = |error: NotSigned| {
-            let error = CallError::from(error);
+        let codes = |error: SignRequestError| {
+            let error = SignerCallError::from(error);
             [ClientKind::Direct, ClientKind::Companion].map(|client| error.code(client))
         };
         let unavailable = [
-            Unavailable::NoLeader.into(),
-            NotSigned::KeyMissing(address),
-            NotSigned::Log(LogError::NotLeader { leader: None }),
-            NotSigned::Log(HoldRefusal::TooEarly { slot, horizon: None }.into()),
+            ReplicaUnavailable::NoLeader.into(),
+            SignRequestError::KeyMissing(address),
+            SignRequestError::Log(LogError::NotLeader { leader: None }),
+            SignRequestError::Log(HoldRefusal::TooEarly { slot, horizon: None }.into()),
             Box::new(SignError::NoAnswer { address, reason: String::new() }).into(),
         ];
         assert_eq!(unavailable.map(codes), [[-32000, ASK_ELSEWHERE]; 5]);
         let verdicts = [
-            NotSigned::Withdrawn(duty),
-            NotSigned::NoDuty(address),
-            NotSigned::NoKey(address),
-            NotSigned::Log(HoldRefusal::from(Refusal::Frozen { attester: address }).into()),
-            NotSigned::Log(HoldRefusal::TooEarly { slot, horizon: Some(slot) }.into()),
+            SignRequestError::Withdrawn(duty),
+            SignRequestError::NoDuty(address),
+            SignRequestError::NoKey(address),
+            SignRequestError::Log(HoldRefusal::from(Refusal::Frozen { attester: address }).into()),
+            SignRequestError::Log(HoldRefusal::TooEarly { slot, horizon: Some(slot) }.into()),
         ];
         assert_eq!(verdicts.map(codes), [[-32000; 2]; 5]);
     }

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::call;
 use super::typed_data::Domains;
-use crate::desk::Chain;
+use crate::signing_service::BoundRollup;
 
 const ROLLUP: Address = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
 const PROPOSER: Address = Address::repeat_byte(5);
 const OURS: Domains = Domains {
     family: Family::V5,
-    chain: Chain { id: 1, rollup: ROLLUP },
+    chain: BoundRollup { id: 1, rollup: ROLLUP },
     slashing_proposer: Some(PROPOSER),
     governance_proposer: Some(PROPOSER),
 };
@@ -61,8 +61,8 @@ fn typed_data_that_differs_in_one_place_is_refused_for_that() {
 
 #[test]
 fn no_typed_data_is_taken_on_two_chains() {
-    let other = Domains { chain: Chain { id: 2, rollup: ROLLUP }, ..OURS };
-    Fuzz::new("typed-data").seeds(samples().map(String::into_bytes)).words(&["SignedTxs", "null", "1e999", "[[[["]).run(
+    let other = Domains { chain: BoundRollup { id: 2, rollup: ROLLUP }, ..OURS };
+    Fuzz::new("typed-data").seeds(samples().map(String::into_bytes)).dictionary(&["SignedTxs", "null", "1e999", "[[[["]).run(
         |bytes| {
             let text = String::from_utf8_lossy(bytes);
             assert!(OURS.read(&text).is_err() || other.read(&text).is_err());
@@ -75,7 +75,7 @@ fn a_refusal_of_any_body_is_one_short_line() {
     let body = |method| json!({"id": "1", "method": method, "params": [ROLLUP, B256::ZERO]}).to_string().into_bytes();
     Fuzz::new("signer-call")
         .seeds(["eth_accounts", "eth_sign", "eth_signTypedData"].map(body))
-        .words(&["\\n", "null", "[[[["])
+        .dictionary(&["\\n", "null", "[[[["])
         .run(|bytes| {
             let (_, Err(error)) = call::read(bytes) else { return };
             assert!(error.to_string().len() < 512 && !error.to_string().contains(char::is_control));

@@ -18,26 +18,26 @@ use serde_json::Value;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
 
-use super::call::{BODY_BYTES, CallError, error_body};
-use crate::activity::Activity;
+use super::call::{MAX_BODY_BYTES, SignerCallError, error_body};
+use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
-use crate::listener::{Access, Arrival, Stream};
+use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
 use crate::secrets::Login;
 
 /// The timeout for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum combined size of the request line and the headers.
-pub(crate) const HEAD_BYTES: usize = 16 << 10;
+pub(crate) const MAX_HEADER_BYTES: usize = 16 << 10;
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
 /// The handler behind a signer port. A replica's handler signs, and a companion's handler forwards the call to the replicas.
-pub(crate) trait Backend: Sync {
+pub(crate) trait SignerBackend: Sync {
     /// Handles the body of a JSON-RPC call, and returns the HTTP status and the response body.
     fn answer(&self, caller: &Caller, body: Bytes) -> impl Future<Output = (StatusCode, Bytes)> + Send;
 
     /// Returns the tracker that counts and logs refusals.
-    fn activity(&self) -> &Activity;
+    fn activity(&self) -> &PortActivity;
 
     /// Returns true if the `/upcheck` health check should succeed.
     fn is_up(&self) -> bool;
@@ -59,34 +59,34 @@ pub(crate) struct Caller {
 }
 
 /// One HTTP connection.
-struct Connection<'a, B> {
+struct HttpConnection<'a, B> {
     peer: SocketAddr,
-    access: &'a Access,
+    access: &'a AccessControl,
     backend: &'a B,
     /// The kind of client, set by the first authenticated request.
     known: SetOnce<ClientKind>,
 }
 
 /// Serves an HTTP connection until the client closes it, or the backend requests that it be closed.
-pub(crate) async fn serve_http(arrival: Arrival, access: &Access, backend: &impl Backend) {
-    let Arrival { stream, peer, mut guest } = arrival;
-    let stream: Box<dyn Stream> = match &access.tls {
+pub(crate) async fn serve_http(arrival: AcceptedConnection, access: &AccessControl, backend: &impl SignerBackend) {
+    let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
+    let stream: Box<dyn ByteStream> = match &access.tls {
         None => Box::new(stream),
-        Some(tls) => match guest.during(tls.accept(stream)).await {
+        Some(tls) => match guest.run_step(tls.accept(stream)).await {
             Some(Ok(stream)) => Box::new(stream),
             Some(Err(error)) => return tracing::debug!(%peer, %error, "no TLS at the signer port"),
             None => return,
         },
     };
-    let connection = Connection { peer, access, backend, known: SetOnce::new() };
+    let connection = HttpConnection { peer, access, backend, known: SetOnce::new() };
     let service = service_fn(|request| async { Ok::<_, Infallible>(connection.respond(request).await) });
-    let mut serving = pin!(Builder::new().max_buf_size(HEAD_BYTES).serve_connection(TokioIo::new(stream), service));
+    let mut serving = pin!(Builder::new().max_buf_size(MAX_HEADER_BYTES).serve_connection(TokioIo::new(stream), service));
     let known = tokio::select! {
         _ = serving.as_mut() => return,
-        known = guest.during(connection.known.wait()) => known,
+        known = guest.run_step(connection.known.wait()) => known,
     };
     let Some(kind) = known else { return };
-    let place = guest.seat();
+    let place = guest.into_connection_permit();
     if place.is_some() {
         tokio::select! {
             _ = serving.as_mut() => return,
@@ -99,7 +99,7 @@ pub(crate) async fn serve_http(arrival: Arrival, access: &Access, backend: &impl
     }
 }
 
-impl<B: Backend> Connection<'_, B> {
+impl<B: SignerBackend> HttpConnection<'_, B> {
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         if is_health_check(&request) {
             let (status, text) =
@@ -107,7 +107,7 @@ impl<B: Backend> Connection<'_, B> {
             return closing(response(status, TEXT, text));
         }
         let Some(caller) = self.caller(&request) else {
-            self.backend.activity().refused("login", &format!("a wrong secret at the signer port, from {}", self.peer));
+            self.backend.activity().record_refusal("login", &format!("a wrong secret at the signer port, from {}", self.peer));
             return refusal(StatusCode::NOT_FOUND);
         };
         // Only the first request of a connection sets the client kind, so the error on later requests is ignored.
@@ -116,13 +116,13 @@ impl<B: Backend> Connection<'_, B> {
             return refusal(StatusCode::METHOD_NOT_ALLOWED);
         }
         let mut body = request.into_body();
-        let (status, answer) = match timeout(BODY_TIMEOUT, Limited::new(&mut body, BODY_BYTES).collect()).await {
+        let (status, answer) = match timeout(BODY_TIMEOUT, Limited::new(&mut body, MAX_BODY_BYTES).collect()).await {
             Ok(Ok(whole)) => self.backend.answer(&caller, whole.to_bytes()).await,
             Ok(Err(_)) => {
                 // Read the rest of the oversized body first. A client that is still sending would otherwise see a connection
                 // reset instead of the error.
                 drop(timeout(BODY_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await);
-                (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &CallError::TooLarge))
+                (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &SignerCallError::TooLarge))
             }
             Err(_) => return refusal(StatusCode::REQUEST_TIMEOUT),
         };
@@ -132,7 +132,7 @@ impl<B: Backend> Connection<'_, B> {
 
     fn caller(&self, request: &Request<Incoming>) -> Option<Caller> {
         let path = request.uri().path();
-        let kind = ClientKind::named(request.headers().get(USER_AGENT).map_or(&[], HeaderValue::as_bytes));
+        let kind = ClientKind::from_name(request.headers().get(USER_AGENT).map_or(&[], HeaderValue::as_bytes));
         let Some(secrets) = &self.access.secrets else {
             // Accept any path from a companion. It always sends its node's secret as the path, even to a replica that requires no
             // secret.
@@ -148,8 +148,8 @@ impl<B: Backend> Connection<'_, B> {
 }
 
 /// Counts and logs a refused call, and returns the body of its JSON-RPC error.
-pub(super) fn refuse(activity: &Activity, caller: &Caller, id: &Value, error: &CallError) -> Bytes {
-    activity.refused(error.reason(), &format!("a call of {} at the signer port: {error}", caller.name));
+pub(super) fn refuse(activity: &PortActivity, caller: &Caller, id: &Value, error: &SignerCallError) -> Bytes {
+    activity.record_refusal(error.reason(), &format!("a call of {} at the signer port: {error}", caller.name));
     error_body(id, error.code(caller.kind), &error.to_string())
 }
 

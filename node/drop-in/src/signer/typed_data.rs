@@ -7,24 +7,25 @@ use std::str::FromStr;
 
 use alloy_primitives::{Address, Bytes};
 use ollin_consensus::DutyKind;
-use ollin_protocol::official::{Family, RollupType};
+use ollin_protocol::official::{Family, RollupEip712Type};
 use ollin_protocol::units::Slot;
 use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 use serde_json::{Value, json};
 
 use crate::activity::excerpt;
-use crate::desk::{Chain, Message};
+use crate::signing_service::{BoundRollup, MessageToSign};
 
 /// The members of an EIP-712 struct, each as a pair of type and name.
-type Members = &'static [(&'static str, &'static str)];
+type StructMembers = &'static [(&'static str, &'static str)];
 
-const DOMAIN: Members = &[("string", "name"), ("string", "version"), ("uint256", "chainId"), ("address", "verifyingContract")];
+const DOMAIN: StructMembers =
+    &[("string", "name"), ("string", "version"), ("uint256", "chainId"), ("address", "verifyingContract")];
 
 /// The node family, chain and contracts that determine which EIP-712 domains this cluster signs for.
 #[derive(Clone, Copy)]
 pub(super) struct Domains {
     pub(super) family: Family,
-    pub(super) chain: Chain,
+    pub(super) chain: BoundRollup,
     pub(super) slashing_proposer: Option<Address>,
     pub(super) governance_proposer: Option<Address>,
 }
@@ -49,13 +50,14 @@ pub(super) enum TypedDataError {
 }
 
 impl Domains {
-    pub(super) fn read(&self, text: &str) -> Result<Message, TypedDataError> {
+    pub(super) fn read(&self, text: &str) -> Result<MessageToSign, TypedDataError> {
         let typed: Value = serde_json::from_str(text)?;
         match typed["primaryType"].as_str().ok_or(TypedDataError::Field("primaryType"))? {
             "Vote" => self.vote(&typed),
             "Signal" => self.signal(&typed),
             name => {
-                let primary = RollupType::ALL.into_iter().find(|primary| primary.name() == name && self.family == Family::V5);
+                let primary =
+                    RollupEip712Type::ALL.into_iter().find(|primary| primary.name() == name && self.family == Family::V5);
                 self.of_rollup(
                     &typed,
                     primary.ok_or_else(|| TypedDataError::Type { primary: excerpt(name), family: self.family })?,
@@ -64,15 +66,15 @@ impl Domains {
         }
     }
 
-    fn vote(&self, typed: &Value) -> Result<Message, TypedDataError> {
+    fn vote(&self, typed: &Value) -> Result<MessageToSign, TypedDataError> {
         let verifying_contract = self.require_domain(typed, self.family.slashing_domain(), self.slashing_proposer)?;
         require_definition(typed, "Vote", &[("bytes", "votes"), ("uint256", "slot")])?;
         let (votes, slot) = (field::<Bytes>(&typed["message"], "votes")?.into(), Slot::new(field(&typed["message"], "slot")?));
         let digest = SlashingVote { chain_id: self.chain.id, verifying_contract, votes, slot }.signing_root_in(self.family);
-        Ok(Message::Vote { kind: DutyKind::SlashingVote, slot, digest })
+        Ok(MessageToSign::Vote { kind: DutyKind::SlashingVote, slot, digest })
     }
 
-    fn signal(&self, typed: &Value) -> Result<Message, TypedDataError> {
+    fn signal(&self, typed: &Value) -> Result<MessageToSign, TypedDataError> {
         let verifying_contract = self.require_domain(typed, GovernanceSignal::DOMAIN, self.governance_proposer)?;
         require_definition(typed, "Signal", &[("address", "payload"), ("uint256", "slot"), ("address", "instance")])?;
         let message = &typed["message"];
@@ -82,14 +84,14 @@ impl Domains {
             return Err(TypedDataError::Instance { found: instance, rollup: self.chain.rollup });
         }
         let digest = GovernanceSignal { chain_id: self.chain.id, verifying_contract, payload, slot, instance }.signing_root();
-        Ok(Message::Vote { kind: DutyKind::GovernanceVote, slot, digest })
+        Ok(MessageToSign::Vote { kind: DutyKind::GovernanceVote, slot, digest })
     }
 
-    fn of_rollup(&self, typed: &Value, primary: RollupType) -> Result<Message, TypedDataError> {
-        let rollup = self.require_domain(typed, RollupType::DOMAIN, Some(self.chain.rollup))?;
+    fn of_rollup(&self, typed: &Value, primary: RollupEip712Type) -> Result<MessageToSign, TypedDataError> {
+        let rollup = self.require_domain(typed, RollupEip712Type::DOMAIN, Some(self.chain.rollup))?;
         require_definition(typed, primary.name(), &[("bytes32", "payloadHash")])?;
         let payload_hash = field(&typed["message"], "payloadHash")?;
-        Ok(Message::Rollup { primary, payload_hash, digest: primary.root(self.chain.id, rollup, payload_hash) })
+        Ok(MessageToSign::Rollup { primary, payload_hash, digest: primary.root(self.chain.id, rollup, payload_hash) })
     }
 
     fn require_domain(&self, typed: &Value, name: &'static str, contract: Option<Address>) -> Result<Address, TypedDataError> {
@@ -110,7 +112,7 @@ impl Domains {
 /// Checks that the caller defines the type `name` exactly as expected.
 ///
 /// The typed data may be forwarded to the operator's remote signer, which computes the hash from the caller's definitions.
-fn require_definition(typed: &Value, name: &'static str, members: Members) -> Result<(), TypedDataError> {
+fn require_definition(typed: &Value, name: &'static str, members: StructMembers) -> Result<(), TypedDataError> {
     let expected: Value = members.iter().map(|(kind, name)| json!({"name": name, "type": kind})).collect();
     if typed["types"][name] == expected { Ok(()) } else { Err(TypedDataError::Definition(name)) }
 }

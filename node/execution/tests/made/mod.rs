@@ -2,7 +2,7 @@
 
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_dev_l1::test_transaction;
-use ollin_execution::{Conditions, Published, deployment_nullifier};
+use ollin_execution::{BlockConditions, PublishedContracts, deployment_nullifier};
 use ollin_protocol::field::Fr;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{
@@ -12,7 +12,7 @@ use ollin_protocol::tx::{
 use ollin_protocol::units::BlockNumber;
 
 /// The block parameters that the test transactions are built for, on a chain with funded test accounts.
-pub const CONDITIONS: Conditions = Conditions {
+pub const CONDITIONS: BlockConditions = BlockConditions {
     block: BlockNumber::new(2),
     timestamp: 1_000,
     gas_fees: GasFees { fee_per_da_gas: 2, fee_per_l2_gas: 10 },
@@ -79,13 +79,13 @@ pub fn part(tx: &mut Tx) -> &mut PublicPart {
 
 /// Adds a contract with a new class, at the next free address from 100 on. The address and the class id are made up rather than
 /// derived by hashing.
-pub fn deploy(contracts: &mut Published, bytecode: &[u8]) -> Fr {
+pub fn deploy(contracts: &mut PublishedContracts, bytecode: &[u8]) -> Fr {
     let number = 100 + contracts.instances.len() as u64;
     deploy_at(contracts, Fr::from_u64(number), Fr::from_u64(number << 32), bytecode).address
 }
 
 /// Adds a contract at `address`, together with its class `id` that holds `bytecode`.
-pub fn deploy_at<'a>(contracts: &'a mut Published, address: Fr, id: Fr, bytecode: &[u8]) -> &'a mut ContractInstance {
+pub fn deploy_at<'a>(contracts: &'a mut PublishedContracts, address: Fr, id: Fr, bytecode: &[u8]) -> &'a mut ContractInstance {
     let class =
         ContractClass { id, artifact_hash: Fr::ZERO, private_functions_root: Fr::ZERO, packed_bytecode: bytecode.to_vec() };
     contracts.classes.insert(id, class);
@@ -100,7 +100,7 @@ pub fn deploy_at<'a>(contracts: &'a mut Published, address: Fr, id: Fr, bytecode
 }
 
 /// Builds private transactions that emit the deployment nullifiers of the given contracts.
-pub fn deployments(contracts: &Published) -> Vec<Tx> {
+pub fn deployments(contracts: &PublishedContracts) -> Vec<Tx> {
     let nullifiers: Vec<Fr> = contracts.instances.keys().copied().map(deployment_nullifier).collect();
     let emitting = |nullifiers: &[Fr]| {
         let mut tx = transaction(0, &[], &[], None);

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ollin_avm::{Assembler, End, Halt, Limit, Opcode, Tag};
-use ollin_dev_l1::Funded;
+use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag, TxLimit};
+use ollin_dev_l1::FundedAccounts;
 use ollin_execution::{
-    AllowList, Block, Conditions, Failure, Invalid, Left, Payment, Published, Room, Runtime, check_provable, deployment_nullifier,
+    AllowList, BlockCapacity, BlockConditions, BlockExecution, ExecutionFailure, ExecutionRuntime, InvalidReason, Payment,
+    PublishedContracts, SkipReason, check_provable, deployment_nullifier,
 };
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
@@ -22,21 +23,21 @@ const NOBODY: Fr = Fr::from_u64(99);
 
 struct Chain {
     fork: Fork,
-    runtime: Arc<Runtime>,
+    runtime: Arc<ExecutionRuntime>,
     _database: Database,
 }
 
 impl Chain {
     fn with<const N: usize>(programs: [Vec<u8>; N], allow_list: &str) -> (Self, [Fr; N]) {
-        let (database, mut contracts) = (Database::begin(&Funded::TestAccounts.genesis()), Published::default());
+        let (database, mut contracts) = (Database::begin(&FundedAccounts::TestAccounts.genesis()), PublishedContracts::default());
         let (mut fork, addresses) = (database.state().fork().unwrap(), programs.map(|code| deploy(&mut contracts, &code)));
         addresses.iter().for_each(|address| fork.insert_nullifier(deployment_nullifier(*address)).unwrap());
         fork.end_transaction();
-        (Self { fork, runtime: Runtime::new(contracts, allow_list.parse().unwrap()), _database: database }, addresses)
+        (Self { fork, runtime: ExecutionRuntime::new(contracts, allow_list.parse().unwrap()), _database: database }, addresses)
     }
 
-    fn block(&self, conditions: Conditions) -> Block {
-        Block::new(self.fork.clone(), conditions, Arc::clone(&self.runtime))
+    fn block(&self, conditions: BlockConditions) -> BlockExecution {
+        BlockExecution::new(self.fork.clone(), conditions, Arc::clone(&self.runtime))
     }
 }
 
@@ -48,7 +49,7 @@ fn calling(seed: u64, contract: Fr) -> Tx {
     transaction(seed, &[], &[call(contract, &[])], None)
 }
 
-fn answer(block: &Block, contract: Fr) -> u64 {
+fn answer(block: &BlockExecution, contract: Fr) -> u64 {
     block.simulate(&calling(999, contract)).unwrap().calls[0].output[0].to_u64().unwrap()
 }
 
@@ -100,9 +101,9 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
     block.add(&reverting).unwrap();
 
     let mut again = calling(2, contract);
-    assert_eq!(block.simulate(&again).unwrap().calls[0].end, End::Halted(Halt::NoContract));
+    assert_eq!(block.simulate(&again).unwrap().calls[0].end, CallEnd::Halted(ExceptionalHalt::NoContract));
     publish_instance(&mut again, contract, class);
-    assert!(matches!(block.add(&again), Err(Left::Failed(Failure::Unpublished(_)))));
+    assert!(matches!(block.add(&again), Err(SkipReason::Failed(ExecutionFailure::Unpublished(_)))));
     publish_class(&mut again, &constant(7));
     block.add(&again).unwrap();
     assert_eq!(answer(&block, contract), 7);
@@ -113,7 +114,7 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
 
 /// Deploys two contracts that return 1 and 2. The first contract then sets its upgrade delay and schedules an upgrade to the
 /// second contract's class.
-fn upgraded(delay: u64) -> (Chain, Fr, Arc<Published>) {
+fn upgraded(delay: u64) -> (Chain, Fr, Arc<PublishedContracts>) {
     let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
     let ask = |function, argument| Call { sender: contract, ..call(Fr::from_u64(2), &[selector(function), argument]) };
     let calls = [ask("set_update_delay(u64)", Fr::from_u64(delay)), ask("update((Field))", class_of(101))];
@@ -121,7 +122,7 @@ fn upgraded(delay: u64) -> (Chain, Fr, Arc<Published>) {
     chain.fork.insert_nullifier(class_nullifier).unwrap();
     let effect = chain.block(CONDITIONS).simulate(&transaction(1, &[], &calls, None)).unwrap().effect;
     chain.fork.apply(&effect).unwrap();
-    (chain, contract, Arc::new(Published::of(&[effect])))
+    (chain, contract, Arc::new(PublishedContracts::of(&[effect])))
 }
 
 #[test]
@@ -132,9 +133,9 @@ fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
         let announced = published.updates[&contract].1.timestamp;
         assert_eq!(announced, CONDITIONS.timestamp + delay);
         for (timestamp, expected) in [(announced - 1, 1), (announced, 2), (announced + 1, 2)] {
-            let mut block = chain.block(Conditions { timestamp, ..CONDITIONS }).knowing(Arc::clone(&published));
+            let mut block = chain.block(BlockConditions { timestamp, ..CONDITIONS }).with_published(Arc::clone(&published));
             assert_eq!(answer(&block, contract), expected);
-            block.offer(&calling(2, contract), Room::UNLIMITED, None).unwrap();
+            block.offer(&calling(2, contract), BlockCapacity::UNLIMITED, None).unwrap();
         }
     }
 }
@@ -142,10 +143,10 @@ fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
 #[test]
 fn a_contract_whose_stored_time_of_change_has_wrapped_runs_its_announced_class_and_enters_no_block_of_ours() {
     let (chain, contract, published) = upgraded(u32::MAX.into());
-    let mut block = chain.block(CONDITIONS).knowing(published);
+    let mut block = chain.block(CONDITIONS).with_published(published);
     assert_eq!(answer(&block, contract), 1);
-    let left = block.offer(&calling(2, contract), Room::UNLIMITED, None).unwrap_err();
-    assert!(matches!(left, Left::Failed(Failure::DisputedClass(address)) if address == contract), "{left}");
+    let left = block.offer(&calling(2, contract), BlockCapacity::UNLIMITED, None).unwrap_err();
+    assert!(matches!(left, SkipReason::Failed(ExecutionFailure::DisputedClass(address)) if address == contract), "{left}");
     block.add(&calling(2, contract)).unwrap();
 }
 
@@ -161,9 +162,9 @@ fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
     let (mut block, limit) = (chain.block(CONDITIONS), claiming(NOBODY, 0).data.constants.gas_settings.fee_limit());
     let enough: u128 = limit.to_u256().to();
     for short in [claiming(NOBODY, enough - 1), claiming(ONE, enough)] {
-        assert_eq!(block.validate(&short).unwrap().all(), [Invalid::Balance]);
+        assert_eq!(block.validate(&short).unwrap().all(), [InvalidReason::Balance]);
     }
-    block.offer(&claiming(NOBODY, enough), Room::UNLIMITED, None).unwrap();
+    block.offer(&claiming(NOBODY, enough), BlockCapacity::UNLIMITED, None).unwrap();
     let effect = block.seal().unwrap().0.effects.remove(0);
     assert_eq!(effect.public_data_writes.iter().map(|write| write.value).chain([effect.transaction_fee]).sum::<Fr>(), limit);
 }
@@ -176,13 +177,13 @@ fn the_setup_runs_only_what_is_on_the_list() {
     for (setup, verdict) in [
         (Call { sender: by_address, ..call(by_address, &[ONE]) }, None),
         (call(by_class, &[ONE, ONE]), None),
-        (call(by_address, &[ONE]), Some(Invalid::SetupSender)),
-        (call(by_address, &[ONE, ONE]), Some(Invalid::SetupCalldata)),
-        (Call { sender: null, ..call(by_class, &[ONE]) }, Some(Invalid::SetupNullSender)),
-        (call(by_class, &[NOBODY]), Some(Invalid::SetupFunction)),
-        (call(unlisted, &[ONE]), Some(Invalid::SetupFunction)),
-        (call(NOBODY, &[ONE]), Some(Invalid::SetupContract)),
-        (call(by_class, &[]), Some(Invalid::Unreadable)),
+        (call(by_address, &[ONE]), Some(InvalidReason::SetupSender)),
+        (call(by_address, &[ONE, ONE]), Some(InvalidReason::SetupCalldata)),
+        (Call { sender: null, ..call(by_class, &[ONE]) }, Some(InvalidReason::SetupNullSender)),
+        (call(by_class, &[NOBODY]), Some(InvalidReason::SetupFunction)),
+        (call(unlisted, &[ONE]), Some(InvalidReason::SetupFunction)),
+        (call(NOBODY, &[ONE]), Some(InvalidReason::SetupContract)),
+        (call(by_class, &[]), Some(InvalidReason::Unreadable)),
     ] {
         assert_eq!(chain.block(CONDITIONS).validate(&transaction(1, &[setup], &[], None)).unwrap().all(), verdict.as_slice());
     }
@@ -197,8 +198,11 @@ fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
     let slow = endless(Assembler::default().op(Opcode::Sstore, &[1, 1]), |code| code.op(Opcode::Poseidon2, &[1, 1]));
     let (chain, [quick, slow]) = Chain::with([constant(1), slow], "");
     let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
-    built.offer(&calling(1, quick), Room::UNLIMITED, None).unwrap();
-    assert!(matches!(built.offer(&late, Room::UNLIMITED, Some(Instant::now() + Duration::from_millis(5))), Err(Left::NoTime)));
+    built.offer(&calling(1, quick), BlockCapacity::UNLIMITED, None).unwrap();
+    assert!(matches!(
+        built.offer(&late, BlockCapacity::UNLIMITED, Some(Instant::now() + Duration::from_millis(5))),
+        Err(SkipReason::NoTime)
+    ));
     repeated.add(&calling(1, quick)).unwrap();
     assert_eq!(built.seal().unwrap().0, repeated.seal().unwrap().0);
 }
@@ -206,7 +210,7 @@ fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
 #[test]
 fn teardown_gas_that_is_not_used_counts_as_mana() {
     let (chain, [contract]) = Chain::with([constant(1)], "");
-    let (mut block, teardown) = (chain.block(Conditions { mana_limit: 6_540_000, ..CONDITIONS }), call(contract, &[]));
+    let (mut block, teardown) = (chain.block(BlockConditions { mana_limit: 6_540_000, ..CONDITIONS }), call(contract, &[]));
     assert_eq!((0..6).filter(|seed| block.add(&transaction(*seed, &[], &[], Some(&teardown))).is_ok()).count(), 4);
     assert_eq!(block.seal().unwrap().0.mana, 4 * u64::from(540_000 + TEARDOWN_GAS.l2_gas));
 }
@@ -216,7 +220,7 @@ fn a_teardown_gets_no_gas_that_is_not_billed() {
     let mut tx = transaction(1, &[], &[], Some(&call(NOBODY, &[])));
     assert_eq!(check_provable(&tx), Ok(()));
     tx.data.constants.gas_settings.teardown_gas_limits.l2_gas += 1;
-    assert!(matches!(check_provable(&tx), Err(Invalid::Unprovable(_))));
+    assert!(matches!(check_provable(&tx), Err(InvalidReason::Unprovable(_))));
 }
 
 #[test]
@@ -227,9 +231,9 @@ fn classes_count_beyond_a_revert() {
         let executed = chain.block(CONDITIONS).simulate(&transaction(1, &[], &calls, Some(teardown))).unwrap();
         [20, 21, 22].map(|index| executed.calls[index].end)
     };
-    let over = End::Halted(Halt::Limit(Limit::Classes));
-    assert_eq!(ends(&calls[0]), [End::Returned, over, End::Returned]);
-    assert_eq!(ends(&calls[21]), [End::Returned, over, over]);
+    let over = CallEnd::Halted(ExceptionalHalt::Limit(TxLimit::Classes));
+    assert_eq!(ends(&calls[0]), [CallEnd::Returned, over, CallEnd::Returned]);
+    assert_eq!(ends(&calls[21]), [CallEnd::Returned, over, over]);
 }
 
 #[test]

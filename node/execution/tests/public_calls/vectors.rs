@@ -1,8 +1,11 @@
 //! Compares execution with the official simulator's recorded results for 281 programs and 138 transactions.
 
-use ollin_avm::{End, Halt, Outcome};
-use ollin_dev_l1::Funded;
-use ollin_execution::{AllowList, Block, Conditions, Failure, Left, Published, Runtime, deployment_nullifier};
+use ollin_avm::{CallEnd, CallOutcome, ExceptionalHalt};
+use ollin_dev_l1::FundedAccounts;
+use ollin_execution::{
+    AllowList, BlockConditions, BlockExecution, ExecutionFailure, ExecutionRuntime, PublishedContracts, SkipReason,
+    deployment_nullifier,
+};
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::Fr;
 use ollin_protocol::genesis::Genesis;
@@ -19,12 +22,12 @@ use crate::made::{CONDITIONS, Call, deploy_at, padded, part, transaction};
 
 #[test]
 fn every_opcode_has_the_official_result_and_gas() {
-    let (mut vectors, database) = (Fixture::open("avm-micro.json"), Database::begin(&Funded::TestAccounts.genesis()));
+    let (mut vectors, database) = (Fixture::open("avm-micro.json"), Database::begin(&FundedAccounts::TestAccounts.genesis()));
     let (globals, mut fork) = (vectors.at("globals"), database.state().fork().unwrap());
     let template = on_chain(transaction(0, &[], &[Call { is_static: true, ..Call::default() }], None), &globals);
     vectors.each("programs", |expected| {
         let (contract, available) = (fr(&expected["contractAddress"]), gas(&expected["gasAvailable"]));
-        let (mut tx, mut contracts) = (template.clone(), Published::default());
+        let (mut tx, mut contracts) = (template.clone(), PublishedContracts::default());
         deploy_at(&mut contracts, contract, expected.get("classId").map_or(Fr::ZERO, fr), &bytes(&expected["bytecode"]));
         let mut request = part(&mut tx).revertible.calls.items()[0];
         (request.contract_address, request.msg_sender) = (contract, fr(&expected["sender"]));
@@ -34,7 +37,8 @@ fn every_opcode_has_the_official_result_and_gas() {
         tx.data.constants.gas_settings.gas_limits = sum(tx.data.gas_used, available);
         fork.insert_nullifier(deployment_nullifier(contract)).unwrap();
 
-        let block = Block::new(fork.clone(), conditions(&globals), Runtime::new(contracts, AllowList::default()));
+        let block =
+            BlockExecution::new(fork.clone(), conditions(&globals), ExecutionRuntime::new(contracts, AllowList::default()));
         let mut executed = block.simulate(&tx).unwrap();
         fork.apply(&executed.effect).unwrap();
         same_outcome(&executed.calls[0], expected);
@@ -71,16 +75,17 @@ fn a_token_and_an_exchange_give_the_official_roots() {
 
 fn sequence(file: &'static str) {
     let (mut vectors, database) = (Fixture::open(file), Database::begin(&Genesis::default()));
-    let (globals, runtime) = (vectors.at("globals"), Runtime::new(contracts(&vectors.at("contracts")), AllowList::default()));
+    let (globals, runtime) =
+        (vectors.at("globals"), ExecutionRuntime::new(contracts(&vectors.at("contracts")), AllowList::default()));
     vectors.each("txs", |entry| {
         commit(&database, |fork| list(&entry["preInsertions"]).iter().for_each(|leaf| insert(fork, leaf)));
         let (tx, expected) = (on_chain(tx(&entry["tx"]), &globals), &entry["result"]);
-        let executed = Block::new(database.state().fork().unwrap(), conditions(&globals), runtime.clone()).simulate(&tx);
+        let executed = BlockExecution::new(database.state().fork().unwrap(), conditions(&globals), runtime.clone()).simulate(&tx);
         let executed = match executed {
-            Err(Left::Failed(Failure::Setup(contract))) => {
+            Err(SkipReason::Failed(ExecutionFailure::Setup(contract))) => {
                 return assert!(text(&entry["error"]).ends_with(&format!("{contract} failed")));
             }
-            Err(Left::Failed(Failure::Writes(slots))) => {
+            Err(SkipReason::Failed(ExecutionFailure::Writes(slots))) => {
                 return assert!(text(&entry["error"]).ends_with(&format!("writes: {slots}")));
             }
             other => other.unwrap(),
@@ -102,9 +107,9 @@ fn sequence(file: &'static str) {
     vectors.finish(&["globals", "contracts"]);
 }
 
-fn same_outcome(found: &Outcome, expected: &Value) {
+fn same_outcome(found: &CallOutcome, expected: &Value) {
     let output = frs(&expected["output"]);
-    assert_eq!(found.end != End::Returned, expected["reverted"] == true, "{:?}", found.end);
+    assert_eq!(found.end != CallEnd::Returned, expected["reverted"] == true, "{:?}", found.end);
     assert_eq!(found.output.len(), expected.get("outputLength").map_or(output.len(), count));
     assert_eq!(found.output[..output.len()], output);
     let message = expected["haltingMessage"].as_str().unwrap_or_default().to_lowercase();
@@ -113,21 +118,21 @@ fn same_outcome(found: &Outcome, expected: &Value) {
 
 /// Returns fragments of the messages that the official simulator gives for this outcome. Some official messages name only the
 /// opcode.
-const fn official_words(end: End) -> &'static [&'static str] {
+const fn official_words(end: CallEnd) -> &'static [&'static str] {
     match end {
-        End::Returned => &[""],
-        End::Reverted => &["assertion failed"],
-        End::Halted(Halt::OutOfGas) => &["out of gas"],
-        End::Halted(Halt::Fetch) => &["instruction fetching"],
-        End::Halted(Halt::Addressing) => &["addressing error"],
-        End::Halted(Halt::Range) => &["out of bounds", "out of range"],
-        End::Halted(Halt::Tag) => &["tag", "sub operation", "not operation"],
-        End::Halted(Halt::Operand) => &["zero", "enum", "too large", "curve", "toradix"],
-        End::Halted(Halt::InternalReturn) => &["internal return"],
-        End::Halted(Halt::Static) => &["static"],
-        End::Halted(Halt::Limit(_)) => &["maximum number", "too many"],
-        End::Halted(Halt::DuplicateNullifier) => &["duplicate nullifier"],
-        End::Halted(Halt::NoContract) => &["not deployed"],
+        CallEnd::Returned => &[""],
+        CallEnd::Reverted => &["assertion failed"],
+        CallEnd::Halted(ExceptionalHalt::OutOfGas) => &["out of gas"],
+        CallEnd::Halted(ExceptionalHalt::Fetch) => &["instruction fetching"],
+        CallEnd::Halted(ExceptionalHalt::Addressing) => &["addressing error"],
+        CallEnd::Halted(ExceptionalHalt::Range) => &["out of bounds", "out of range"],
+        CallEnd::Halted(ExceptionalHalt::Tag) => &["tag", "sub operation", "not operation"],
+        CallEnd::Halted(ExceptionalHalt::Operand) => &["zero", "enum", "too large", "curve", "toradix"],
+        CallEnd::Halted(ExceptionalHalt::InternalReturn) => &["internal return"],
+        CallEnd::Halted(ExceptionalHalt::Static) => &["static"],
+        CallEnd::Halted(ExceptionalHalt::Limit(_)) => &["maximum number", "too many"],
+        CallEnd::Halted(ExceptionalHalt::DuplicateNullifier) => &["duplicate nullifier"],
+        CallEnd::Halted(ExceptionalHalt::NoContract) => &["not deployed"],
     }
 }
 
@@ -146,8 +151,8 @@ fn insert(fork: &mut Fork, leaf: &Value) {
     }
 }
 
-fn contracts(entries: &Value) -> Published {
-    let (mut contracts, code) = (Published::default(), Fixture::open("avm-bytecode.json"));
+fn contracts(entries: &Value) -> PublishedContracts {
+    let (mut contracts, code) = (PublishedContracts::default(), Fixture::open("avm-bytecode.json"));
     for entry in list(entries) {
         let bytecode = bytes(&code.at(text(&entry["name"])));
         let instance = deploy_at(&mut contracts, fr(&entry["address"]), fr(&entry["originalContractClassId"]), &bytecode);
@@ -156,9 +161,9 @@ fn contracts(entries: &Value) -> Published {
     contracts
 }
 
-fn conditions(globals: &Value) -> Conditions {
+fn conditions(globals: &Value) -> BlockConditions {
     let (block, timestamp) = (BlockNumber::new(number(&globals["blockNumber"])), number(&globals["timestamp"]));
-    Conditions { block, timestamp, gas_fees: gas_fees(&globals["gasFees"]), ..CONDITIONS }
+    BlockConditions { block, timestamp, gas_fees: gas_fees(&globals["gasFees"]), ..CONDITIONS }
 }
 
 fn on_chain(mut tx: Tx, globals: &Value) -> Tx {

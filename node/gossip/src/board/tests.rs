@@ -1,11 +1,11 @@
-use ollin_protocol::gossip::CheckpointTerms;
+use ollin_protocol::gossip::CheckpointSignedFields;
 use ollin_protocol::header::CheckpointHeader;
 
 use super::*;
 use crate::sample::{PROPOSER, SLOT, attestation, block, checkpoint, recovered, terms};
 
-fn hear(board: &mut Board, message: ConsensusMessage) -> Posted {
-    board.post(&recovered(message), Source::Peer(PeerId::random()))
+fn hear(board: &mut Board, message: ConsensusMessage) -> PostOutcome {
+    board.post(&recovered(message), MessageSource::Peer(PeerId::random()))
 }
 
 fn block_of(index: u64, transactions: usize) -> BlockProposal {
@@ -16,21 +16,25 @@ fn block_of(index: u64, transactions: usize) -> BlockProposal {
 fn a_second_root_is_an_equivocation_even_under_the_same_archive_root() {
     let mut board = Board::default();
     let posted = [0, 0, 1, 2, 3].map(|variant| hear(&mut board, attestation(2, PROPOSER, terms(variant))));
-    let expected = [Posted::New, Posted::Known, Posted::Equivocation, Posted::Equivocation, Posted::NoRoom];
+    let expected =
+        [PostOutcome::New, PostOutcome::Known, PostOutcome::Equivocation, PostOutcome::Equivocation, PostOutcome::BoardFull];
     assert_eq!(posted, expected, "another header is another message");
-    assert_eq!(hear(&mut board, attestation(3, PROPOSER, terms(1))), Posted::New);
+    assert_eq!(hear(&mut board, attestation(3, PROPOSER, terms(1))), PostOutcome::New);
     assert_eq!(board.latest_tally(), Some((SLOT, 2)));
 
     let posted = [0, 1, 2, 3, 4, 5].map(|variant| hear(&mut board, checkpoint(PROPOSER, terms(variant), None)));
-    assert_eq!((posted[4], posted[5]), (Posted::Equivocation, Posted::NoRoom));
+    assert_eq!((posted[4], posted[5]), (PostOutcome::Equivocation, PostOutcome::BoardFull));
     assert_eq!(board.checkpoint(SLOT).unwrap().terms, terms(0), "only the first is processed");
 }
 
 #[test]
 fn a_message_that_the_mirror_brought_is_still_forwarded_once() {
     let (mut board, message) = (Board::default(), attestation(2, PROPOSER, terms(0)));
-    assert_eq!([(); 2].map(|()| board.post(&recovered(message.clone()), Source::Mirror)), [Posted::New, Posted::Known]);
-    assert_eq!([(); 2].map(|()| hear(&mut board, message.clone())), [Posted::New, Posted::Known]);
+    assert_eq!(
+        [(); 2].map(|()| board.post(&recovered(message.clone()), MessageSource::Mirror)),
+        [PostOutcome::New, PostOutcome::Known]
+    );
+    assert_eq!([(); 2].map(|()| hear(&mut board, message.clone())), [PostOutcome::New, PostOutcome::Known]);
 }
 
 #[test]
@@ -38,14 +42,14 @@ fn a_last_block_that_a_forwarder_cut_off_is_taken_when_it_comes() {
     let mut board = Board::default();
     let with = |last_block| checkpoint(PROPOSER, terms(0), last_block);
     let posted = [None, Some(block_of(1, 1)), Some(block_of(1, 1)), None].map(|last_block| hear(&mut board, with(last_block)));
-    assert_eq!(posted, [Posted::New, Posted::New, Posted::Known, Posted::Known]);
+    assert_eq!(posted, [PostOutcome::New, PostOutcome::New, PostOutcome::Known, PostOutcome::Known]);
     assert_eq!(board.block(SLOT, BlockIndex::new(1)).unwrap().0, &block_of(1, 1));
     assert_eq!(
         board.posts().filter(|post| post.sequence.is_some()).count(),
         1,
         "the mirror sends the block inside its checkpoint"
     );
-    assert_eq!([(); 2].map(|()| hear(&mut board, with(Some(block_of(1, 2))))), [Posted::EmbeddedEquivocation; 2]);
+    assert_eq!([(); 2].map(|()| hear(&mut board, with(Some(block_of(1, 2))))), [PostOutcome::EmbeddedEquivocation; 2]);
 }
 
 #[test]
@@ -53,10 +57,10 @@ fn a_proposer_cannot_grow_the_board_without_bound() {
     let mut board = Board::default();
     let posted = [(71, 1), (72, 1), (0, 65_536), (1, 65_536)];
     let posted = posted.map(|(index, transactions)| hear(&mut board, ConsensusMessage::Block(block_of(index, transactions))));
-    assert_eq!(posted, [Posted::New, Posted::NoRoom, Posted::New, Posted::NoRoom]);
+    assert_eq!(posted, [PostOutcome::New, PostOutcome::BoardFull, PostOutcome::New, PostOutcome::BoardFull]);
     for slot in 10..20 {
         let header = CheckpointHeader { slot: Slot::new(slot), ..CheckpointHeader::default() };
-        hear(&mut board, checkpoint(PROPOSER, CheckpointTerms { header, ..terms(0) }, None));
+        hear(&mut board, checkpoint(PROPOSER, CheckpointSignedFields { header, ..terms(0) }, None));
     }
     assert_eq!(board.posts().map(|post| post.duty.slot.get()).collect::<Vec<_>>(), [16, 17, 18, 19]);
 }

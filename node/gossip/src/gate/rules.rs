@@ -8,23 +8,23 @@
 use std::collections::BTreeSet;
 
 use ollin_consensus::{Duty, DutyKind};
-use ollin_p2p::{Penalty, Verdict};
-use ollin_protocol::gossip::{BlockProposal, ConsensusMessage, EmbeddedTxs, SigningDomain, Topic, WireError};
-use ollin_protocol::schedule::Timing;
+use ollin_p2p::{GossipVerdict, Penalty};
+use ollin_protocol::gossip::{BlockProposal, ConsensusMessage, EmbeddedTxs, GossipTopic, PeerMessageError, SigningDomain};
+use ollin_protocol::schedule::MessageTiming;
 use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 
-use crate::committees::Turn;
+use crate::committees::SlotCommittee;
 
 /// A decoded proposal or attestation, with the signer recovered for each of its signatures.
 #[derive(Clone, Debug)]
-pub(crate) struct Recovered {
+pub(crate) struct RecoveredMessage {
     pub(crate) message: ConsensusMessage,
     /// The signature of the message's author.
     pub(crate) signer: SignedPart,
     /// The proposer's signature that is embedded in the message, if any. In a checkpoint proposal it covers the last block, and
     /// in an attestation it covers the checkpoint.
-    pub(crate) companion: Option<SignedPart>,
+    pub(crate) embedded_signer: Option<SignedPart>,
 }
 
 /// One signature in a message, with the duty and the signing root that it covers.
@@ -38,7 +38,7 @@ pub(crate) struct SignedPart {
 
 /// The reason why a message is not forwarded. Its `Display` text is used as a metric label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum GateRefusal {
     #[error("undecodable")]
     Undecodable,
     #[error("near_slot")]
@@ -71,40 +71,40 @@ pub(crate) enum Refusal {
     Internal,
 }
 
-impl Refusal {
-    pub(crate) fn verdict(self, topic: Topic) -> Verdict {
-        let is_attestation = topic == Topic::CheckpointAttestation;
+impl GateRefusal {
+    pub(crate) fn verdict(self, topic: GossipTopic) -> GossipVerdict {
+        let is_attestation = topic == GossipTopic::CheckpointAttestation;
         match self {
-            Self::Undecodable | Self::WrongTransactionHash => Verdict::Reject(Penalty::Severe),
-            Self::NoSigner if is_attestation => Verdict::Reject(Penalty::Severe),
-            Self::NotProposer if is_attestation => Verdict::Reject(Penalty::Mild),
-            Self::NoSigner | Self::NotProposer | Self::UnlistedTransaction => Verdict::Reject(Penalty::Moderate),
-            Self::FarSlot | Self::NotInCommittee => Verdict::Reject(Penalty::Mild),
+            Self::Undecodable | Self::WrongTransactionHash => GossipVerdict::Reject(Penalty::Severe),
+            Self::NoSigner if is_attestation => GossipVerdict::Reject(Penalty::Severe),
+            Self::NotProposer if is_attestation => GossipVerdict::Reject(Penalty::Mild),
+            Self::NoSigner | Self::NotProposer | Self::UnlistedTransaction => GossipVerdict::Reject(Penalty::Moderate),
+            Self::FarSlot | Self::NotInCommittee => GossipVerdict::Reject(Penalty::Mild),
             Self::NearSlot
             | Self::NoCommittee
             | Self::Unaccounted
             | Self::Known
             | Self::EmbeddedEquivocation
             | Self::BoardFull
-            | Self::Internal => Verdict::Ignore,
+            | Self::Internal => GossipVerdict::Ignore,
         }
     }
 }
 
-impl From<WireError> for Refusal {
-    fn from(error: WireError) -> Self {
-        if matches!(error, WireError::Signature(_)) { Self::NoSigner } else { Self::Undecodable }
+impl From<PeerMessageError> for GateRefusal {
+    fn from(error: PeerMessageError) -> Self {
+        if matches!(error, PeerMessageError::Signature(_)) { Self::NoSigner } else { Self::Undecodable }
     }
 }
 
-impl Recovered {
+impl RecoveredMessage {
     /// Recovers the signer of each signature in the message. `known` is an already recovered signature, which saves work because
     /// all attestations of a slot repeat the proposer's signature.
-    pub(crate) fn of(message: ConsensusMessage, domain: &SigningDomain, known: Option<SignedPart>) -> Result<Self, Refusal> {
+    pub(crate) fn of(message: ConsensusMessage, domain: &SigningDomain, known: Option<SignedPart>) -> Result<Self, GateRefusal> {
         let part = |slot, kind, root, signature| {
             let known = known.filter(|known| (known.root, known.signature) == (root, signature)).map(|known| known.duty.attester);
-            let attester = known.or_else(|| recover(&root, &signature).ok()).ok_or(Refusal::NoSigner)?;
-            Ok::<_, Refusal>(SignedPart { duty: Duty { attester, slot, kind }, root, signature })
+            let attester = known.or_else(|| recover(&root, &signature).ok()).ok_or(GateRefusal::NoSigner)?;
+            Ok::<_, GateRefusal>(SignedPart { duty: Duty { attester, slot, kind }, root, signature })
         };
         let slot = message.slot();
         let of_block = |block: &BlockProposal| {
@@ -122,48 +122,48 @@ impl Recovered {
                 Some(of_checkpoint(&attestation.terms, attestation.proposer_signature)?),
             ),
         };
-        Ok(Self { message, signer, companion })
+        Ok(Self { message, signer, embedded_signer: companion })
     }
 
     pub(crate) fn parts(&self) -> impl Iterator<Item = SignedPart> {
-        std::iter::once(self.signer).chain(self.companion)
+        std::iter::once(self.signer).chain(self.embedded_signer)
     }
 
     /// Checks that proposals are signed by the slot's proposer and attestations by a committee member.
-    pub(crate) fn check_signers(&self, turn: &Turn) -> Result<(), Refusal> {
-        let proposer = turn.proposer.ok_or(Refusal::NoCommittee)?;
+    pub(crate) fn check_signers(&self, turn: &SlotCommittee) -> Result<(), GateRefusal> {
+        let proposer = turn.proposer.ok_or(GateRefusal::NoCommittee)?;
         for Duty { attester, kind, .. } in self.parts().map(|part| part.duty) {
             if kind == DutyKind::Attestation && !turn.committee.contains(&attester) {
-                return Err(Refusal::NotInCommittee);
+                return Err(GateRefusal::NotInCommittee);
             }
             if kind != DutyKind::Attestation && attester != proposer {
-                return Err(Refusal::NotProposer);
+                return Err(GateRefusal::NotProposer);
             }
         }
         // A checkpoint whose last block is from another slot can never be valid. It is ignored without a penalty, because
         // official nodes accept it while the gossip windows of both slots are open.
-        if self.parts().any(|part| part.duty.slot != self.message.slot()) { Err(Refusal::NearSlot) } else { Ok(()) }
+        if self.parts().any(|part| part.duty.slot != self.message.slot()) { Err(GateRefusal::NearSlot) } else { Ok(()) }
     }
 
     /// Checks that the transactions embedded in a proposal are signed by the proposer, are listed in the block, and match their
     /// hashes.
-    pub(crate) fn check_embedded(&self, embedded: &EmbeddedTxs, domain: &SigningDomain) -> Result<(), Refusal> {
+    pub(crate) fn check_embedded(&self, embedded: &EmbeddedTxs, domain: &SigningDomain) -> Result<(), GateRefusal> {
         if recover(&domain.embedded_txs_root(&embedded.txs), &embedded.signature) != Ok(self.signer.duty.attester) {
-            return Err(Refusal::NotProposer);
+            return Err(GateRefusal::NotProposer);
         }
         let listed: BTreeSet<_> = self.message.block().into_iter().flat_map(|block| &block.tx_hashes).collect();
         if !embedded.txs.iter().all(|tx| listed.contains(&tx.hash.get())) {
-            return Err(Refusal::UnlistedTransaction);
+            return Err(GateRefusal::UnlistedTransaction);
         }
-        if embedded.txs.iter().all(|tx| tx.data.tx_hash() == tx.hash) { Ok(()) } else { Err(Refusal::WrongTransactionHash) }
+        if embedded.txs.iter().all(|tx| tx.data.tx_hash() == tx.hash) { Ok(()) } else { Err(GateRefusal::WrongTransactionHash) }
     }
 }
 
-pub(crate) const fn check_timing(timing: Timing) -> Result<(), Refusal> {
+pub(crate) const fn check_timing(timing: MessageTiming) -> Result<(), GateRefusal> {
     match timing {
-        Timing::Open | Timing::Early => Ok(()),
-        Timing::Near => Err(Refusal::NearSlot),
-        Timing::Far => Err(Refusal::FarSlot),
+        MessageTiming::Open | MessageTiming::Early => Ok(()),
+        MessageTiming::Near => Err(GateRefusal::NearSlot),
+        MessageTiming::Far => Err(GateRefusal::FarSlot),
     }
 }
 
@@ -178,29 +178,32 @@ mod tests {
     const STRANGER: u8 = 9;
 
     /// Returns the verdict on an encoded message, skipping the check of its slot's timing.
-    fn verdict(topic: Topic, bytes: &[u8]) -> Verdict {
-        let judged = ConsensusMessage::decode(topic, bytes).map_err(Refusal::from);
-        let judged = judged.and_then(|(message, _)| Recovered::of(message, &DOMAIN, None)?.check_signers(&turn()));
-        judged.map_or_else(|refusal| refusal.verdict(topic), |()| Verdict::Accept)
+    fn verdict(topic: GossipTopic, bytes: &[u8]) -> GossipVerdict {
+        let judged = ConsensusMessage::decode(topic, bytes).map_err(GateRefusal::from);
+        let judged = judged.and_then(|(message, _)| RecoveredMessage::of(message, &DOMAIN, None)?.check_signers(&turn()));
+        judged.map_or_else(|refusal| refusal.verdict(topic), |()| GossipVerdict::Accept)
     }
 
     #[test]
     fn a_message_counts_only_under_the_signatures_of_those_whose_duty_it_is() {
         let cases = [
-            (ConsensusMessage::Block(block(PROPOSER, 0, vec![])), Verdict::Accept),
-            (ConsensusMessage::Block(block(2, 0, vec![])), Verdict::Reject(Penalty::Moderate)),
-            (checkpoint(PROPOSER, terms(0), Some(block(PROPOSER, 0, vec![]))), Verdict::Accept),
-            (checkpoint(PROPOSER, terms(0), Some(block(2, 0, vec![]))), Verdict::Reject(Penalty::Moderate)),
-            (checkpoint(2, terms(0), None), Verdict::Reject(Penalty::Moderate)),
-            (attestation(4, PROPOSER, terms(0)), Verdict::Accept),
-            (attestation(STRANGER, PROPOSER, terms(0)), Verdict::Reject(Penalty::Mild)),
-            (attestation(4, 2, terms(0)), Verdict::Reject(Penalty::Mild)),
+            (ConsensusMessage::Block(block(PROPOSER, 0, vec![])), GossipVerdict::Accept),
+            (ConsensusMessage::Block(block(2, 0, vec![])), GossipVerdict::Reject(Penalty::Moderate)),
+            (checkpoint(PROPOSER, terms(0), Some(block(PROPOSER, 0, vec![]))), GossipVerdict::Accept),
+            (checkpoint(PROPOSER, terms(0), Some(block(2, 0, vec![]))), GossipVerdict::Reject(Penalty::Moderate)),
+            (checkpoint(2, terms(0), None), GossipVerdict::Reject(Penalty::Moderate)),
+            (attestation(4, PROPOSER, terms(0)), GossipVerdict::Accept),
+            (attestation(STRANGER, PROPOSER, terms(0)), GossipVerdict::Reject(Penalty::Mild)),
+            (attestation(4, 2, terms(0)), GossipVerdict::Reject(Penalty::Mild)),
         ];
         for (message, expected) in cases {
             assert_eq!(verdict(message.topic(), &message.encode()), expected, "{message:?}");
         }
-        let without_committee = Turn { committee: [].into(), proposer: None, is_hatch_open: false };
-        assert_eq!(recovered(attestation(4, PROPOSER, terms(0))).check_signers(&without_committee), Err(Refusal::NoCommittee));
+        let without_committee = SlotCommittee { committee: [].into(), proposer: None, is_hatch_open: false };
+        assert_eq!(
+            recovered(attestation(4, PROPOSER, terms(0))).check_signers(&without_committee),
+            Err(GateRefusal::NoCommittee)
+        );
     }
 
     #[test]
@@ -210,19 +213,19 @@ mod tests {
             [(checkpoint(PROPOSER, terms(0), None), Penalty::Moderate), (attestation(2, PROPOSER, terms(0)), Penalty::Severe)];
         for (message, penalty) in cases {
             let (topic, bytes) = (message.topic(), message.encode());
-            assert_eq!(verdict(topic, &bytes[..bytes.len() - 1]), Verdict::Reject(Penalty::Severe));
+            assert_eq!(verdict(topic, &bytes[..bytes.len() - 1]), GossipVerdict::Reject(Penalty::Severe));
             let (mut high_s, mut zero_r) = (bytes.clone(), bytes);
             high_s[380 + 32] = 0xff;
             zero_r[380..380 + 32].fill(0);
-            assert_eq!([verdict(topic, &high_s), verdict(topic, &zero_r)], [Verdict::Reject(penalty); 2]);
+            assert_eq!([verdict(topic, &high_s), verdict(topic, &zero_r)], [GossipVerdict::Reject(penalty); 2]);
         }
     }
 
     #[test]
     fn a_slot_that_is_one_off_is_ignored_and_one_further_off_is_rejected() {
-        let verdicts = [Timing::Early, Timing::Near, Timing::Far]
-            .map(|timing| check_timing(timing).map_err(|refusal| refusal.verdict(Topic::BlockProposal)));
-        assert_eq!(verdicts, [Ok(()), Err(Verdict::Ignore), Err(Verdict::Reject(Penalty::Mild))]);
+        let verdicts = [MessageTiming::Early, MessageTiming::Near, MessageTiming::Far]
+            .map(|timing| check_timing(timing).map_err(|refusal| refusal.verdict(GossipTopic::BlockProposal)));
+        assert_eq!(verdicts, [Ok(()), Err(GossipVerdict::Ignore), Err(GossipVerdict::Reject(Penalty::Mild))]);
     }
 
     #[test]
@@ -234,8 +237,8 @@ mod tests {
             proposal.check_embedded(&EmbeddedTxs { signature: sign(signer, &DOMAIN.embedded_txs_root(&txs)), txs }, &DOMAIN)
         };
         assert_eq!(check(PROPOSER, listed.clone()), Ok(()));
-        assert_eq!(check(2, listed.clone()), Err(Refusal::NotProposer));
-        assert_eq!(check(PROPOSER, other.clone()), Err(Refusal::UnlistedTransaction));
-        assert_eq!(check(PROPOSER, Tx { hash: listed.hash, ..other }), Err(Refusal::WrongTransactionHash));
+        assert_eq!(check(2, listed.clone()), Err(GateRefusal::NotProposer));
+        assert_eq!(check(PROPOSER, other.clone()), Err(GateRefusal::UnlistedTransaction));
+        assert_eq!(check(PROPOSER, Tx { hash: listed.hash, ..other }), Err(GateRefusal::WrongTransactionHash));
     }
 }

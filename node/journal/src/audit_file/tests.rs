@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::audit::file::{AuditCheck, AuditSummary, Gap};
+use ollin_consensus::audit::file::{AuditCheck, AuditGap, AuditSummary};
 use ollin_consensus::audit::{AuditEvent, AuditRecord};
 use ollin_guard::DutyKind;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -31,7 +31,7 @@ fn open(place: &TempDir) -> AuditFiles {
 fn checked(place: &TempDir) -> AuditSummary {
     let mut check = AuditCheck::default();
     for path in segments(&place.path().join("audit")).unwrap() {
-        check.segment(&fs::read_to_string(path).unwrap()).unwrap();
+        check.add_segment(&fs::read_to_string(path).unwrap()).unwrap();
     }
     check.summary()
 }
@@ -61,7 +61,7 @@ fn segments_are_followed_by_new_ones_and_only_the_latest_stay() {
         files.copy(&page(number, number + 1), &head(number + 1)).unwrap();
     }
     let paths = segments(&place.path().join("audit")).unwrap();
-    assert_eq!(paths.len(), SEGMENTS);
+    assert_eq!(paths.len(), MAX_SEGMENTS);
     assert!(paths.iter().all(|path| fs::metadata(path).unwrap().len() < 2_600));
     let summary = checked(&place);
     assert_eq!((summary.head, summary.gaps), (head(400), vec![]));
@@ -74,7 +74,7 @@ fn what_the_state_keeps_no_more_is_a_gap() {
     let mut files = open(&place);
     files.copy(&page(0, 3), &head(3)).unwrap();
     files.copy(&page(7, 9), &head(9)).unwrap();
-    assert_eq!(checked(&place).gaps, vec![Gap { first: 3, next: 7 }]);
+    assert_eq!(checked(&place).gaps, vec![AuditGap { first: 3, next: 7 }]);
     assert_eq!(open(&place).next(), 9);
 }
 

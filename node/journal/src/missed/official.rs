@@ -6,39 +6,39 @@ use ollin_consensus::DutyRecord;
 use ollin_guard::{Duty, DutyKind, Usage};
 use ollin_schema::view::{MissReason, MissedDuty};
 
-use super::judge::SlotFacts;
-use crate::list::words;
+use super::evaluation::FinishedSlot;
+use crate::list::duty_name;
 
 /// Returns a missed duty of `kind` for each drop-in attester in `attesters` whose duty is not bound in the log.
-pub(super) fn unasked(facts: &SlotFacts, kind: DutyKind, attesters: &[Address]) -> Vec<MissedDuty> {
+pub(super) fn unrequested(facts: &FinishedSlot, kind: DutyKind, attesters: &[Address]) -> Vec<MissedDuty> {
     let is_bound = |attester| facts.bound.contains(&Duty { slot: facts.slot, kind, attester });
-    let unbound = attesters.iter().filter(|attester| facts.is_used(attester, Usage::DropIn) && !is_bound(**attester));
+    let unbound = attesters.iter().filter(|attester| facts.is_bound_as(attester, Usage::DropIn) && !is_bound(**attester));
     let missed = |attester: &Address| {
-        let (reason, detail) = facts.not_permitted(attester, kind).unwrap_or_else(|| circumstances(facts));
-        facts.missed(words(kind).0, vec![*attester], reason, detail)
+        let (reason, detail) = facts.not_permitted(attester, kind).unwrap_or_else(|| unrequested_reason(facts));
+        facts.missed(duty_name(kind).0, vec![*attester], reason, detail)
     };
     unbound.map(missed).collect()
 }
 
 /// Returns the duties of drop-in attesters that are bound in the log but have no recorded signature.
-pub(super) fn unsigned(facts: &SlotFacts, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Vec<MissedDuty> {
+pub(super) fn unsigned(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<DutyRecord>) -> Vec<MissedDuty> {
     let missed = |duty: &Duty| {
         // A duty without a holder is skipped below. It was imported, and imports carry no signature.
         let record = record(duty).filter(|record| record.signature.is_none())?;
         let outcome = if record.given_back { "its signer failed" } else { "showed no signature" };
         let detail = format!("node {} asked for it, and {outcome}", record.holder?.node);
-        Some(facts.missed(words(duty.kind).0, vec![duty.attester], MissReason::NotSigned, detail))
+        Some(facts.missed(duty_name(duty.kind).0, vec![duty.attester], MissReason::NotSigned, detail))
     };
-    facts.bound.iter().filter(|duty| facts.is_used(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
+    facts.bound.iter().filter(|duty| facts.is_bound_as(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
 }
 
 /// Returns the reason why no official node's request is in the log. The nodes are not blamed if this replica was down or the
 /// cluster had no leader, because their requests may have failed.
-fn circumstances(SlotFacts { seen, .. }: &SlotFacts) -> (MissReason, String) {
-    if seen.looks == 0 {
+fn unrequested_reason(FinishedSlot { seen, .. }: &FinishedSlot) -> (MissReason, String) {
+    if seen.samples == 0 {
         (MissReason::NotRunning, "no request for it is in the log, and this replica was started after the slot".to_owned())
-    } else if seen.leaderless.saturating_mul(2) > seen.looks {
-        (MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.looks))
+    } else if seen.leaderless.saturating_mul(2) > seen.samples {
+        (MissReason::NoQuorum, format!("no leader in {} of {} looks", seen.leaderless, seen.samples))
     } else {
         (MissReason::NotAsked, "no official node asked for it: see their logs, and the refusals in `ollin status`".to_owned())
     }
@@ -48,33 +48,33 @@ fn circumstances(SlotFacts { seen, .. }: &SlotFacts) -> (MissReason, String) {
 mod tests {
     use ollin_guard::AttesterState;
 
-    use super::super::judge::judge;
-    use super::super::judge::tests::{ALSO_OURS, OURS, duty, facts};
-    use super::super::seen::SlotSeen;
+    use super::super::evaluation::missed_native_duties;
+    use super::super::evaluation::tests::{ALSO_OURS, OURS, duty, facts};
+    use super::super::observation::SlotObservations;
     use super::*;
 
     /// Returns the facts of a slot whose proposer is a drop-in attester, with a native attester also on the committee.
-    fn mixed() -> SlotFacts {
+    fn mixed() -> FinishedSlot {
         let drop_in = AttesterState { usage: Usage::DropIn, ..AttesterState::default() };
-        SlotFacts { standings: [(OURS, drop_in), (ALSO_OURS, AttesterState::default())].into(), ..facts() }
+        FinishedSlot { attester_states: [(OURS, drop_in), (ALSO_OURS, AttesterState::default())].into(), ..facts() }
     }
 
     #[test]
     fn a_drop_in_attesters_slot_is_no_miss_of_our_engines() {
-        assert_eq!(judge(&mixed()), []);
+        assert_eq!(missed_native_duties(&mixed()), []);
     }
 
     #[test]
     fn an_unbound_duty_was_not_asked_for_unless_the_cluster_stood_in_its_way() {
-        let leaderless = SlotSeen { leaderless: 60, ..mixed().seen };
+        let leaderless = SlotObservations { leaderless: 60, ..mixed().seen };
         for (facts, reason) in [
             (mixed(), Some(MissReason::NotAsked)),
-            (SlotFacts { floor: Some(mixed().slot), ..mixed() }, Some(MissReason::Floor)),
-            (SlotFacts { seen: leaderless, ..mixed() }, Some(MissReason::NoQuorum)),
-            (SlotFacts { seen: SlotSeen::default(), ..mixed() }, Some(MissReason::NotRunning)),
-            (SlotFacts { bound: [duty(DutyKind::Attestation, OURS)].into(), ..mixed() }, None),
+            (FinishedSlot { floor: Some(mixed().slot), ..mixed() }, Some(MissReason::Floor)),
+            (FinishedSlot { seen: leaderless, ..mixed() }, Some(MissReason::NoQuorum)),
+            (FinishedSlot { seen: SlotObservations::default(), ..mixed() }, Some(MissReason::NotRunning)),
+            (FinishedSlot { bound: [duty(DutyKind::Attestation, OURS)].into(), ..mixed() }, None),
         ] {
-            let missed = unasked(&facts, DutyKind::Attestation, &facts.committee);
+            let missed = unrequested(&facts, DutyKind::Attestation, &facts.committee);
             let found: Vec<_> = missed.into_iter().map(|missed| (missed.attesters, missed.reason)).collect();
             assert_eq!(found, Vec::from_iter(reason.map(|reason| (vec![OURS], reason))));
         }

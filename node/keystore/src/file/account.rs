@@ -7,11 +7,11 @@ use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::bls::BlsSource;
-use super::mnemonic::Mnemonic;
-use super::reading::Reading;
+use super::diagnostics::LoadDiagnostics;
+use super::mnemonic::MnemonicAccount;
 use super::value;
 use super::{json_files, v3};
-use crate::fault::Place;
+use crate::fault::FieldLocation;
 use crate::json::Json;
 use crate::key::Key;
 use crate::remote::RemoteSigner;
@@ -21,14 +21,14 @@ use crate::signer::Signer;
 const ACCOUNTS_MAX: usize = 10_000;
 
 /// An account entry as written in the file, before any key is decrypted or derived.
-pub(super) enum Account {
+pub(super) enum AccountEntry {
     Key(Key),
     /// The keys are in an encrypted JSON V3 file, or in a directory of such files.
     File {
         path: PathBuf,
         password: Zeroizing<String>,
     },
-    Mnemonic(Mnemonic),
+    Mnemonic(MnemonicAccount),
     /// A remote signer holds the key. If `url` is `None`, the `remoteSigner` of the enclosing validator or of the keystore
     /// applies.
     Remote {
@@ -38,30 +38,35 @@ pub(super) enum Account {
 }
 
 /// A parsed account entry, with its location in the file for error messages.
-pub(super) struct Placed {
-    pub(super) place: Place,
-    account: Account,
+pub(super) struct LocatedAccount {
+    pub(super) place: FieldLocation,
+    account: AccountEntry,
     bls: Option<BlsSource>,
 }
 
 /// The local key or remote signer that an account entry resolved to, with the entry's location for error messages.
 #[derive(Clone, Debug)]
-pub(super) struct PlacedSigner {
-    pub(super) place: Place,
+pub(super) struct LocatedSigner {
+    pub(super) place: FieldLocation,
     pub(super) signer: Signer,
     pub(super) bls: Option<BlsSource>,
 }
 
 /// The purpose of an account entry, which determines the forms that it may take.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum AccountRole {
     /// The entry is an attester, so the form `{eth, bls}` is also allowed.
     Attester,
     Other,
 }
 
 /// Parses a field that holds a single account, a list of accounts, or a mnemonic.
-pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Reading) -> Vec<Placed> {
+pub(super) fn read_all(
+    place: &FieldLocation,
+    json: &Json,
+    role: AccountRole,
+    reading: &mut LoadDiagnostics,
+) -> Vec<LocatedAccount> {
     match json {
         Json::List(items) if items.len() > ACCOUNTS_MAX => {
             reading.fault(place.fault(format!("has {} accounts", items.len()), format!("at most {ACCOUNTS_MAX}"), ""));
@@ -72,9 +77,9 @@ pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Rea
             items.filter_map(|(index, item)| read_one(&place.index(index), item, role, reading)).collect()
         }
         Json::Object(_) if json.member("mnemonic").is_some() => {
-            let phrase = Mnemonic::read(place, json, reading);
+            let phrase = MnemonicAccount::read(place, json, reading);
             phrase
-                .map(|phrase| Placed { place: place.clone(), bls: None, account: Account::Mnemonic(phrase) })
+                .map(|phrase| LocatedAccount { place: place.clone(), bls: None, account: AccountEntry::Mnemonic(phrase) })
                 .into_iter()
                 .collect()
         }
@@ -85,15 +90,20 @@ pub(super) fn read_all(place: &Place, json: &Json, role: Role, reading: &mut Rea
 }
 
 /// Parses a single account entry. Returns `None` and records a fault if the entry is invalid.
-pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Reading) -> Option<Placed> {
-    if role == Role::Attester && json.member("eth").is_some() {
+pub(super) fn read_one(
+    place: &FieldLocation,
+    json: &Json,
+    role: AccountRole,
+    reading: &mut LoadDiagnostics,
+) -> Option<LocatedAccount> {
+    if role == AccountRole::Attester && json.member("eth").is_some() {
         return read_pair(place, json, reading);
     }
     let outcome = match json {
         Json::Text(text) if value::is_address(text) => {
-            value::address(place, json).map(|address| Account::Remote { address, url: None })
+            value::address(place, json).map(|address| AccountEntry::Remote { address, url: None })
         }
-        Json::Text(text) => value::private_key(place, text).map(Account::Key),
+        Json::Text(text) => value::private_key(place, text).map(AccountEntry::Key),
         Json::Object(_) if json.member("path").is_some() => return read_file(place, json, reading),
         Json::Object(_) if json.member("remoteSignerUrl").is_some() || json.member("address").is_some() => {
             return read_remote(place, json, reading);
@@ -113,34 +123,34 @@ pub(super) fn read_one(place: &Place, json: &Json, role: Role, reading: &mut Rea
             "",
         )),
     };
-    let account = reading.keep(outcome)?;
-    Some(Placed { place: place.clone(), bls: None, account })
+    let account = reading.ok_or_record(outcome)?;
+    Some(LocatedAccount { place: place.clone(), bls: None, account })
 }
 
 /// Parses an account of the form `{address, remoteSignerUrl}`.
-fn read_remote(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
-    super::document::only(place, json, &["address", "remoteSignerUrl", "certPath", "certPass"], reading);
+fn read_remote(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<LocatedAccount> {
+    super::document::reject_unknown_fields(place, json, &["address", "remoteSignerUrl", "certPath", "certPass"], reading);
     let url = member_url(place, json, reading);
     let place_of_address = place.key("address");
     let Some(address) = json.member("address") else {
         reading.fault(place_of_address.fault("is missing", "the address whose key the signer holds", ""));
         return None;
     };
-    let address = reading.keep(value::address(&place_of_address, address))?;
-    Some(Placed { place: place.clone(), bls: None, account: Account::Remote { address, url: Some(url?) } })
+    let address = reading.ok_or_record(value::address(&place_of_address, address))?;
+    Some(LocatedAccount { place: place.clone(), bls: None, account: AccountEntry::Remote { address, url: Some(url?) } })
 }
 
 /// Parses a `remoteSigner` field, which is a URL or `{remoteSignerUrl}`. This signer is the default for accounts that are given
 /// only as an address.
-pub(super) fn read_signer(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
+pub(super) fn read_signer(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
     if !matches!(json, Json::Object(_)) {
-        return reading.keep(value::signer_url(place, json));
+        return reading.ok_or_record(value::signer_url(place, json));
     }
-    super::document::only(place, json, &["remoteSignerUrl", "certPath", "certPass"], reading);
+    super::document::reject_unknown_fields(place, json, &["remoteSignerUrl", "certPath", "certPass"], reading);
     member_url(place, json, reading)
 }
 
-fn member_url(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
+fn member_url(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
     for name in ["certPath", "certPass"].into_iter().filter(|name| json.member(name).is_some()) {
         let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
         reading.fault(place.key(name).fault("is set", "a signer that asks for no certificate", remedy));
@@ -150,64 +160,67 @@ fn member_url(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> 
         reading.fault(place.fault("is missing", "the URL of a remote signer", ""));
         return None;
     };
-    reading.keep(value::signer_url(&place, url))
+    reading.ok_or_record(value::signer_url(&place, url))
 }
 
 /// Parses an attester of the form `{eth, bls}`, in which `bls` is optional.
-fn read_pair(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
-    super::document::only(place, json, &["eth", "bls"], reading);
+fn read_pair(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<LocatedAccount> {
+    super::document::reject_unknown_fields(place, json, &["eth", "bls"], reading);
     let bls = json.member("bls").and_then(|bls| BlsSource::read(&place.key("bls"), bls, reading));
-    Some(Placed { bls, ..read_one(&place.key("eth"), json.member("eth")?, Role::Other, reading)? })
+    Some(LocatedAccount { bls, ..read_one(&place.key("eth"), json.member("eth")?, AccountRole::Other, reading)? })
 }
 
 /// Parses an account of the form `{path, password}`.
-fn read_file(place: &Place, json: &Json, reading: &mut Reading) -> Option<Placed> {
-    super::document::only(place, json, &["path", "password"], reading);
+fn read_file(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<LocatedAccount> {
+    super::document::reject_unknown_fields(place, json, &["path", "password"], reading);
     let path_place = place.key("path");
-    let path =
-        reading.keep(value::text(&path_place, json.member("path")?, "the path of a JSON V3 key file or of a directory of them"));
+    let path = reading.ok_or_record(value::text(
+        &path_place,
+        json.member("path")?,
+        "the path of a JSON V3 key file or of a directory of them",
+    ));
     let Some(password) = json.member("password") else {
         let remedy = "there is no prompt, write the password beside the path";
         reading.fault(place.key("password").fault("is missing", "the password of the key file", remedy));
         return None;
     };
-    let password = reading.keep(value::text(&place.key("password"), password, "the password of the key file"));
-    let account = Account::File { path: PathBuf::from(path?), password: Zeroizing::new(password?.to_owned()) };
-    Some(Placed { place: place.clone(), bls: None, account })
+    let password = reading.ok_or_record(value::text(&place.key("password"), password, "the password of the key file"));
+    let account = AccountEntry::File { path: PathBuf::from(path?), password: Zeroizing::new(password?.to_owned()) };
+    Some(LocatedAccount { place: place.clone(), bls: None, account })
 }
 
-impl Placed {
+impl LocatedAccount {
     /// Sets `signer` as the remote signer of this account, if the account was given only as an address.
-    pub(super) fn signed_by(mut self, signer: Option<&Url>) -> Self {
-        if let Account::Remote { url: url @ None, .. } = &mut self.account {
+    pub(super) fn with_default_signer(mut self, signer: Option<&Url>) -> Self {
+        if let AccountEntry::Remote { url: url @ None, .. } = &mut self.account {
             *url = signer.cloned();
         }
         self
     }
 
     /// Resolves the entry to its signers, decrypting key files and deriving keys from a mnemonic as needed.
-    pub(super) fn resolve(self, reading: &mut Reading) -> Vec<PlacedSigner> {
+    pub(super) fn resolve(self, reading: &mut LoadDiagnostics) -> Vec<LocatedSigner> {
         let Self { place, account, bls } = self;
         let keys = match account {
-            Account::Key(key) => vec![key],
-            Account::Mnemonic(phrase) => phrase.keys(&place, reading),
-            Account::File { path, password } => open(&place, &path, &password, reading),
-            Account::Remote { address, url: Some(url) } => {
-                return vec![PlacedSigner { place, bls, signer: Signer::Varying(RemoteSigner { address, url }) }];
+            AccountEntry::Key(key) => vec![key],
+            AccountEntry::Mnemonic(phrase) => phrase.keys(&place, reading),
+            AccountEntry::File { path, password } => decrypt_key_files(&place, &path, &password, reading),
+            AccountEntry::Remote { address, url: Some(url) } => {
+                return vec![LocatedSigner { place, bls, signer: Signer::Varying(RemoteSigner { address, url }) }];
             }
-            Account::Remote { url: None, .. } => {
+            AccountEntry::Remote { url: None, .. } => {
                 let remedy = "name who holds its key in `remoteSigner`, or put the key itself here";
                 reading.fault(place.fault("is an address", "an account that can sign", remedy));
                 return Vec::new();
             }
         };
-        let signer = |key| PlacedSigner { place: place.clone(), bls: bls.clone(), signer: Signer::Deterministic(key) };
+        let signer = |key| LocatedSigner { place: place.clone(), bls: bls.clone(), signer: Signer::Deterministic(key) };
         keys.into_iter().map(signer).collect()
     }
 }
 
 /// Decrypts a JSON V3 file, or every `*.json` file in a directory, using the same password for each.
-fn open(place: &Place, path: &std::path::Path, password: &str, reading: &mut Reading) -> Vec<Key> {
+fn decrypt_key_files(place: &FieldLocation, path: &std::path::Path, password: &str, reading: &mut LoadDiagnostics) -> Vec<Key> {
     let unreadable = |error: std::io::Error| {
         place.key("path").fault(
             format!("is {}, which cannot be read ({error})", path.display()),
@@ -235,7 +248,7 @@ fn open(place: &Place, path: &std::path::Path, password: &str, reading: &mut Rea
     let mut keys = Vec::new();
     for file in files {
         let opened = v3::decrypt(place, &file, password, reading);
-        keys.extend(reading.keep(opened));
+        keys.extend(reading.ok_or_record(opened));
     }
     keys
 }

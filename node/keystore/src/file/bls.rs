@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use alloy_primitives::hex;
 use zeroize::Zeroizing;
 
-use super::reading::Reading;
+use super::diagnostics::LoadDiagnostics;
 use super::value;
-use crate::fault::Place;
+use crate::fault::FieldLocation;
 use crate::json::Json;
 
 /// An attester's BLS key, or the path to it, as given in a keystore. A replica never decrypts or uses this key.
@@ -27,17 +27,21 @@ pub enum BlsSource {
 }
 
 impl BlsSource {
-    pub(super) fn read(place: &Place, json: &Json, reading: &mut Reading) -> Option<Self> {
+    pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Self> {
         reading.warn_unused(place, "a sequencer signs with its ETH key only");
         if let Some(path) = json.member("path") {
-            super::document::only(place, json, &["path", "password"], reading);
+            super::document::reject_unknown_fields(place, json, &["path", "password"], reading);
             let password = json.member("password").and_then(Json::text).map(|text| Zeroizing::new(text.to_owned()));
             return Some(Self::File { path: path.text()?.into(), password });
         }
-        let text = reading.keep(value::text(place, json, "a BLS private key or {path, password}"))?;
+        let text = reading.ok_or_record(value::text(place, json, "a BLS private key or {path, password}"))?;
         let mut key = Zeroizing::new([0; 32]);
         if !text.starts_with("0x") || hex::decode_to_slice(text, key.as_mut_slice()).is_err() {
-            reading.fault(place.fault(value::secret(text), "a BLS private key: 0x and 64 hex digits", "copy the key again"));
+            reading.fault(place.fault(
+                value::describe_secret(text),
+                "a BLS private key: 0x and 64 hex digits",
+                "copy the key again",
+            ));
             return None;
         }
         Some(Self::Key(key))

@@ -6,10 +6,10 @@ use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
 use reqwest::Url;
 
-use super::account::{self, Placed, Role};
-use super::reading::Reading;
+use super::account::{self, AccountRole, LocatedAccount};
+use super::diagnostics::LoadDiagnostics;
 use super::value;
-use crate::fault::Place;
+use crate::fault::FieldLocation;
 use crate::json::Json;
 
 const VALIDATOR_FIELDS: [&str; 6] = ["attester", "coinbase", "publisher", "feeRecipient", "remoteSigner", "fundingAccount"];
@@ -27,28 +27,28 @@ const FIELDS_2: [&str; 9] = [
 ];
 
 /// A parsed keystore file whose keys have not been decrypted or derived yet.
-pub(super) struct Document {
-    pub(super) place: Place,
+pub(super) struct KeystoreDocument {
+    pub(super) place: FieldLocation,
     pub(super) version: u64,
-    pub(super) validators: Vec<Validator>,
+    pub(super) validators: Vec<ValidatorEntry>,
     pub(super) has_prover: bool,
     pub(super) defaults: Defaults,
 }
 
 /// One entry of a keystore file's `validators` array.
-pub(super) struct Validator {
-    pub(super) place: Place,
-    pub(super) attesters: Vec<Placed>,
+pub(super) struct ValidatorEntry {
+    pub(super) place: FieldLocation,
+    pub(super) attesters: Vec<LocatedAccount>,
     pub(super) coinbase: Option<Address>,
     /// The validator's publisher accounts, or `None` if the field is absent. In that case the default publishers pay, or else the
     /// attesters themselves. An empty list is rejected.
-    pub(super) publishers: Option<Vec<Placed>>,
-    pub(super) fee_recipient: Recipient,
+    pub(super) publishers: Option<Vec<LocatedAccount>>,
+    pub(super) fee_recipient: FeeRecipientField,
 }
 
 /// The result of parsing a validator's `feeRecipient` field.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Recipient {
+pub(super) enum FeeRecipientField {
     Given(Fr),
     Absent,
     /// The field is invalid, and a fault has already been recorded.
@@ -58,20 +58,25 @@ pub(super) enum Recipient {
 /// The top-level settings of a schema 2 file, which apply to every validator that does not set its own.
 #[derive(Default)]
 pub(super) struct Defaults {
-    pub(super) publishers: Vec<Placed>,
-    pub(super) coinbase: Option<(Place, Address)>,
-    pub(super) fee_recipient: Option<(Place, Fr)>,
+    pub(super) publishers: Vec<LocatedAccount>,
+    pub(super) coinbase: Option<(FieldLocation, Address)>,
+    pub(super) fee_recipient: Option<(FieldLocation, Fr)>,
 }
 
 /// Parses one keystore file and records any faults in `reading`. `signer` is the default remote signer, which any of the loaded
 /// files may have set.
-pub(super) fn read(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut Reading) -> Option<Document> {
+pub(super) fn read(
+    place: &FieldLocation,
+    json: &Json,
+    signer: Option<&Url>,
+    reading: &mut LoadDiagnostics,
+) -> Option<KeystoreDocument> {
     if !matches!(json, Json::Object(_)) {
         reading.fault(place.fault(format!("is {}", json.kind()), "a keystore object", "see the guide's keystore.json"));
         return None;
     }
     let version = version(place, json, reading)?;
-    only(place, json, if version == 1 { &FIELDS_1 } else { &FIELDS_2 }, reading);
+    reject_unknown_fields(place, json, if version == 1 { &FIELDS_1 } else { &FIELDS_2 }, reading);
     if json.member("validators").is_none() && json.member("prover").is_none() {
         reading.fault(place.key("validators").fault("is missing", "at least one validator", "see the guide's keystore.json"));
     }
@@ -93,11 +98,11 @@ pub(super) fn read(place: &Place, json: &Json, signer: Option<&Url>, reading: &m
         None => Vec::new(),
     };
     let defaults = if version == 2 { read_defaults(place, json, signer, reading) } else { Defaults::default() };
-    Some(Document { place: place.clone(), version, validators, has_prover: json.member("prover").is_some(), defaults })
+    Some(KeystoreDocument { place: place.clone(), version, validators, has_prover: json.member("prover").is_some(), defaults })
 }
 
 /// Records a fault for every member of the JSON object whose name is not in `names`.
-pub(super) fn only(place: &Place, json: &Json, names: &[&str], reading: &mut Reading) {
+pub(super) fn reject_unknown_fields(place: &FieldLocation, json: &Json, names: &[&str], reading: &mut LoadDiagnostics) {
     let Json::Object(members) = json else { return };
     for (name, _) in members.iter().filter(|(name, _)| !names.contains(&name.as_str())) {
         let near = names.iter().find(|known| known.eq_ignore_ascii_case(name));
@@ -111,7 +116,7 @@ pub(super) fn only(place: &Place, json: &Json, names: &[&str], reading: &mut Rea
     }
 }
 
-fn version(place: &Place, json: &Json, reading: &mut Reading) -> Option<u64> {
+fn version(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<u64> {
     let place = place.key("schemaVersion");
     let found = match json.member("schemaVersion") {
         Some(Json::Number(version @ (1 | 2))) => return Some(*version),
@@ -124,18 +129,23 @@ fn version(place: &Place, json: &Json, reading: &mut Reading) -> Option<u64> {
 }
 
 /// Parses the optional `remoteSigner` field of a keystore file or of a single validator.
-pub(super) fn signer(place: &Place, json: &Json, reading: &mut Reading) -> Option<Url> {
+pub(super) fn signer(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
     account::read_signer(&place.key("remoteSigner"), json.member("remoteSigner")?, reading)
 }
 
-fn read_validator(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut Reading) -> Option<Validator> {
+fn read_validator(
+    place: &FieldLocation,
+    json: &Json,
+    signer: Option<&Url>,
+    reading: &mut LoadDiagnostics,
+) -> Option<ValidatorEntry> {
     if !matches!(json, Json::Object(_)) {
         reading.fault(place.fault(format!("is {}", json.kind()), "a validator object", ""));
         return None;
     }
-    only(place, json, &VALIDATOR_FIELDS, reading);
+    reject_unknown_fields(place, json, &VALIDATOR_FIELDS, reading);
     let own = self::signer(place, json, reading);
-    let signed = |account: Placed| account.signed_by(own.as_ref().or(signer));
+    let signed = |account: LocatedAccount| account.with_default_signer(own.as_ref().or(signer));
     check_unused(place, json, "fundingAccount", reading);
     let attester_place = place.key("attester");
     let attesters = match json.member("attester") {
@@ -143,7 +153,7 @@ fn read_validator(place: &Place, json: &Json, signer: Option<&Url>, reading: &mu
             reading.fault(attester_place.fault("is empty", "at least one attester", ""));
             Vec::new()
         }
-        Some(json) => account::read_all(&attester_place, json, Role::Attester, reading).into_iter().map(signed).collect(),
+        Some(json) => account::read_all(&attester_place, json, AccountRole::Attester, reading).into_iter().map(signed).collect(),
         None => {
             reading.fault(attester_place.fault("is missing", "the attester's private key", "see the guide's keystore.json"));
             Vec::new()
@@ -156,21 +166,23 @@ fn read_validator(place: &Place, json: &Json, signer: Option<&Url>, reading: &mu
             reading.fault(publisher_place.fault("is empty", "at least one publisher", remedy));
             None
         }
-        Some(json) => Some(account::read_all(&publisher_place, json, Role::Other, reading).into_iter().map(signed).collect()),
+        Some(json) => {
+            Some(account::read_all(&publisher_place, json, AccountRole::Other, reading).into_iter().map(signed).collect())
+        }
         None => None,
     };
-    let coinbase = json.member("coinbase").and_then(|json| reading.keep(value::address(&place.key("coinbase"), json)));
+    let coinbase = json.member("coinbase").and_then(|json| reading.ok_or_record(value::address(&place.key("coinbase"), json)));
     let fee_recipient = match json.member("feeRecipient") {
         Some(json) => {
-            let given = reading.keep(value::aztec_address(&place.key("feeRecipient"), json));
-            given.map_or(Recipient::Faulty, Recipient::Given)
+            let given = reading.ok_or_record(value::aztec_address(&place.key("feeRecipient"), json));
+            given.map_or(FeeRecipientField::Faulty, FeeRecipientField::Given)
         }
-        None => Recipient::Absent,
+        None => FeeRecipientField::Absent,
     };
-    Some(Validator { place: place.clone(), attesters, coinbase, publishers, fee_recipient })
+    Some(ValidatorEntry { place: place.clone(), attesters, coinbase, publishers, fee_recipient })
 }
 
-fn read_defaults(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut Reading) -> Defaults {
+fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, reading: &mut LoadDiagnostics) -> Defaults {
     let publishers = json.member("publisher").map(|json| {
         let place = place.key("publisher");
         if matches!(json, Json::List(items) if items.is_empty()) {
@@ -180,38 +192,38 @@ fn read_defaults(place: &Place, json: &Json, signer: Option<&Url>, reading: &mut
                 "leave the field out to let attesters pay, or name an account",
             ));
         }
-        account::read_all(&place, json, Role::Other, reading)
+        account::read_all(&place, json, AccountRole::Other, reading)
     });
-    let publishers = publishers.into_iter().flatten().map(|account| account.signed_by(signer)).collect();
+    let publishers = publishers.into_iter().flatten().map(|account| account.with_default_signer(signer)).collect();
     let coinbase = json.member("coinbase").and_then(|json| {
         let place = place.key("coinbase");
-        let address = reading.keep(value::address(&place, json))?;
+        let address = reading.ok_or_record(value::address(&place, json))?;
         Some((place, address))
     });
     let fee_recipient = json.member("feeRecipient").and_then(|json| {
         let place = place.key("feeRecipient");
-        let recipient = reading.keep(value::aztec_address(&place, json))?;
+        let recipient = reading.ok_or_record(value::aztec_address(&place, json))?;
         Some((place, recipient))
     });
     Defaults { publishers, coinbase, fee_recipient }
 }
 
 /// Validates the account field `name` and warns that it is unused. The official node also parses this field and then ignores it.
-fn check_unused(place: &Place, json: &Json, name: &str, reading: &mut Reading) {
+fn check_unused(place: &FieldLocation, json: &Json, name: &str, reading: &mut LoadDiagnostics) {
     let Some(json) = json.member(name) else { return };
     let place = place.key(name);
-    drop(account::read_all(&place, json, Role::Other, reading));
+    drop(account::read_all(&place, json, AccountRole::Other, reading));
     reading.warn_unused(&place, "votes go out through the publisher, and nothing funds publishers");
 }
 
 /// Validates the `prover` field, which is an account or `{id, publisher}`, and warns that it is unused.
-fn check_prover(place: &Place, json: &Json, reading: &mut Reading) {
+fn check_prover(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) {
     let Some(prover) = json.member("prover") else { return };
     let place = place.key("prover");
     match (prover.member("id"), prover.member("publisher")) {
-        (None, None) => drop(account::read_one(&place, prover, Role::Other, reading)),
+        (None, None) => drop(account::read_one(&place, prover, AccountRole::Other, reading)),
         (id, publisher) => {
-            only(&place, prover, &["id", "publisher"], reading);
+            reject_unknown_fields(&place, prover, &["id", "publisher"], reading);
             for (name, member) in [("id", id), ("publisher", publisher)] {
                 if member.is_none() {
                     reading.fault(place.key(name).fault("is missing", "id and publisher together", ""));
@@ -219,10 +231,10 @@ fn check_prover(place: &Place, json: &Json, reading: &mut Reading) {
             }
             if let Some(id) = id {
                 let checked = value::address(&place.key("id"), id);
-                reading.keep(checked);
+                reading.ok_or_record(checked);
             }
             if let Some(publisher) = publisher {
-                drop(account::read_all(&place.key("publisher"), publisher, Role::Other, reading));
+                drop(account::read_all(&place.key("publisher"), publisher, AccountRole::Other, reading));
             }
         }
     }

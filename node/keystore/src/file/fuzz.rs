@@ -4,7 +4,7 @@
 use ollin_fuzz::Fuzz;
 use serde_json::json;
 
-use super::{Json, Place, Reading, document, v3};
+use super::{FieldLocation, Json, LoadDiagnostics, document, v3};
 
 /// A private key from the publicly known development mnemonic.
 const KEY: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
@@ -26,11 +26,11 @@ fn a_keystore_is_read_or_its_faults_are_named_without_its_secrets() {
     let seeds = [json!({"schemaVersion": 1, "validators": [validator]}), defaults, json!({"validators": []})];
     let words = ["\"remoteSigner\":\"http://a\"", "\"attester\":", "\"schemaVersion\":2", "\"password\":", "<", "0x"];
     let seeds = seeds.map(|file| file.to_string().into_bytes());
-    Fuzz::new("keystore").seeds(seeds).words(&words).run(|bytes| {
+    Fuzz::new("keystore").seeds(seeds).dictionary(&words).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let Ok(json) = Json::parse(&text) else { return };
-        let mut reading = Reading::default();
-        let place = Place::file("keystore.json".as_ref());
+        let mut reading = LoadDiagnostics::default();
+        let place = FieldLocation::file("keystore.json".as_ref());
         let signer = document::signer(&place, &json, &mut reading);
         let read = document::read(&place, &json, signer.as_ref(), &mut reading);
         assert!(read.is_some() || !reading.faults.is_empty(), "refused without a fault");
@@ -51,7 +51,7 @@ fn a_key_file_is_decrypted_only_with_parameters_within_reason() {
         },
     });
     let words = ["\"n\":", "\"r\":8", "\"p\":1", "\"dklen\":32", "18446744073709551615", "1073741824"];
-    Fuzz::new("key-file").seeds([seed, pbkdf2.to_string().into_bytes()]).words(&words).run(|bytes| {
+    Fuzz::new("key-file").seeds([seed, pbkdf2.to_string().into_bytes()]).dictionary(&words).run(|bytes| {
         let Ok(json) = Json::parse(&String::from_utf8_lossy(bytes)) else { return };
         if v3::check(&json).is_err() {
             return;

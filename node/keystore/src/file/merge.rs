@@ -10,27 +10,27 @@ use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
 use reqwest::Url;
 
-use super::account::PlacedSigner;
+use super::account::LocatedSigner;
 use super::bls::BlsSource;
-use super::document::{self, Document, Recipient, Validator};
-use super::reading::Reading;
+use super::diagnostics::LoadDiagnostics;
+use super::document::{self, FeeRecipientField, KeystoreDocument, ValidatorEntry};
 use crate::attester::AttesterEntry;
-use crate::fault::Place;
+use crate::fault::FieldLocation;
 use crate::json::Json;
 use crate::key::Key;
 use crate::signer::Signer;
 
 /// The attesters, publishers and BLS keys of all keystore files together.
 #[derive(Default)]
-pub(super) struct Resolved {
+pub(super) struct ResolvedKeys {
     pub(super) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
     pub(super) publishers: BTreeMap<Address, Key>,
     pub(super) bls: BTreeMap<Address, BlsSource>,
-    places: BTreeMap<Address, Place>,
+    places: BTreeMap<Address, FieldLocation>,
 }
 
 /// The schema 2 defaults, merged from all keystore files.
-struct Shared {
+struct MergedDefaults {
     publishers: Vec<Key>,
     coinbase: Option<Address>,
     fee_recipient: Option<Fr>,
@@ -38,7 +38,7 @@ struct Shared {
 
 /// Returns the default remote signer for accounts that specify none. A top-level `remoteSigner` in one file applies to all files,
 /// so differing values are a fault.
-pub(super) fn signer_of_all(files: &[(Place, Json)], reading: &mut Reading) -> Option<Url> {
+pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut LoadDiagnostics) -> Option<Url> {
     let mut known: Option<Url> = None;
     for (place, json) in files {
         let Some(url) = document::signer(place, json, reading) else { continue };
@@ -57,7 +57,7 @@ pub(super) fn signer_of_all(files: &[(Place, Json)], reading: &mut Reading) -> O
 }
 
 /// Merges the parsed files and resolves every account to a key or a remote signer.
-pub(super) fn resolve(documents: Vec<Document>, reading: &mut Reading) -> Resolved {
+pub(super) fn resolve(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagnostics) -> ResolvedKeys {
     check_versions(&documents, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
     if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
@@ -65,8 +65,8 @@ pub(super) fn resolve(documents: Vec<Document>, reading: &mut Reading) -> Resolv
         reading.fault(second.place.key("prover").fault(found, "at most one prover in all files", "remove one"));
     }
     let first = documents.first().map(|document| document.place.clone());
-    let mut resolved = Resolved::default();
-    let (shared, validators) = share(documents, reading);
+    let mut resolved = ResolvedKeys::default();
+    let (shared, validators) = merge_defaults(documents, reading);
     let is_empty = validators.is_empty();
     for validator in validators {
         resolved.add(validator, &shared, reading);
@@ -78,7 +78,7 @@ pub(super) fn resolve(documents: Vec<Document>, reading: &mut Reading) -> Resolv
     resolved
 }
 
-fn check_versions(documents: &[Document], reading: &mut Reading) {
+fn check_versions(documents: &[KeystoreDocument], reading: &mut LoadDiagnostics) {
     let Some(first) = documents.first() else { return };
     for document in documents.iter().filter(|document| document.version != first.version) {
         let found = format!("is {}, and {} in {}", document.version, first.version, first.place.path().display());
@@ -88,19 +88,19 @@ fn check_versions(documents: &[Document], reading: &mut Reading) {
 
 /// Merges the files' defaults and returns them with all validators. Default publishers are concatenated. The default coinbase and
 /// fee recipient must be equal in all files that set them.
-fn share(documents: Vec<Document>, reading: &mut Reading) -> (Shared, Vec<Validator>) {
-    let mut shared = Shared { publishers: Vec::new(), coinbase: None, fee_recipient: None };
+fn merge_defaults(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagnostics) -> (MergedDefaults, Vec<ValidatorEntry>) {
+    let mut shared = MergedDefaults { publishers: Vec::new(), coinbase: None, fee_recipient: None };
     let mut validators = Vec::new();
     for document in documents {
         validators.extend(document.validators);
         let defaults = document.defaults;
         let publishers = defaults.publishers.into_iter().flat_map(|account| account.resolve(reading)).collect();
-        shared.publishers.extend(paying(publishers, reading));
+        shared.publishers.extend(publisher_keys(publishers, reading));
         if let Some((place, coinbase)) = defaults.coinbase {
-            agree(&mut shared.coinbase, &place, coinbase, reading);
+            set_or_check_equal(&mut shared.coinbase, &place, coinbase, reading);
         }
         if let Some((place, recipient)) = defaults.fee_recipient {
-            agree(&mut shared.fee_recipient, &place, recipient, reading);
+            set_or_check_equal(&mut shared.fee_recipient, &place, recipient, reading);
         }
     }
     (shared, validators)
@@ -108,9 +108,9 @@ fn share(documents: Vec<Document>, reading: &mut Reading) -> (Shared, Vec<Valida
 
 /// Returns the local keys of the accounts that pay for L1 transactions. An account at a remote signer is a fault, because remote
 /// signers are not used for transactions.
-fn paying(accounts: Vec<PlacedSigner>, reading: &mut Reading) -> Vec<Key> {
+fn publisher_keys(accounts: Vec<LocatedSigner>, reading: &mut LoadDiagnostics) -> Vec<Key> {
     let mut keys = Vec::new();
-    for PlacedSigner { place, signer, .. } in accounts {
+    for LocatedSigner { place, signer, .. } in accounts {
         match signer {
             Signer::Deterministic(key) => keys.push(key),
             Signer::Varying(_) => {
@@ -127,7 +127,12 @@ fn paying(accounts: Vec<PlacedSigner>, reading: &mut Reading) -> Vec<Key> {
     keys
 }
 
-fn agree<T: Copy + PartialEq + std::fmt::Display>(known: &mut Option<T>, place: &Place, value: T, reading: &mut Reading) {
+fn set_or_check_equal<T: Copy + PartialEq + std::fmt::Display>(
+    known: &mut Option<T>,
+    place: &FieldLocation,
+    value: T,
+    reading: &mut LoadDiagnostics,
+) {
     match known {
         Some(known) if *known != value => {
             let found = format!("is {value}, and {known} in another file");
@@ -137,25 +142,25 @@ fn agree<T: Copy + PartialEq + std::fmt::Display>(known: &mut Option<T>, place: 
     }
 }
 
-impl Resolved {
-    fn add(&mut self, validator: Validator, shared: &Shared, reading: &mut Reading) {
-        let Validator { place, attesters, coinbase, publishers, fee_recipient } = validator;
+impl ResolvedKeys {
+    fn add(&mut self, validator: ValidatorEntry, shared: &MergedDefaults, reading: &mut LoadDiagnostics) {
+        let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient } = validator;
         let attesters: Vec<_> = attesters.into_iter().flat_map(|account| account.resolve(reading)).collect();
         let own =
             publishers.map(|accounts| accounts.into_iter().flat_map(|account| account.resolve(reading)).collect::<Vec<_>>());
         let payers = match own {
-            Some(own) => paying(own, reading),
+            Some(own) => publisher_keys(own, reading),
             None if !shared.publishers.is_empty() => shared.publishers.clone(),
-            None => paying(attesters.clone(), reading),
+            None => publisher_keys(attesters.clone(), reading),
         };
         let recipient = match (fee_recipient, shared.fee_recipient) {
-            (Recipient::Given(recipient), _) | (Recipient::Absent, Some(recipient)) => recipient,
-            (Recipient::Absent, None) => {
+            (FeeRecipientField::Given(recipient), _) | (FeeRecipientField::Absent, Some(recipient)) => recipient,
+            (FeeRecipientField::Absent, None) => {
                 let remedy = "put the address of your deployed Aztec account there";
                 reading.fault(place.key("feeRecipient").fault("is missing", "an Aztec address", remedy));
                 return;
             }
-            (Recipient::Faulty, _) => return,
+            (FeeRecipientField::Faulty, _) => return,
         };
         if recipient == Fr::ZERO {
             reading.warn("keystore_recipient", format!("{} is zero: fees are lost", place.key("feeRecipient")));
@@ -182,7 +187,7 @@ impl Resolved {
 
     /// Adds an attester, or records a fault if it was already added. A duplicate is either a mistake or would give one attester
     /// two sets of recipients.
-    fn add_attester(&mut self, entry: AttesterEntry, attester: PlacedSigner, reading: &mut Reading) {
+    fn add_attester(&mut self, entry: AttesterEntry, attester: LocatedSigner, reading: &mut LoadDiagnostics) {
         let address = entry.address;
         if let Some(known) = self.places.get(&address) {
             let found = format!("is the attester {address}, which is {known} already");

@@ -4,10 +4,10 @@
 use alloy::signers::local::MnemonicBuilder;
 use zeroize::Zeroizing;
 
-use super::document::only;
-use super::reading::Reading;
+use super::diagnostics::LoadDiagnostics;
+use super::document::reject_unknown_fields;
 use super::value;
-use crate::fault::Place;
+use crate::fault::FieldLocation;
 use crate::json::Json;
 use crate::key::Key;
 
@@ -17,7 +17,7 @@ const INDEX_MAX: u32 = 0x7fff_ffff;
 const KEYS_MAX: u32 = 10_000;
 
 /// A BIP-39 phrase, with the ranges of account and address indices to derive keys for.
-pub(super) struct Mnemonic {
+pub(super) struct MnemonicAccount {
     phrase: Zeroizing<String>,
     address_index: u32,
     account_index: u32,
@@ -25,12 +25,17 @@ pub(super) struct Mnemonic {
     account_count: u32,
 }
 
-impl Mnemonic {
-    pub(super) fn read(place: &Place, json: &Json, reading: &mut Reading) -> Option<Self> {
-        only(place, json, &["mnemonic", "addressIndex", "accountIndex", "addressCount", "accountCount"], reading);
-        let phrase = reading.keep(value::text(&place.key("mnemonic"), json.member("mnemonic")?, "a BIP-39 phrase"));
+impl MnemonicAccount {
+    pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Self> {
+        reject_unknown_fields(
+            place,
+            json,
+            &["mnemonic", "addressIndex", "accountIndex", "addressCount", "accountCount"],
+            reading,
+        );
+        let phrase = reading.ok_or_record(value::text(&place.key("mnemonic"), json.member("mnemonic")?, "a BIP-39 phrase"));
         let mut number = |name: &str, min: u32, max: u32| match json.member(name) {
-            Some(json) => reading.keep(value::number(&place.key(name), json, min, max)),
+            Some(json) => reading.ok_or_record(value::number(&place.key(name), json, min, max)),
             None => Some(min),
         };
         let (address_index, account_index) = (number("addressIndex", 0, INDEX_MAX), number("accountIndex", 0, INDEX_MAX));
@@ -45,7 +50,7 @@ impl Mnemonic {
         mnemonic.check(place, reading).then_some(mnemonic)
     }
 
-    fn check(&self, place: &Place, reading: &mut Reading) -> bool {
+    fn check(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> bool {
         let keys = self.address_count.checked_mul(self.account_count);
         let ends = [(self.address_index, self.address_count), (self.account_index, self.account_count)];
         let in_range = ends.iter().all(|(index, count)| index.checked_add(*count).is_some_and(|end| end <= INDEX_MAX));
@@ -59,7 +64,7 @@ impl Mnemonic {
     /// Derives the keys at `m/44'/60'/account'/0/address`, ordered by account index and then by address index.
     ///
     /// Source: npm @aztec/node-keystore 4.1.2, `src/keystore_manager.ts`.
-    pub(super) fn keys(&self, place: &Place, reading: &mut Reading) -> Vec<Key> {
+    pub(super) fn keys(&self, place: &FieldLocation, reading: &mut LoadDiagnostics) -> Vec<Key> {
         let mut keys = Vec::new();
         for account in self.account_index..self.account_index.saturating_add(self.account_count) {
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {

@@ -2,13 +2,13 @@
 
 mod account;
 mod bls;
+mod diagnostics;
 mod document;
 #[cfg(test)]
 mod fuzz;
 mod merge;
 mod mnemonic;
-mod reading;
-mod stranger;
+mod non_keystore;
 mod v3;
 mod value;
 
@@ -21,16 +21,16 @@ use alloy_primitives::Address;
 use zeroize::Zeroizing;
 
 use crate::attester::AttesterEntry;
-use crate::fault::{KeystoreError, Place};
+use crate::fault::{FieldLocation, KeystoreError};
 use crate::json::Json;
 use crate::key::Key;
 use crate::signer::Signer;
 pub use bls::BlsSource;
-use reading::Reading;
-use stranger::Stranger;
+use diagnostics::LoadDiagnostics;
+use non_keystore::NonKeystoreFile;
 
 /// The warning code for a file whose permissions give other users access.
-pub(super) const MODE: &str = "keystore_mode";
+pub(super) const FILE_MODE_WARNING: &str = "keystore_mode";
 
 /// The maximum size of a keystore or key file. A keystore with hundreds of attesters is far smaller.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -41,12 +41,12 @@ pub struct UnboundKeystore {
     pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
     pub(crate) publishers: BTreeMap<Address, Key>,
     bls: BTreeMap<Address, BlsSource>,
-    warnings: Vec<Warning>,
+    warnings: Vec<KeystoreWarning>,
 }
 
 /// A problem in the keystore files that does not prevent loading. It contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
+pub struct KeystoreWarning {
     /// The machine-readable code: `keystore_mode`, `keystore_unused` or `keystore_recipient`.
     pub code: &'static str,
     /// The message for the operator.
@@ -70,15 +70,15 @@ impl UnboundKeystore {
     }
 
     /// Returns the warnings that were raised while the files were loaded.
-    pub fn warnings(&self) -> &[Warning] {
+    pub fn warnings(&self) -> &[KeystoreWarning] {
         &self.warnings
     }
 
     /// Returns the distinct codes of the warnings that the operator needs to act on. Only the file permission warning qualifies,
     /// as the other warnings concern entries that are common in valid keystores.
-    pub fn lasting_warnings(&self) -> Vec<&'static str> {
-        let is_open = self.warnings.iter().any(|warning| warning.code == MODE);
-        if is_open { vec![MODE] } else { Vec::new() }
+    pub fn actionable_warnings(&self) -> Vec<&'static str> {
+        let is_open = self.warnings.iter().any(|warning| warning.code == FILE_MODE_WARNING);
+        if is_open { vec![FILE_MODE_WARNING] } else { Vec::new() }
     }
 }
 
@@ -92,9 +92,9 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
     if files.is_empty() {
         return Err(KeystoreError::Empty { path: path.to_owned() });
     }
-    let mut reading = Reading::default();
+    let mut reading = LoadDiagnostics::default();
     let parsed = parse(&files, &mut reading)?;
-    let signer = merge::signer_of_all(&parsed, &mut reading);
+    let signer = merge::default_signer(&parsed, &mut reading);
     let documents: Vec<_> =
         parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), &mut reading)).collect();
     let resolved = merge::resolve(documents, &mut reading);
@@ -114,10 +114,10 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
 
 /// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
 /// warning, or are faults if there is no keystore.
-fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>, KeystoreError> {
+fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldLocation, Json)>, KeystoreError> {
     let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
     for file in files {
-        let place = Place::file(file);
+        let place = FieldLocation::file(file);
         let (text, metadata) = match read(file) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 reading.fault(place.fault("is not UTF-8", "a keystore file", error.to_string()));
@@ -127,15 +127,15 @@ fn parse(files: &[PathBuf], reading: &mut Reading) -> Result<Vec<(Place, Json)>,
         };
         // The parser's message is safe to show, because it gives a position and a syntax rule but never a value.
         let json = Json::parse(&text).map_err(|error| place.fault("is not JSON", "a keystore file", error.to_string()));
-        let Some(json) = reading.keep(json) else { continue };
-        if let Some(stranger) = Stranger::of(&json) {
+        let Some(json) = reading.ok_or_record(json) else { continue };
+        if let Some(stranger) = NonKeystoreFile::detect(&json) {
             strangers.push((place, stranger));
         } else {
             reading.warn_about_mode(file, &metadata);
             parsed.push((place, json));
         }
     }
-    for (place, Stranger { what, remedy }) in strangers {
+    for (place, NonKeystoreFile { what, remedy }) in strangers {
         if parsed.is_empty() {
             reading.fault(place.fault(format!("is {what}"), "a keystore file", remedy));
         } else {

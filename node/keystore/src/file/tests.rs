@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
-use crate::fault::Fault;
+use crate::fault::KeystoreFault;
 use crate::remote::RemoteSigner;
 
 /// Private keys from the publicly known development mnemonic.
@@ -43,7 +43,7 @@ impl Folder {
         load(self.0.path())
     }
 
-    fn faults(&self) -> Vec<Fault> {
+    fn faults(&self) -> Vec<KeystoreFault> {
         match self.load() {
             Err(KeystoreError::Invalid { faults }) => faults,
             other => panic!("{other:?}"),
@@ -64,7 +64,7 @@ fn load_one(document: &Value) -> UnboundKeystore {
 }
 
 /// Loads `document` and returns its only fault. Asserts that the fault's message names the file and reveals no key.
-fn only_fault(document: &Value) -> Fault {
+fn only_fault(document: &Value) -> KeystoreFault {
     let faults = Folder::new(&[("keystore.json", document)]).faults();
     assert_eq!(faults.len(), 1, "{faults:#?}");
     let shown = faults[0].to_string();
@@ -426,7 +426,7 @@ fn two_provers_are_refused_and_one_is_without_use() {
     assert_eq!(folder.faults()[0].field, "prover");
     let one = load_one(&with(KEY_0, KEY_2));
     assert_eq!(one.warnings().iter().map(|warning| warning.code).collect::<Vec<_>>(), ["keystore_unused"]);
-    assert!(one.lasting_warnings().is_empty());
+    assert!(one.actionable_warnings().is_empty());
 }
 
 #[test]
@@ -437,7 +437,7 @@ fn a_file_that_others_can_read_is_warned_about() {
     let keystore = load(&path).unwrap();
     assert_eq!(keystore.warnings().len(), 1);
     assert_eq!(keystore.warnings()[0].code, "keystore_mode");
-    assert_eq!(keystore.lasting_warnings(), ["keystore_mode"]);
+    assert_eq!(keystore.actionable_warnings(), ["keystore_mode"]);
     assert!(keystore.warnings()[0].message.contains("has mode 644"));
 }
 
@@ -470,7 +470,7 @@ fn a_secret_that_root_lends_to_this_replica_alone_is_not_open() {
         (0o660, 0, 0, true),
     ];
     for (mode, owner, others, is_open) in cases {
-        assert_eq!(reading::is_open_to_others(mode, owner, || others > 0), is_open, "{mode:o} of {owner}");
+        assert_eq!(diagnostics::is_open_to_others(mode, owner, || others > 0), is_open, "{mode:o} of {owner}");
     }
 }
 
@@ -486,7 +486,7 @@ fn what_is_no_keystore_is_named_and_left_alone() {
     );
     folder.write("keystore.json", &keystore(json!([validator(json!({"path": path, "password": "test"}))])).to_string());
     let loaded = folder.load().unwrap();
-    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.lasting_warnings().len()), (1, 3, 0));
+    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.actionable_warnings().len()), (1, 3, 0));
 }
 
 #[test]

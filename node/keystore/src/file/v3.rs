@@ -10,8 +10,8 @@ use alloy_primitives::{Address, hex};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use serde_json::{Map, Value};
 
-use super::reading::Reading;
-use crate::fault::{Fault, Place};
+use super::diagnostics::LoadDiagnostics;
+use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
 use crate::key::Key;
 
@@ -24,7 +24,12 @@ const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
 const DERIVED_BYTES: u64 = 32;
 
 /// Decrypts one key file. `place` is the location of the keystore entry that refers to the file, and is used in faults.
-pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut Reading) -> Result<Key, Fault> {
+pub(super) fn decrypt(
+    place: &FieldLocation,
+    file: &Path,
+    password: &str,
+    reading: &mut LoadDiagnostics,
+) -> Result<Key, KeystoreFault> {
     let name = file.display();
     let fault = |found: String, expected: &str, remedy: &str| place.key("path").fault(found, expected, remedy);
     let unreadable = |error: std::io::Error| {
@@ -35,7 +40,7 @@ pub(super) fn decrypt(place: &Place, file: &Path, password: &str, reading: &mut 
     let json = Json::parse(&text).map_err(|_| fault(format!("is {name}, which is not JSON"), "a JSON V3 key file", ""))?;
     let stated =
         check(&json).map_err(|rule| fault(format!("is {name}"), rule, "write the key file again with a current tool"))?;
-    let copy = for_library(&text).map_err(unreadable)?;
+    let copy = copy_to_memory_file(&text).map_err(unreadable)?;
     let signer = PrivateKeySigner::decrypt_keystore(format!("/proc/self/fd/{}", copy.as_raw_fd()), password).map_err(|_| {
         fault(format!("is {name}, which the password does not open"), "the password of that file", "check password")
     })?;
@@ -57,7 +62,7 @@ pub(super) fn crypto(json: &Json) -> Option<&Json> {
 
 /// Copies the validated text into an in-memory file, renaming `Crypto` to `crypto`. The decryption library reads only from a path
 /// and accepts only the lower-case name.
-fn for_library(text: &str) -> std::io::Result<File> {
+fn copy_to_memory_file(text: &str) -> std::io::Result<File> {
     let mut members: Map<String, Value> = serde_json::from_str(text)?;
     if let Some(crypto) = members.remove("Crypto").filter(|crypto| !crypto.is_null()) {
         members.insert("crypto".to_owned(), crypto);

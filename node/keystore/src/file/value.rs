@@ -5,7 +5,7 @@ use ollin_protocol::field::Fr;
 use reqwest::Url;
 use zeroize::Zeroizing;
 
-use crate::fault::{Fault, Place};
+use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
 use crate::key::Key;
 
@@ -13,7 +13,7 @@ use crate::key::Key;
 const SHOWN_CHARACTERS_MAX: usize = 24;
 
 /// Parses a private key given as `0x` and 64 hex digits.
-pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
+pub(super) fn private_key(place: &FieldLocation, text: &str) -> Result<Key, KeystoreFault> {
     let rule = "a private key: 0x and 64 hex digits";
     let mut bytes = Zeroizing::new([0_u8; 32]);
     let digits = text.strip_prefix("0x").filter(|digits| digits.len() == 64);
@@ -21,7 +21,7 @@ pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
     if is_hex {
         let range = "a number from 1 to the order of secp256k1 less 1";
         let make = "make a key with `ollin keys new`";
-        return Key::from_bytes(&bytes).ok_or_else(|| place.fault(secret(text), range, make));
+        return Key::from_bytes(&bytes).ok_or_else(|| place.fault(describe_secret(text), range, make));
     }
     let remedy = if is_placeholder(text) {
         "this is the guide's placeholder, put the key itself in its place (`ollin keys new` makes one)"
@@ -32,13 +32,13 @@ pub(super) fn private_key(place: &Place, text: &str) -> Result<Key, Fault> {
     } else {
         "copy the key again"
     };
-    Err(place.fault(secret(text), rule, remedy))
+    Err(place.fault(describe_secret(text), rule, remedy))
 }
 
 /// Parses an L1 address. The `0x` prefix is optional, and mixed case must match the EIP-55 checksum.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/eth-address/index.ts`.
-pub(super) fn address(place: &Place, json: &Json) -> Result<Address, Fault> {
+pub(super) fn address(place: &FieldLocation, json: &Json) -> Result<Address, KeystoreFault> {
     let rule = "an Ethereum address: 0x and 40 hex digits";
     let text = text(place, json, rule)?;
     if !is_address(text) {
@@ -49,20 +49,20 @@ pub(super) fn address(place: &Place, json: &Json) -> Result<Address, Fault> {
         } else {
             ""
         };
-        return Err(place.fault(public(text), rule, remedy));
+        return Err(place.fault(describe_public(text), rule, remedy));
     }
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let mixed = digits.bytes().any(|byte| byte.is_ascii_uppercase()) && digits.bytes().any(|byte| byte.is_ascii_lowercase());
     let prefixed = format!("0x{digits}");
     if mixed && Address::parse_checksummed(&prefixed, None).is_err() {
         let remedy = "a digit is wrong; if you are sure of it, write it in lower case";
-        return Err(place.fault(public(text), "an address with a right checksum (EIP-55)", remedy));
+        return Err(place.fault(describe_public(text), "an address with a right checksum (EIP-55)", remedy));
     }
-    prefixed.parse().map_err(|_| place.fault(public(text), rule, ""))
+    prefixed.parse().map_err(|_| place.fault(describe_public(text), rule, ""))
 }
 
 /// Parses an Aztec address, which is a BN254 field element in hex.
-pub(super) fn aztec_address(place: &Place, json: &Json) -> Result<Fr, Fault> {
+pub(super) fn aztec_address(place: &FieldLocation, json: &Json) -> Result<Fr, KeystoreFault> {
     let rule = "an Aztec address: 0x and 64 hex digits, below the order of BN254";
     let text = text(place, json, rule)?;
     let mut bytes = [0; 32];
@@ -76,25 +76,25 @@ pub(super) fn aztec_address(place: &Place, json: &Json) -> Result<Fr, Fault> {
         } else {
             ""
         };
-        place.fault(public(text), rule, remedy)
+        place.fault(describe_public(text), rule, remedy)
     })
 }
 
 /// Parses the URL of a remote signer. A fault does not quote the URL, because it may contain credentials.
-pub(super) fn signer_url(place: &Place, json: &Json) -> Result<Url, Fault> {
+pub(super) fn signer_url(place: &FieldLocation, json: &Json) -> Result<Url, KeystoreFault> {
     let rule = "the URL of a remote signer, with http:// or https://";
     let text = text(place, json, rule)?;
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    url.ok_or_else(|| place.fault(secret(text), rule, ""))
+    url.ok_or_else(|| place.fault(describe_secret(text), rule, ""))
 }
 
 /// Returns the JSON value as a string. For any other type, returns a fault with `rule` as the expected value.
-pub(super) fn text<'a>(place: &Place, json: &'a Json, rule: &str) -> Result<&'a str, Fault> {
+pub(super) fn text<'a>(place: &FieldLocation, json: &'a Json, rule: &str) -> Result<&'a str, KeystoreFault> {
     json.text().ok_or_else(|| place.fault(format!("is {}", json.kind()), rule, ""))
 }
 
 /// Parses an integer in the range `min..=max`.
-pub(super) fn number(place: &Place, json: &Json, min: u32, max: u32) -> Result<u32, Fault> {
+pub(super) fn number(place: &FieldLocation, json: &Json, min: u32, max: u32) -> Result<u32, KeystoreFault> {
     let rule = || format!("a whole number from {min} to {max}");
     match json {
         Json::Number(number) => {
@@ -109,7 +109,7 @@ pub(super) fn number(place: &Place, json: &Json, min: u32, max: u32) -> Result<u
 
 /// Describes, for an error message, the value of a field that may hold a secret. Only its length is given, unless it is a
 /// placeholder such as `ETH_PRIVATE_KEY_0`.
-pub(super) fn secret(text: &str) -> String {
+pub(super) fn describe_secret(text: &str) -> String {
     match is_placeholder(text) {
         true => format!("is \"{text}\""),
         false => format!("is <{} characters>", text.chars().count()),
@@ -118,7 +118,7 @@ pub(super) fn secret(text: &str) -> String {
 
 /// Describes, for an error message, the value of a field that is not secret. A long value might be a misplaced key, so at most
 /// its length and its first and last characters are given.
-fn public(text: &str) -> String {
+fn describe_public(text: &str) -> String {
     let characters = text.chars().count();
     if is_address(text) || (characters <= SHOWN_CHARACTERS_MAX && !text.chars().any(char::is_control)) {
         return format!("is \"{text}\"");

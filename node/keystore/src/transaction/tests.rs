@@ -16,7 +16,7 @@ use crate::key::Key;
 const CHAIN: u64 = 31337;
 const SLOT: Slot = Slot::new(12);
 const ROLLUP: Address = Address::repeat_byte(0x40);
-const BOUND: Bound = Bound { chain_id: CHAIN, rollup: ROLLUP };
+const BOUND: TargetRollup = TargetRollup { chain_id: CHAIN, rollup: ROLLUP };
 
 type TxEnvelope = EthereumTxEnvelope<TxEip4844Variant<BlobTransactionSidecarVariant>>;
 
@@ -88,7 +88,7 @@ fn cancellation(holds_blobs: bool) -> RecordedAttempt {
     RecordedAttempt { root: None, holds_blobs, ..attempt }
 }
 
-fn sign(unsigned: Unsigned, attempt: &RecordedAttempt) -> SignedTransaction {
+fn sign(unsigned: UnsignedTransaction, attempt: &RecordedAttempt) -> SignedTransaction {
     let signature = publisher().sign(&unsigned.root()).unwrap();
     unsigned.signed(&signature, attempt)
 }
@@ -117,7 +117,7 @@ fn decode_blob(signed: &SignedTransaction, blobs: impl Into<BlobTransactionSidec
 #[test]
 fn a_bundle_is_aggregate3_of_propose_with_the_recorded_numbers() {
     let attempt = attempt();
-    let tx = decode_blob(&sign(of_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt), sidecar());
+    let tx = decode_blob(&sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt), sidecar());
     assert_eq!((tx.chain_id, tx.nonce, tx.gas_limit, tx.to, tx.value), (CHAIN, 9, 900_000, MULTICALL3, U256::ZERO));
     assert_eq!((tx.max_priority_fee_per_gas, tx.max_fee_per_gas, tx.max_fee_per_blob_gas), (3, 500, 7));
     assert_eq!(tx.blob_versioned_hashes, [commitment().versioned_hash()]);
@@ -132,16 +132,16 @@ fn a_bundle_is_aggregate3_of_propose_with_the_recorded_numbers() {
 #[test]
 fn the_same_attempt_gives_the_same_bytes() {
     let attempt = attempt();
-    let once = || sign(of_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
+    let once = || sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
     assert_eq!(once(), once());
     let bumped = RecordedAttempt { number: 1, request: AttemptRequest { gas_limit: 900_001, ..attempt.request }, ..attempt };
-    assert_ne!(sign(of_bundle(BOUND, &bumped, Some(&bundle()), parts()).unwrap(), &bumped).hash, once().hash);
+    assert_ne!(sign(build_bundle(BOUND, &bumped, Some(&bundle()), parts()).unwrap(), &bumped).hash, once().hash);
 }
 
 #[test]
 fn parts_that_differ_from_the_log_are_refused() {
     let refused =
-        |attempt: RecordedAttempt, parts: TransactionParts| of_bundle(BOUND, &attempt, Some(&bundle()), parts).unwrap_err();
+        |attempt: RecordedAttempt, parts: TransactionParts| build_bundle(BOUND, &attempt, Some(&bundle()), parts).unwrap_err();
     let stray = Address::repeat_byte(9);
     assert!(matches!(refused(attempt(), TransactionParts { chain_id: 1, ..parts() }), TransactionError::Chain { found: 1, .. }));
     for (parts, name) in [
@@ -167,7 +167,7 @@ fn parts_that_differ_from_the_log_are_refused() {
 #[test]
 fn the_form_of_the_proofs_changes_the_bytes_and_not_the_hash() {
     let attempt = attempt();
-    let signed = sign(of_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
+    let signed = sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
     let BlobTransactionSidecar { blobs, commitments, .. } = sidecar();
     let of_cells = BlobTransactionSidecarEip7594::new(blobs, commitments, vec![Bytes48::repeat_byte(2); CELLS_PER_EXT_BLOB]);
     assert_eq!(decode_blob(&signed, of_cells), decode_blob(&signed, sidecar()));
@@ -185,7 +185,7 @@ fn a_sidecar_that_is_not_the_bundles_is_refused() {
     unproven.proofs.clear();
     let BlobTransactionSidecar { blobs, commitments, proofs } = sidecar();
     let short = BlobTransactionSidecarEip7594::new(blobs, commitments, proofs);
-    let signed = sign(of_bundle(BOUND, &attempt(), Some(&bundle()), parts()).unwrap(), &attempt());
+    let signed = sign(build_bundle(BOUND, &attempt(), Some(&bundle()), parts()).unwrap(), &attempt());
     let wrong = [other, more, unproven, BlobTransactionSidecar::default()].map(BlobTransactionSidecarVariant::from);
     for blobs in wrong.into_iter().map(Some).chain([Some(short.into()), None]) {
         assert!(matches!(signed.raw(blobs), Err(TransactionError::Sidecar { expected: 1, .. })));
@@ -195,7 +195,7 @@ fn a_sidecar_that_is_not_the_bundles_is_refused() {
 #[test]
 fn a_cancellation_sends_nothing_to_oneself() {
     let attempt = cancellation(false);
-    let signed = sign(of_cancellation(BOUND, &attempt).unwrap(), &attempt);
+    let signed = sign(build_cancellation(BOUND, &attempt).unwrap(), &attempt);
     assert!(matches!(signed.raw(Some(sidecar().into())), Err(TransactionError::Sidecar { expected: 0, .. })));
     let TxEnvelope::Eip1559(inner) = decode(&signed, None) else { panic!("type") };
     let tx = inner.tx();
@@ -206,19 +206,19 @@ fn a_cancellation_sends_nothing_to_oneself() {
 #[test]
 fn a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment() {
     let attempt = cancellation(true);
-    let point = Bytes48::from(*BlobCommitment::OF_ZEROS.as_bytes());
+    let point = Bytes48::from(*BlobCommitment::ZERO_BLOB.as_bytes());
     let zero = BlobTransactionSidecar { blobs: vec![Blob::ZERO], commitments: vec![point], proofs: vec![point] };
-    let tx = decode_blob(&sign(of_cancellation(BOUND, &attempt).unwrap(), &attempt), zero);
+    let tx = decode_blob(&sign(build_cancellation(BOUND, &attempt).unwrap(), &attempt), zero);
     assert_eq!((tx.to, tx.value, tx.gas_limit), (publisher().address(), U256::ZERO, 21_000));
     // Compute the real KZG commitment to a blob of zeros, to confirm that it equals the constant (the point at infinity).
     let zeros = ollin_protocol::blob::Blob::from_bytes(&[0; BLOB_BYTES]).unwrap();
-    assert_eq!(zeros.commitment().unwrap(), BlobCommitment::OF_ZEROS);
+    assert_eq!(zeros.commitment().unwrap(), BlobCommitment::ZERO_BLOB);
     assert_eq!(tx.blob_versioned_hashes, [zeros.versioned_hash().unwrap()]);
 }
 
 #[test]
 fn each_content_has_its_own_way() {
-    assert!(matches!(of_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. })));
-    assert!(matches!(of_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. })));
-    assert!(matches!(of_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. })));
+    assert!(matches!(build_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. })));
+    assert!(matches!(build_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. })));
+    assert!(matches!(build_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. })));
 }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::file_store::BlobJson;
 use super::{SourceError, parse_blob};
 use crate::config::BeaconEndpoint;
-use crate::http::{HttpError, fetch, within};
+use crate::http::{HttpError, fetch, with_timeout};
 use crate::reader::L1Block;
 
 /// The maximum size in bytes of a response with blobs, enough for 128 blobs in hex.
@@ -26,17 +26,17 @@ pub(super) struct BeaconNode<'a> {
 }
 
 #[derive(Deserialize)]
-struct Blobs {
+struct BlobsResponse {
     data: Vec<String>,
 }
 
 #[derive(Deserialize)]
-struct Sidecars {
+struct SidecarsResponse {
     data: Vec<BlobJson>,
 }
 
 #[derive(Deserialize)]
-struct Genesis {
+struct BeaconGenesisResponse {
     data: GenesisTime,
 }
 
@@ -79,25 +79,25 @@ impl BeaconNode<'_> {
     async fn get(&self, path: &str, limit: usize) -> Result<Option<Vec<u8>>, HttpError> {
         let mut headers = self.endpoint.headers.clone();
         headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-        within(self.timeout, fetch(self.http, &self.endpoint.url, path, &headers, limit)).await
+        with_timeout(self.timeout, fetch(self.http, &self.endpoint.url, path, &headers, limit)).await
     }
 }
 
 /// Parses a response of the beacon API's `blobs` route.
 pub(crate) fn parse_blobs(body: &[u8]) -> Result<Vec<Blob>, SourceError> {
-    let blobs: Blobs = serde_json::from_slice(body)?;
+    let blobs: BlobsResponse = serde_json::from_slice(body)?;
     blobs.data.iter().map(|text| parse_blob(text)).collect()
 }
 
 /// Parses a response of the beacon API's `blob_sidecars` route.
 pub(crate) fn parse_sidecars(body: &[u8]) -> Result<Vec<Blob>, SourceError> {
-    let sidecars: Sidecars = serde_json::from_slice(body)?;
+    let sidecars: SidecarsResponse = serde_json::from_slice(body)?;
     sidecars.data.iter().map(|sidecar| parse_blob(&sidecar.blob)).collect()
 }
 
 /// Parses the beacon chain's genesis time, in Unix seconds, from a response.
 pub(crate) fn parse_genesis(body: &[u8]) -> Result<u64, SourceError> {
-    let genesis: Genesis = serde_json::from_slice(body)?;
+    let genesis: BeaconGenesisResponse = serde_json::from_slice(body)?;
     genesis.data.genesis_time.parse().map_err(|_| SourceError::BeaconTime)
 }
 

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use url::Url;
 
 use super::{SourceError, parse_blob};
-use crate::http::{HttpError, fetch, within};
+use crate::http::{HttpError, fetch, with_timeout};
 
 /// The maximum size in bytes of one blob's compressed file. It allows for 131,072 bytes in hex, the commitment, and the overhead
 /// of raw snappy.
@@ -45,7 +45,7 @@ impl FileStore<'_> {
         let (mut found, mut forbidden) = (Vec::new(), None);
         for hash in hashes {
             let path = format!("{folder}/blobs/{hash}.data");
-            match within(self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
+            match with_timeout(self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
                 // S3 responds with 403 for a missing file if the client may not list the bucket.
                 Err(error @ HttpError::Status { status: 403, .. }) => forbidden = Some(error),
                 body => found.extend(body?.as_deref().map(parse_file).transpose()?),

@@ -9,14 +9,14 @@ use tokio::net::TcpListener;
 
 use super::*;
 use crate::client::L1;
-use crate::config::L1Config;
-use crate::endpoint::Served;
+use crate::config::L1ClientConfig;
+use crate::endpoint::ChainIdCheck;
 use crate::error::L1Error;
 use crate::probe::probe_due;
 
 /// The behaviour of a mock endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Manner {
+enum ServerBehavior {
     /// The server reports chain id 1, and responds to probes with `head` as its newest block number.
     Answers { head: u64 },
     /// The server responds with the JSON-RPC error for a contract revert.
@@ -47,7 +47,7 @@ impl Drop for Server {
 }
 
 impl Server {
-    async fn start(manner: Manner) -> Self {
+    async fn start(manner: ServerBehavior) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let asked = Arc::new(AtomicU64::new(0));
@@ -56,11 +56,11 @@ impl Server {
             while let Ok((mut stream, _)) = listener.accept().await {
                 let request = read_request(&mut stream).await;
                 count.fetch_add(1, Ordering::Relaxed);
-                if manner == Manner::Hangs {
+                if manner == ServerBehavior::Hangs {
                     std::future::pending::<()>().await;
                 }
                 let (status, body) = respond(manner, &request);
-                let headers = if let Manner::Refuses { headers, .. } = manner { headers } else { "" };
+                let headers = if let ServerBehavior::Refuses { headers, .. } = manner { headers } else { "" };
                 let head = format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\nconnection: close\r\n\r\n", body.len());
                 let _ = stream.write_all(format!("{head}{body}").as_bytes()).await;
             }
@@ -86,28 +86,30 @@ async fn read_request(stream: &mut tokio::net::TcpStream) -> String {
     text
 }
 
-fn respond(manner: Manner, request: &str) -> (u16, String) {
+fn respond(manner: ServerBehavior, request: &str) -> (u16, String) {
     let json = request.split("\r\n\r\n").nth(1).unwrap_or_default();
     let id = serde_json::from_str::<serde_json::Value>(json).map(|value| value["id"].clone()).unwrap_or_default();
     match manner {
-        Manner::Answers { head } if request.contains("eth_getBlockByNumber") => {
+        ServerBehavior::Answers { head } if request.contains("eth_getBlockByNumber") => {
             (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{{"number":"0x{head:x}","timestamp":"0x{head:x}"}}}}"#))
         }
-        Manner::Answers { .. } => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":"0x1"}}"#)),
-        Manner::Reverts => {
+        ServerBehavior::Answers { .. } => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"result":"0x1"}}"#)),
+        ServerBehavior::Reverts => {
             let error = r#"{"code":3,"message":"execution reverted","data":"0x338736ad"}"#;
             (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#))
         }
-        Manner::LacksState => {
+        ServerBehavior::LacksState => {
             let error = r#"{"code":-32000,"message":"missing trie node"}"#;
             (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#))
         }
-        Manner::Limits => (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32005,"message":"limit exceeded"}}}}"#)),
-        Manner::Status(status) => (status, "<html>".to_owned()),
-        Manner::Refuses { status, data, .. } => {
+        ServerBehavior::Limits => {
+            (200, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32005,"message":"limit exceeded"}}}}"#))
+        }
+        ServerBehavior::Status(status) => (status, "<html>".to_owned()),
+        ServerBehavior::Refuses { status, data, .. } => {
             (status, format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{{"code":-32000,"message":"slow down","data":{data}}}}}"#))
         }
-        Manner::Hangs => (200, String::new()),
+        ServerBehavior::Hangs => (200, String::new()),
     }
 }
 
@@ -116,21 +118,21 @@ fn dead_url() -> Url {
     Url::parse(&format!("http://user:secret@{}/key", listener.local_addr().unwrap())).unwrap()
 }
 
-fn pool(urls: Vec<Url>) -> (Pool, RootProvider) {
+fn pool(urls: Vec<Url>) -> (EndpointPool, RootProvider) {
     pool_of(urls, None)
 }
 
-fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (Pool, RootProvider) {
+fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (EndpointPool, RootProvider) {
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let pool = Pool::new(urls, reqwest::Client::new(), Duration::from_millis(300), chain_id);
+    let pool = EndpointPool::new(urls, reqwest::Client::new(), Duration::from_millis(300), chain_id);
     let provider = RootProvider::new(RpcClient::new(pool.clone(), true));
     (pool, provider)
 }
 
 #[tokio::test]
 async fn an_l1_that_syncs_from_nothing_is_not_taken_for_a_wrong_address() {
-    let server = Server::start(Manner::Answers { head: 0 }).await;
-    let config = L1Config {
+    let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
+    let config = L1ClientConfig {
         rpc_urls: vec![server.url.clone()],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
@@ -147,7 +149,7 @@ async fn an_l1_that_syncs_from_nothing_is_not_taken_for_a_wrong_address() {
 
 #[tokio::test]
 async fn every_call_succeeds_with_a_dead_first_endpoint_and_a_good_second() {
-    let good = Server::start(Manner::Answers { head: 1 }).await;
+    let good = Server::start(ServerBehavior::Answers { head: 1 }).await;
     let (pool, provider) = pool(vec![dead_url(), good.url.clone()]);
     for _ in 0..4 {
         assert_eq!(provider.get_chain_id().await.unwrap(), 1);
@@ -160,10 +162,15 @@ async fn every_call_succeeds_with_a_dead_first_endpoint_and_a_good_second() {
 
 #[tokio::test]
 async fn a_failed_endpoint_is_asked_once_and_then_passed_over() {
-    for manner in
-        [Manner::Status(500), Manner::Status(429), Manner::Status(403), Manner::Status(200), Manner::Limits, Manner::Hangs]
-    {
-        let (bad, good) = (Server::start(manner).await, Server::start(Manner::Answers { head: 1 }).await);
+    for manner in [
+        ServerBehavior::Status(500),
+        ServerBehavior::Status(429),
+        ServerBehavior::Status(403),
+        ServerBehavior::Status(200),
+        ServerBehavior::Limits,
+        ServerBehavior::Hangs,
+    ] {
+        let (bad, good) = (Server::start(manner).await, Server::start(ServerBehavior::Answers { head: 1 }).await);
         let (_, provider) = pool(vec![bad.url.clone(), good.url.clone()]);
         for _ in 0..3 {
             assert_eq!(provider.get_chain_id().await.unwrap(), 1, "{manner:?}");
@@ -182,7 +189,7 @@ async fn an_endpoint_is_left_alone_for_the_pause_that_it_names_up_to_a_limit() {
         (200, "", r#"{"rate":{"backoff_seconds":20}}"#, 20),
         (402, "", "null", 30),
     ] {
-        let manner = Manner::Refuses { status, headers, data };
+        let manner = ServerBehavior::Refuses { status, headers, data };
         let server = Server::start(manner).await;
         let (pool, provider) = pool(vec![server.url.clone()]);
         let (before, pause) = (Instant::now(), Duration::from_secs(pause_s));
@@ -194,7 +201,8 @@ async fn an_endpoint_is_left_alone_for_the_pause_that_it_names_up_to_a_limit() {
 
 #[tokio::test]
 async fn what_a_contract_refuses_is_an_answer_and_no_other_endpoint_is_asked() {
-    let (first, second) = (Server::start(Manner::Reverts).await, Server::start(Manner::Answers { head: 1 }).await);
+    let (first, second) =
+        (Server::start(ServerBehavior::Reverts).await, Server::start(ServerBehavior::Answers { head: 1 }).await);
     let (pool, provider) = pool(vec![first.url.clone(), second.url.clone()]);
     let error = L1Error::from_transport("test", provider.get_chain_id().await.unwrap_err());
     assert_eq!(error.revert().map(ToString::to_string).as_deref(), Some("Rollup__InvalidCoinbase()"));
@@ -204,7 +212,8 @@ async fn what_a_contract_refuses_is_an_answer_and_no_other_endpoint_is_asked() {
 
 #[tokio::test]
 async fn any_other_json_rpc_error_is_told_only_if_no_endpoint_does_better() {
-    let (first, second) = (Server::start(Manner::LacksState).await, Server::start(Manner::Answers { head: 1 }).await);
+    let (first, second) =
+        (Server::start(ServerBehavior::LacksState).await, Server::start(ServerBehavior::Answers { head: 1 }).await);
     let (pool, provider) = pool(vec![first.url.clone(), second.url.clone(), dead_url()]);
     assert_eq!(provider.get_chain_id().await.unwrap(), 1);
     assert!(pool.status()[0].healthy, "it answers");
@@ -215,10 +224,11 @@ async fn any_other_json_rpc_error_is_told_only_if_no_endpoint_does_better() {
 
 #[tokio::test]
 async fn an_endpoint_of_another_chain_is_not_asked_however_far_it_is_ahead() {
-    let (ours, other) = (Server::start(Manner::Answers { head: 10 }).await, Server::start(Manner::Answers { head: 99 }).await);
+    let (ours, other) =
+        (Server::start(ServerBehavior::Answers { head: 10 }).await, Server::start(ServerBehavior::Answers { head: 99 }).await);
     // Every mock server reports chain 1, so the first endpoint is marked by hand as serving another chain.
     let (pool, provider) = pool_of(vec![other.url.clone(), ours.url.clone()], Some(1));
-    pool.endpoints()[0].health.lock().serves(Served::of(5, 1));
+    pool.endpoints()[0].health.lock().record_chain(ChainIdCheck::of(5, 1));
     probe_due(&pool).await;
     assert_eq!((other.asked(), ours.asked()), (0, 2), "its head does not matter");
     provider.get_chain_id().await.unwrap();
@@ -229,7 +239,7 @@ async fn an_endpoint_of_another_chain_is_not_asked_however_far_it_is_ahead() {
 
     let (pool, _) = pool_of(vec![ours.url.clone()], Some(2));
     probe_due(&pool).await;
-    assert!(pool.endpoints()[0].health.lock().is_foreign(), "it was asked which one it serves");
+    assert!(pool.endpoints()[0].health.lock().is_wrong_chain(), "it was asked which one it serves");
 }
 
 #[tokio::test]
@@ -246,7 +256,8 @@ async fn when_all_are_dead_the_error_names_them_all_and_no_secret() {
 
 #[tokio::test]
 async fn a_lagging_endpoint_is_passed_over_but_asked_when_nothing_else_is_left() {
-    let (behind, ahead) = (Server::start(Manner::Answers { head: 10 }).await, Server::start(Manner::Answers { head: 15 }).await);
+    let (behind, ahead) =
+        (Server::start(ServerBehavior::Answers { head: 10 }).await, Server::start(ServerBehavior::Answers { head: 15 }).await);
     let (pool, provider) = pool(vec![behind.url.clone(), ahead.url.clone()]);
     probe_due(&pool).await;
     assert_eq!((behind.asked(), ahead.asked()), (1, 1));
@@ -263,7 +274,7 @@ async fn a_lagging_endpoint_is_passed_over_but_asked_when_nothing_else_is_left()
 
 #[tokio::test]
 async fn where_one_endpoint_is_meant_no_other_answers_in_its_place() {
-    let good = Server::start(Manner::Answers { head: 1 }).await;
+    let good = Server::start(ServerBehavior::Answers { head: 1 }).await;
     let (pool, _) = pool(vec![dead_url(), good.url.clone()]);
     let alone = |at: usize| RootProvider::<alloy::network::Ethereum>::new(RpcClient::new(pool.only(&pool.endpoints()[at]), true));
     assert!(alone(0).get_chain_id().await.is_err());

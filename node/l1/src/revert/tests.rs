@@ -48,7 +48,7 @@ fn every_signature_parses_to_its_official_selector() {
 #[test]
 fn refusals_of_the_real_contracts_decode_to_name_and_arguments() {
     for Refusal { label, name, args, data } in fixture().reverts {
-        let revert = Revert::decode(&bytes(&data));
+        let revert = RevertReason::decode(&bytes(&data));
         assert_eq!(revert.name, name, "{label}");
         let values: Vec<String> = revert.arguments.into_iter().map(|argument| argument.value).collect();
         assert_eq!(values, args, "{label}");
@@ -58,11 +58,11 @@ fn refusals_of_the_real_contracts_decode_to_name_and_arguments() {
 #[test]
 fn a_refusal_reads_like_a_call() {
     let data = fixture().reverts.into_iter().find(|refusal| refusal.label == "slot + 1").unwrap().data;
-    assert_eq!(Revert::decode(&bytes(&data)).to_string(), "HeaderLib__InvalidSlotNumber(expected: 26, actual: 27)");
-    assert_eq!(Revert::decode(&[]).to_string(), "no reason given");
-    assert_eq!(Revert::decode(&[1, 2, 3, 4, 5]).to_string(), "0x01020304()");
+    assert_eq!(RevertReason::decode(&bytes(&data)).to_string(), "HeaderLib__InvalidSlotNumber(expected: 26, actual: 27)");
+    assert_eq!(RevertReason::decode(&[]).to_string(), "no reason given");
+    assert_eq!(RevertReason::decode(&[1, 2, 3, 4, 5]).to_string(), "0x01020304()");
     let message = alloy::sol_types::Revert::from("Multicall3: call failed").abi_encode();
-    assert_eq!(Revert::decode(&message).to_string(), "Error(message: Multicall3: call failed)");
+    assert_eq!(RevertReason::decode(&message).to_string(), "Error(message: Multicall3: call failed)");
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn truncated_refusals_show_their_selector() {
     for refusal in fixture().reverts.iter().filter(|refusal| !refusal.args.is_empty()) {
         let data = bytes(&refusal.data);
         for end in 4..data.len() {
-            assert_eq!(Revert::decode(&data[..end]).arguments, [], "{} cut at {end}", refusal.label);
+            assert_eq!(RevertReason::decode(&data[..end]).arguments, [], "{} cut at {end}", refusal.label);
         }
     }
 }
@@ -81,7 +81,7 @@ proptest! {
         let selectors: Vec<[u8; 4]> = table().keys().copied().collect();
         let mut data = choice.get(&selectors).to_vec();
         data.extend(tail);
-        let shown = Revert::decode(&data).to_string();
+        let shown = RevertReason::decode(&data).to_string();
         prop_assert!(shown.len() < 4_000);
     }
 }

@@ -3,7 +3,7 @@
 
 use ollin_protocol::units::ReplicaId;
 
-use super::Class;
+use super::FitnessClass;
 
 /// The maximum number of times that the backoff between hand-overs doubles.
 const DOUBLINGS_MAX: u32 = 6;
@@ -13,38 +13,38 @@ const DOUBLINGS_UNABLE: u32 = 2;
 
 /// The thresholds for deciding on a hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct HandOverRules {
     /// The minimum time between two hand-overs in the cluster, which is one slot. It doubles with each further hand-over.
-    pub pause_ms: u64,
+    pub backoff_ms: u64,
     /// The age beyond which a hand-over no longer counts towards the backoff.
     pub window_ms: u64,
     /// The age beyond which a replica's report is ignored.
-    pub fresh_ms: u64,
+    pub max_report_age_ms: u64,
     /// The maximum number of log entries that a voter may lack and still be given leadership.
     pub lag_max: u64,
 }
 
-impl Rules {
+impl HandOverRules {
     /// Returns the thresholds for slots of `slot_ms` milliseconds. They allow at most one hand-over per slot and eight per
-    /// window, or [`Rules::most_in_window`] per window if leaders are unable to perform their duties.
+    /// window, or [`HandOverRules::max_hand_overs_in_window`] per window if leaders are unable to perform their duties.
     pub fn for_slots(slot_ms: u64) -> Self {
-        Self { pause_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), fresh_ms: 3_000, lag_max: 64 }
+        Self { backoff_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), max_report_age_ms: 3_000, lag_max: 64 }
     }
 
-    /// Returns the maximum number of hand-overs within [`Rules::window_ms`]. It is reached only if every leader is unable to
+    /// Returns the maximum number of hand-overs within [`HandOverRules::window_ms`]. It is reached only if every leader is unable to
     /// perform its duties.
-    pub const fn most_in_window() -> u32 {
+    pub const fn max_hand_overs_in_window() -> u32 {
         (1 << DOUBLINGS_MAX >> DOUBLINGS_UNABLE) + 3
     }
 }
 
 /// Another voter that could take over, as seen by the current leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Candidate {
+pub struct SuccessorCandidate {
     /// The voter's replica id.
     pub id: ReplicaId,
     /// The voter's fitness class.
-    pub class: Class,
+    pub class: FitnessClass,
     /// The age of the voter's latest report, in milliseconds.
     pub age_ms: u64,
     /// The number of log entries that the voter lacks, or `None` if unknown.
@@ -54,11 +54,11 @@ pub struct Candidate {
 /// The times of the cluster's past hand-overs, merged from all replicas' reports. They are in milliseconds on the clock of the
 /// deciding replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct History {
+pub struct HandOverHistory {
     hand_overs_ms: Vec<u64>,
 }
 
-impl History {
+impl HandOverHistory {
     /// Creates a history from hand-over times in any order.
     pub fn new(mut hand_overs_ms: Vec<u64>) -> Self {
         hand_overs_ms.sort_unstable();
@@ -66,32 +66,32 @@ impl History {
     }
 
     /// Returns the earliest time at which the next hand-over is allowed, for a leader of class `own`.
-    fn next_ms(&self, now_ms: u64, own: Class, rules: &Rules) -> u64 {
+    fn next_ms(&self, now_ms: u64, own: FitnessClass, rules: &HandOverRules) -> u64 {
         let recent = self.hand_overs_ms.iter().filter(|at| now_ms.saturating_sub(**at) <= rules.window_ms);
         let (count, last) = recent.fold((0_u32, None), |(count, _), at| (count.saturating_add(1), Some(*at)));
         let Some(last) = last else { return 0 };
-        let most = if own == Class::Unable { DOUBLINGS_UNABLE } else { DOUBLINGS_MAX };
+        let most = if own == FitnessClass::Unable { DOUBLINGS_UNABLE } else { DOUBLINGS_MAX };
         let doublings = count.saturating_sub(1).min(most);
-        last.saturating_add(rules.pause_ms.saturating_mul(1 << doublings))
+        last.saturating_add(rules.backoff_ms.saturating_mul(1 << doublings))
     }
 }
 
 /// The inputs to a leader's decision on whether to hand over.
 #[derive(Clone, Copy, Debug)]
-pub struct Situation<'a> {
-    /// The current time in milliseconds, on the same clock as [`History`].
+pub struct HandOverInputs<'a> {
+    /// The current time in milliseconds, on the same clock as [`HandOverHistory`].
     pub now_ms: u64,
     /// The leader's own fitness class.
-    pub own: Class,
+    pub own: FitnessClass,
     /// The other voters.
-    pub others: &'a [Candidate],
+    pub others: &'a [SuccessorCandidate],
     /// The cluster's past hand-overs.
-    pub history: &'a History,
+    pub history: &'a HandOverHistory,
 }
 
 /// A leader's decision to keep leading or to hand over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decision {
+pub enum HandOverDecision {
     /// The leader keeps leading.
     Stay(StayReason),
     /// The leader hands over to a fitter voter.
@@ -99,7 +99,7 @@ pub enum Decision {
         /// The voter that should take over.
         to: ReplicaId,
         /// The fitness class of the voter that should take over.
-        class: Class,
+        class: FitnessClass,
     },
 }
 
@@ -112,7 +112,7 @@ pub enum StayReason {
     NobodyBetter,
     /// A fitter voter exists, but the last hand-over is too recent.
     TooSoon {
-        /// The earliest time for the next hand-over, on the same clock as [`History`].
+        /// The earliest time for the next hand-over, on the same clock as [`HandOverHistory`].
         at_ms: u64,
     },
 }
@@ -121,28 +121,31 @@ pub enum StayReason {
 ///
 /// The successor must be able to lead, caught up with the log, and of a better fitness class. If no voter qualifies, the leader
 /// stays, however unfit it is.
-pub fn decide(situation: &Situation<'_>, rules: &Rules) -> Decision {
-    let Situation { now_ms, own, others, history } = *situation;
-    if own == Class::Fit {
-        return Decision::Stay(StayReason::Fit);
+pub fn decide(situation: &HandOverInputs<'_>, rules: &HandOverRules) -> HandOverDecision {
+    let HandOverInputs { now_ms, own, others, history } = *situation;
+    if own == FitnessClass::Fit {
+        return HandOverDecision::Stay(StayReason::Fit);
     }
     let Some(best) = best(others, own, rules) else {
-        return Decision::Stay(StayReason::NobodyBetter);
+        return HandOverDecision::Stay(StayReason::NobodyBetter);
     };
     let at_ms = history.next_ms(now_ms, own, rules);
     // A drain skips the backoff. It is a one-off decision by an operator, and undoing it does not move leadership back.
-    if now_ms < at_ms && own != Class::Draining {
-        return Decision::Stay(StayReason::TooSoon { at_ms });
+    if now_ms < at_ms && own != FitnessClass::Draining {
+        return HandOverDecision::Stay(StayReason::TooSoon { at_ms });
     }
-    Decision::HandOver { to: best.id, class: best.class }
+    HandOverDecision::HandOver { to: best.id, class: best.class }
 }
 
 /// Returns the best eligible voter whose fitness class is above `own`. Voters are ranked by class, then by replication lag, then
 /// by id.
-fn best(others: &[Candidate], own: Class, rules: &Rules) -> Option<Candidate> {
-    let lag = |candidate: &Candidate| candidate.lag.unwrap_or(u64::MAX);
+fn best(others: &[SuccessorCandidate], own: FitnessClass, rules: &HandOverRules) -> Option<SuccessorCandidate> {
+    let lag = |candidate: &SuccessorCandidate| candidate.lag.unwrap_or(u64::MAX);
     let able = others.iter().filter(|other| {
-        other.class > own && other.class >= Class::Degraded && other.age_ms <= rules.fresh_ms && lag(other) <= rules.lag_max
+        other.class > own
+            && other.class >= FitnessClass::Degraded
+            && other.age_ms <= rules.max_report_age_ms
+            && lag(other) <= rules.lag_max
     });
     able.min_by_key(|other| (std::cmp::Reverse(other.class), lag(other), other.id)).copied()
 }
@@ -151,7 +154,7 @@ fn best(others: &[Candidate], own: Class, rules: &Rules) -> Option<Candidate> {
 ///
 /// `leaderless_ms` is the time since a leader was last known. Once it shows that no fitter voter is winning, the follower
 /// campaigns after all.
-pub fn stands_back(own: Class, others: &[Candidate], leaderless_ms: u64, rules: &Rules) -> bool {
-    let better = others.iter().any(|other| other.class > own && other.age_ms <= rules.fresh_ms);
-    own < Class::Degraded && better && leaderless_ms < rules.fresh_ms
+pub fn should_skip_election(own: FitnessClass, others: &[SuccessorCandidate], leaderless_ms: u64, rules: &HandOverRules) -> bool {
+    let better = others.iter().any(|other| other.class > own && other.age_ms <= rules.max_report_age_ms);
+    own < FitnessClass::Degraded && better && leaderless_ms < rules.max_report_age_ms
 }

@@ -12,24 +12,31 @@ fn hash(number: u64) -> TxHash {
 }
 
 /// Creates an entry whose fee payer and nullifier are unique to `number`.
-fn entry(number: u64, priority_fee: u128) -> Entry {
+fn entry(number: u64, priority_fee: u128) -> TxMetadata {
     let own = Fr::from_u64(number);
-    Entry { hash: hash(number), priority_fee, payer: own, fee_limit: Fr::from_u64(1), nullifiers: vec![own], ..Entry::default() }
+    TxMetadata {
+        hash: hash(number),
+        priority_fee,
+        payer: own,
+        fee_limit: Fr::from_u64(1),
+        nullifiers: vec![own],
+        ..TxMetadata::default()
+    }
 }
 
-fn rival(number: u64, priority_fee: u128) -> Entry {
-    Entry { nullifiers: vec![Fr::ZERO], ..entry(number, priority_fee) }
+fn rival(number: u64, priority_fee: u128) -> TxMetadata {
+    TxMetadata { nullifiers: vec![Fr::ZERO], ..entry(number, priority_fee) }
 }
 
-fn add(index: &mut Index, entry: Entry, source: Source) -> Result<(), Refusal> {
+fn add(index: &mut Index, entry: TxMetadata, source: TxSource) -> Result<(), PoolRefusal> {
     let config = PoolConfig { max_pending: ROOM, ..PoolConfig::default() };
     index.admit(entry, source, Fr::from_u64(BALANCE), &config)?.into_iter().for_each(|change| index.apply(change));
     Ok(())
 }
 
-fn pool(entries: impl IntoIterator<Item = Entry>) -> Index {
+fn pool(entries: impl IntoIterator<Item = TxMetadata>) -> Index {
     let mut index = Index::default();
-    entries.into_iter().for_each(|entry| add(&mut index, entry, Source::Wallet).unwrap());
+    entries.into_iter().for_each(|entry| add(&mut index, entry, TxSource::Wallet).unwrap());
     index
 }
 
@@ -37,28 +44,28 @@ fn pool(entries: impl IntoIterator<Item = Entry>) -> Index {
 fn a_wallet_replaces_by_a_tenth_more_and_a_replica_by_priority() {
     let mut index = pool([rival(1, 100)]);
     assert_eq!(
-        add(&mut index, rival(2, 109), Source::Wallet),
-        Err(Refusal::Conflict { rival: hash(1), required: 110, offered: 109 })
+        add(&mut index, rival(2, 109), TxSource::Wallet),
+        Err(PoolRefusal::Conflict { rival: hash(1), required: 110, offered: 109 })
     );
-    add(&mut index, rival(3, 110), Source::Wallet).unwrap();
-    assert_eq!(index.standing(hash(1)), Standing::Dropped(format!("Replaced by tx {}", hash(3))));
-    assert!(add(&mut index, rival(2, 110), Source::Replica).is_err());
-    add(&mut index, rival(4, 110), Source::Replica).unwrap();
+    add(&mut index, rival(3, 110), TxSource::Wallet).unwrap();
+    assert_eq!(index.status(hash(1)), PoolStatus::Dropped(format!("Replaced by tx {}", hash(3))));
+    assert!(add(&mut index, rival(2, 110), TxSource::Replica).is_err());
+    add(&mut index, rival(4, 110), TxSource::Replica).unwrap();
     assert_eq!(index.best(), [hash(4)]);
-    assert!(add(&mut pool([rival(1, 0)]), rival(2, 0), Source::Wallet).is_err(), "at least 1 more");
+    assert!(add(&mut pool([rival(1, 0)]), rival(2, 0), TxSource::Wallet).is_err(), "at least 1 more");
 }
 
 #[test]
 fn a_full_pool_and_an_empty_purse_drop_the_worst() {
     let mut index = pool((1..=5).map(|number| entry(number, 10)));
-    assert_eq!(add(&mut index, entry(6, 10), Source::Wallet), Err(Refusal::Full { required: 11, offered: 10 }));
-    add(&mut index, entry(0, 11), Source::Wallet).unwrap();
+    assert_eq!(add(&mut index, entry(6, 10), TxSource::Wallet), Err(PoolRefusal::Full { required: 11, offered: 10 }));
+    add(&mut index, entry(0, 11), TxSource::Wallet).unwrap();
     assert_eq!(index.best(), [0, 5, 4, 3, 2].map(hash));
 
-    let of_one = |number, fee| Entry { payer: Fr::ZERO, ..entry(number, fee) };
+    let of_one = |number, fee| TxMetadata { payer: Fr::ZERO, ..entry(number, fee) };
     let mut index = pool((1..=3).map(|number| of_one(number, 10)));
-    assert!(matches!(add(&mut index, of_one(4, 9), Source::Wallet), Err(Refusal::Balance { .. })));
-    add(&mut index, of_one(4, 11), Source::Wallet).unwrap();
+    assert!(matches!(add(&mut index, of_one(4, 9), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
+    add(&mut index, of_one(4, 11), TxSource::Wallet).unwrap();
     assert_eq!(index.best(), [4, 3, 2].map(hash));
 }
 
@@ -67,14 +74,14 @@ fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
     let mut index = pool([rival(1, 0)]);
     index.protect(hash(1), Slot::new(7));
     index.begin_slot(Slot::new(7));
-    assert_eq!(add(&mut index, rival(2, 999), Source::Replica), Err(Refusal::Drafted(hash(1))));
+    assert_eq!(add(&mut index, rival(2, 999), TxSource::Replica), Err(PoolRefusal::Drafted(hash(1))));
     for number in 10..40 {
-        let better = Entry { payer: Fr::from_u64(if number < 20 { 1 } else { number }), ..entry(number, 1) };
-        add(&mut index, better, Source::Replica).unwrap();
+        let better = TxMetadata { payer: Fr::from_u64(if number < 20 { 1 } else { number }), ..entry(number, 1) };
+        add(&mut index, better, TxSource::Replica).unwrap();
     }
     assert!(index.is_pending(hash(1)));
     index.begin_slot(Slot::new(8));
-    add(&mut index, rival(2, 999), Source::Replica).unwrap();
+    add(&mut index, rival(2, 999), TxSource::Replica).unwrap();
     assert!(!index.holds(hash(1)));
 }
 
@@ -82,12 +89,12 @@ fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
 fn what_is_kept_of_mined_and_dropped_ones_is_bounded() {
     let mut index = Index::default();
     for number in 1..=9_000 {
-        index.apply(Change::Pending(entry(number, 0)));
-        index.apply(Change::Mined(hash(number), BlockNumber::new(number)));
-        index.apply(Change::Dropped(hash(10_000 + number), String::new()));
+        index.apply(PoolChange::Pending(entry(number, 0)));
+        index.apply(PoolChange::Mined(hash(number), BlockNumber::new(number)));
+        index.apply(PoolChange::Dropped(hash(10_000 + number), String::new()));
     }
     assert_eq!((index.settled(BlockNumber::new(0)).len(), index.dropped.len()), (9_000 - MAX_MINED, MAX_DROPPED));
-    assert_eq!(index.settled(BlockNumber::new(2_000)).last(), Some(&Change::Settled(hash(2_000))));
+    assert_eq!(index.settled(BlockNumber::new(2_000)).last(), Some(&PoolChange::Settled(hash(2_000))));
 }
 
 #[test]
@@ -96,12 +103,13 @@ fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
         let (mut random, mut pools) = (StdRng::seed_from_u64(seed), [pool([]), pool([]), pool([])]);
         for number in 0..30 {
             let [payer, one, other] = [3, 20, 20].map(|count| Fr::from_u64(random.random_range(0..count)));
-            let sent = Entry { payer, nullifiers: vec![one, other], ..entry(number, random.random_range(95..115)) };
-            drop(add(&mut pools[random.random_range(0..3)], sent, Source::Wallet));
+            let sent = TxMetadata { payer, nullifiers: vec![one, other], ..entry(number, random.random_range(95..115)) };
+            drop(add(&mut pools[random.random_range(0..3)], sent, TxSource::Wallet));
         }
         for (from, to) in [(0, 1), (1, 2), (2, 0), (1, 0), (2, 1), (0, 2)].repeat(5) {
-            let lacking: Vec<Entry> = pools[from].pending().all().filter(|entry| !pools[to].holds(entry.hash)).cloned().collect();
-            lacking.into_iter().for_each(|entry| drop(add(&mut pools[to], entry, Source::Replica)));
+            let lacking: Vec<TxMetadata> =
+                pools[from].pending().all().filter(|entry| !pools[to].holds(entry.hash)).cloned().collect();
+            lacking.into_iter().for_each(|entry| drop(add(&mut pools[to], entry, TxSource::Replica)));
         }
         let [first, second, third] = pools.map(|pool| pool.best());
         assert!(first == second && second == third && (1..=ROOM).contains(&first.len()), "seed {seed}");
@@ -110,23 +118,26 @@ fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
 
 #[test]
 fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
-    let dear =
-        |number, priority_fee| Entry { payer: Fr::ZERO, fee_limit: Fr::from_u64(BALANCE + 1), ..entry(number, priority_fee) };
-    let mut index = pool([Entry { claimed: Fr::from_u64(BALANCE + 2), ..dear(1, 50) }]);
-    assert!(matches!(add(&mut index, dear(2, 60), Source::Wallet), Err(Refusal::Balance { .. })));
-    assert_eq!(add(&mut index, dear(3, 40), Source::Wallet), Ok(()));
-    assert!(matches!(add(&mut index, dear(4, 30), Source::Wallet), Err(Refusal::Balance { .. })));
+    let dear = |number, priority_fee| TxMetadata {
+        payer: Fr::ZERO,
+        fee_limit: Fr::from_u64(BALANCE + 1),
+        ..entry(number, priority_fee)
+    };
+    let mut index = pool([TxMetadata { claimed: Fr::from_u64(BALANCE + 2), ..dear(1, 50) }]);
+    assert!(matches!(add(&mut index, dear(2, 60), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
+    assert_eq!(add(&mut index, dear(3, 40), TxSource::Wallet), Ok(()));
+    assert!(matches!(add(&mut index, dear(4, 30), TxSource::Wallet), Err(PoolRefusal::Balance { .. })));
 }
 
 #[test]
 fn a_held_transaction_is_served_but_neither_waits_nor_takes_room() {
     let (mut index, slot) = (pool((1..=5).map(|number| entry(number, 1))), Slot::new(9));
-    index.apply(Change::Held(entry(6, 100), slot));
-    assert_eq!((index.standing(hash(6)), index.best().len(), index.summary().pending), (Standing::Held, ROOM, ROOM));
-    assert_eq!([slot, Slot::new(10)].map(|slot| index.room_to_hold(slot)), [MAX_TRANSACTIONS - 1, MAX_TRANSACTIONS]);
+    index.apply(PoolChange::Held(entry(6, 100), slot));
+    assert_eq!((index.status(hash(6)), index.best().len(), index.summary().pending), (PoolStatus::Held, ROOM, ROOM));
+    assert_eq!([slot, Slot::new(10)].map(|slot| index.remaining_hold_capacity(slot)), [MAX_TRANSACTIONS - 1, MAX_TRANSACTIONS]);
     index.protect(hash(6), Slot::new(10));
     assert_eq!(index.held().collect::<Vec<_>>(), [(hash(6), Slot::new(10))], "the next proposer lists it too");
-    index.apply(Change::Mined(hash(6), BlockNumber::new(1)));
+    index.apply(PoolChange::Mined(hash(6), BlockNumber::new(1)));
     assert_eq!((index.held().count(), index.has_admitted(hash(6))), (0, true));
 }
 
@@ -137,14 +148,14 @@ fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_b
         for number in 0..12 {
             let [fee_limit, claimed] =
                 [6, if number % 4 == 0 { 9 } else { 1 }].map(|bound| Fr::from_u64(random.random_range(0..bound)));
-            index.apply(Change::Pending(Entry {
+            index.apply(PoolChange::Pending(TxMetadata {
                 payer: Fr::ZERO,
                 fee_limit,
                 claimed,
                 ..entry(number, random.random_range(0..5))
             }));
         }
-        index.apply(Change::Settled(hash(random.random_range(0..12))));
+        index.apply(PoolChange::Settled(hash(random.random_range(0..12))));
         let balance: u64 = random.random_range(0..35);
         let mut left = balance;
         let walked = index.pending().worst_first().rev().filter(|entry| {
@@ -159,22 +170,22 @@ fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_b
 
 #[test]
 fn fees_that_may_never_be_paid_keep_no_plain_transaction_out_of_a_quarter_of_the_pool() {
-    let mut cost = LeastCost::default();
+    let mut cost = MinimumCost::default();
     cost.is_small = true;
-    let plain = |number| Entry { cost, ..entry(number, 0) };
+    let plain = |number| TxMetadata { cost, ..entry(number, 0) };
     let mut index = pool((1..=5).map(|number| entry(number, 1_000)));
-    add(&mut index, plain(10), Source::Wallet).unwrap();
-    assert!(matches!(add(&mut index, plain(11), Source::Wallet), Err(Refusal::Full { .. })), "a quarter of five is one");
-    (20..30).for_each(|number| add(&mut index, entry(number, 1 << number), Source::Wallet).unwrap());
+    add(&mut index, plain(10), TxSource::Wallet).unwrap();
+    assert!(matches!(add(&mut index, plain(11), TxSource::Wallet), Err(PoolRefusal::Full { .. })), "a quarter of five is one");
+    (20..30).for_each(|number| add(&mut index, entry(number, 1 << number), TxSource::Wallet).unwrap());
     assert_eq!(index.best(), [29, 28, 27, 26, 10].map(hash));
 }
 
 #[test]
 fn a_payer_is_checked_again_when_a_claim_or_a_draft_that_covered_its_transactions_is_gone() {
-    let mut index = pool([Entry { claimed: Fr::from_u64(9), ..entry(1, 0) }, entry(2, 0), entry(3, 0)]);
+    let mut index = pool([TxMetadata { claimed: Fr::from_u64(9), ..entry(1, 0) }, entry(2, 0), entry(3, 0)]);
     index.protect(hash(2), Slot::new(7));
     assert_eq!(index.take_payers_to_check(), [].into());
-    [1, 3].into_iter().for_each(|number| index.apply(Change::Dropped(hash(number), String::new())));
+    [1, 3].into_iter().for_each(|number| index.apply(PoolChange::Dropped(hash(number), String::new())));
     index.begin_slot(Slot::new(8));
     assert_eq!(index.take_payers_to_check(), [1, 2].map(Fr::from_u64).into());
 }

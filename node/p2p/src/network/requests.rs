@@ -5,22 +5,22 @@ use std::time::Instant;
 
 use libp2p::PeerId;
 use libp2p::request_response::{self, Message, OutboundFailure, ResponseChannel};
-use ollin_protocol::request::Status;
+use ollin_protocol::request::StatusMessage;
 use tokio::sync::oneshot;
 
-use super::{Network, printable};
-use crate::codec::{Protocol, Response};
+use super::{P2pNetwork, printable};
+use crate::codec::{PeerResponse, RequestProtocol};
 use crate::handle::RequestError;
-use crate::inbound::Request;
-use crate::peers::{Event, Handshake, Penalty};
+use crate::inbound::PeerRequest;
+use crate::peers::{Handshake, PeerEvent, Penalty};
 
 /// The maximum number of requests per second that this node sends to one peer. An official node penalizes more than ten, and the
 /// margin allows for requests arriving in bursts.
-const ASKED_PER_SECOND: u32 = 8;
+const MAX_REQUESTS_PER_SECOND: u32 = 8;
 
-type RequestEvent = request_response::Event<(Protocol, Vec<u8>), Response>;
+type RequestEvent = request_response::Event<(RequestProtocol, Vec<u8>), PeerResponse>;
 
-impl Network {
+impl P2pNetwork {
     pub(super) fn on_request(&mut self, event: RequestEvent) {
         let (peer, id, (protocol, bytes), channel) = match event {
             RequestEvent::Message { peer, message: Message::Request { request_id, request, channel }, .. } => {
@@ -34,44 +34,44 @@ impl Network {
         if !self.has_quota(peer, protocol) {
             // The peer is not penalized, because official nodes retry a request immediately after an empty response.
             metrics::counter!("ollin_p2p_refusals_total", "reason" => "request_quota").increment(1);
-            return self.respond(channel, Response::RateLimited);
+            return self.respond(channel, PeerResponse::RateLimited);
         }
-        if protocol == Protocol::Auth {
-            self.tell(Event::Challenged(peer));
+        if protocol == RequestProtocol::Auth {
+            self.handle_peer_event(PeerEvent::Challenged(peer));
         }
         match protocol {
-            Protocol::Identify => self.respond(channel, Response::Success(self.identify.clone())),
-            Protocol::Ping => self.respond(channel, Response::Success(b"pong".to_vec())),
-            Protocol::Status => self.respond(channel, Response::Success(self.handle.status().encode())),
-            Protocol::Goodbye => self.tell(Event::SaidGoodbye(peer)),
-            Protocol::Auth if !self.peers.is_listed(&peer) => {
+            RequestProtocol::Identify => self.respond(channel, PeerResponse::Success(self.identify.clone())),
+            RequestProtocol::Ping => self.respond(channel, PeerResponse::Success(b"pong".to_vec())),
+            RequestProtocol::Status => self.respond(channel, PeerResponse::Success(self.handle.status().encode())),
+            RequestProtocol::Goodbye => self.handle_peer_event(PeerEvent::SaidGoodbye(peer)),
+            RequestProtocol::Auth if !self.peers.is_listed(&peer) => {
                 // The challenge is not signed, because the signature would reveal to an unknown peer which attester runs at this
                 // IP address.
                 tracing::info!(%peer, "not authenticating to a node that accepts only validators: list it in P2P_TRUSTED_PEERS to join it");
-                self.respond(channel, Response::Success(Vec::new()));
+                self.respond(channel, PeerResponse::Success(Vec::new()));
             }
-            Protocol::Auth | Protocol::Tx | Protocol::BlockTxs => {
-                if let Err(refused) = self.queues.requests.try_send(Request { peer, protocol, bytes, id, channel }) {
+            RequestProtocol::Auth | RequestProtocol::Tx | RequestProtocol::BlockTxs => {
+                if let Err(refused) = self.queues.requests.try_send(PeerRequest { peer, protocol, bytes, id, channel }) {
                     metrics::counter!("ollin_p2p_refusals_total", "reason" => "queue_full").increment(1);
-                    self.respond(refused.into_inner().channel, Response::RateLimited);
+                    self.respond(refused.into_inner().channel, PeerResponse::RateLimited);
                 }
             }
         }
     }
 
     /// Sends a potentially large response, or `RateLimited` if too many bytes of earlier responses are still unread.
-    pub(super) fn respond_within_memory(&mut self, request: Request, response: Response) {
-        if let Response::Success(body) = &response {
-            if !self.unread.has_room(request.peer, self.peers.is_listed(&request.peer)) {
+    pub(super) fn respond_within_memory(&mut self, request: PeerRequest, response: PeerResponse) {
+        if let PeerResponse::Success(body) = &response {
+            if !self.unread.has_capacity(request.peer, self.peers.is_listed(&request.peer)) {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "unread_answers").increment(1);
-                return self.respond(request.channel, Response::RateLimited);
+                return self.respond(request.channel, PeerResponse::RateLimited);
             }
             self.unread.insert(request.id, request.peer, body.len(), Instant::now());
         }
         self.respond(request.channel, response);
     }
 
-    fn respond(&mut self, channel: ResponseChannel<Response>, response: Response) {
+    fn respond(&mut self, channel: ResponseChannel<PeerResponse>, response: PeerResponse) {
         // Sending fails only if the peer has stopped waiting for the response.
         drop(self.swarm.behaviour_mut().server.send_response(channel, response));
     }
@@ -79,28 +79,28 @@ impl Network {
     pub(super) fn on_status(&mut self, event: RequestEvent) {
         let (peer, outcome) = match event {
             RequestEvent::Message { peer, message: Message::Response { response, .. }, .. } => {
-                (peer, self.judge_status(peer, response))
+                (peer, self.check_status(peer, response))
             }
             RequestEvent::OutboundFailure { peer, .. } => (peer, Handshake::Failed),
             RequestEvent::Message { .. } | RequestEvent::InboundFailure { .. } | RequestEvent::ResponseSent { .. } => return,
         };
-        self.tell(Event::Handshake(peer, outcome));
+        self.handle_peer_event(PeerEvent::Handshake(peer, outcome));
         self.refresh_view();
     }
 
-    pub(super) fn ask_block_txs(
+    pub(super) fn request_block_txs(
         &mut self,
         peer: PeerId,
         bytes: Vec<u8>,
-        answer: oneshot::Sender<Result<Response, RequestError>>,
+        answer: oneshot::Sender<Result<PeerResponse, RequestError>>,
     ) {
         if !self.swarm.is_connected(&peer) {
             return drop(answer.send(Err(RequestError::NoAnswer)));
         }
-        if !self.asked.take(peer, ASKED_PER_SECOND, Instant::now()) {
+        if !self.outbound_quotas.take(peer, MAX_REQUESTS_PER_SECOND, Instant::now()) {
             return drop(answer.send(Err(RequestError::Throttled)));
         }
-        let request = self.swarm.behaviour_mut().block_txs.send_request(&peer, (Protocol::BlockTxs, bytes));
+        let request = self.swarm.behaviour_mut().block_txs.send_request(&peer, (RequestProtocol::BlockTxs, bytes));
         self.awaited.insert(request, answer);
     }
 
@@ -109,7 +109,7 @@ impl Network {
             RequestEvent::Message { message: Message::Response { request_id, response }, .. } => (request_id, Ok(response)),
             RequestEvent::OutboundFailure { peer, request_id, error, .. } => {
                 if matches!(error, OutboundFailure::Timeout | OutboundFailure::Io(_)) {
-                    self.tell(Event::Penalized(peer, Penalty::Mild));
+                    self.handle_peer_event(PeerEvent::Penalized(peer, Penalty::Mild));
                 }
                 (request_id, Err(RequestError::NoAnswer))
             }
@@ -120,19 +120,19 @@ impl Network {
         }
     }
 
-    fn has_quota(&mut self, peer: PeerId, protocol: Protocol) -> bool {
+    fn has_quota(&mut self, peer: PeerId, protocol: RequestProtocol) -> bool {
         let (now, (per_peer, in_all)) = (Instant::now(), protocol.quota());
-        self.served.take((protocol, Some(peer)), per_peer, now)
-            && in_all.is_none_or(|in_all| self.served.take((protocol, None), in_all, now))
+        self.inbound_quotas.take((protocol, Some(peer)), per_peer, now)
+            && in_all.is_none_or(|in_all| self.inbound_quotas.take((protocol, None), in_all, now))
     }
 
-    fn judge_status(&self, peer: PeerId, response: Response) -> Handshake {
+    fn check_status(&self, peer: PeerId, response: PeerResponse) -> Handshake {
         let status = match response {
-            Response::Success(bytes) => Status::decode(&bytes),
+            PeerResponse::Success(bytes) => StatusMessage::decode(&bytes),
             // A busy official node rate-limits handshakes, so this counts as a pass. If the node is on another network, it
             // disconnects after requesting this node's status.
-            Response::RateLimited => return Handshake::Passed,
-            Response::BadRequest | Response::NotFound | Response::Failed => return Handshake::Failed,
+            PeerResponse::RateLimited => return Handshake::Passed,
+            PeerResponse::BadRequest | PeerResponse::NotFound | PeerResponse::Failed => return Handshake::Failed,
         };
         match status {
             Ok(status) if status.version == self.version.as_str() => Handshake::Passed,

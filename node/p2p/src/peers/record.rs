@@ -12,7 +12,7 @@ const LONGEST_BAN: Duration = Duration::from_secs(12 * 3600);
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(8);
 /// The age at which a connection counts as stable. When a stable connection ends, the dial backoff is reset.
-const STABLE: Duration = Duration::from_secs(60);
+const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(60);
 
 /// The amount by which a peer's score is lowered for misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,13 +26,13 @@ pub enum Penalty {
 }
 
 #[derive(Debug)]
-pub(super) struct Record {
+pub(super) struct PeerRecord {
     /// The address at which to dial the peer, if known.
     pub(super) address: Option<SocketAddrV4>,
     /// True if the operator configured this peer as trusted, private or preferred.
     pub(super) is_listed: bool,
     pub(super) known_since: Instant,
-    pub(super) link: Link,
+    pub(super) link: ConnectionState,
     /// The earliest time at which the peer may be dialled again.
     pub(super) next_dial: Instant,
     /// The number of consecutive failed dials and short-lived connections.
@@ -46,14 +46,14 @@ pub(super) struct Record {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Link {
+pub(super) enum ConnectionState {
     None,
     Dialling,
-    Open(Connection),
+    Open(PeerConnection),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Connection {
+pub(super) struct PeerConnection {
     pub(super) since: Instant,
     /// True if the status handshake has succeeded.
     pub(super) has_passed: bool,
@@ -65,19 +65,19 @@ pub(super) struct Connection {
     pub(super) is_leaving: bool,
 }
 
-impl Connection {
+impl PeerConnection {
     pub(super) const fn new(since: Instant) -> Self {
         Self { since, has_passed: false, has_delivered: false, challenged_at: None, is_leaving: false }
     }
 }
 
-impl Record {
+impl PeerRecord {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
             address: None,
             is_listed: false,
             known_since: now,
-            link: Link::None,
+            link: ConnectionState::None,
             next_dial: now,
             failures: 0,
             has_refused: false,
@@ -87,8 +87,8 @@ impl Record {
     }
 
     /// Returns the peer's connection if it is open and not being closed.
-    pub(super) fn connection(&self) -> Option<Connection> {
-        let Link::Open(connection) = self.link else { return None };
+    pub(super) fn connection(&self) -> Option<PeerConnection> {
+        let ConnectionState::Open(connection) = self.link else { return None };
         (!connection.is_leaving).then_some(connection)
     }
 
@@ -128,11 +128,11 @@ impl Record {
 
     /// Records that a dial failed or a connection ended, and delays the next dial with exponential backoff.
     pub(super) fn back_off(&mut self, now: Instant) {
-        if matches!(self.link, Link::Open(connection) if now >= connection.since + STABLE) {
+        if matches!(self.link, ConnectionState::Open(connection) if now >= connection.since + STABLE_CONNECTION_AGE) {
             self.failures = 0;
         }
         let pause = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.failures)).min(LONGEST_BACKOFF);
         (self.link, self.next_dial, self.failures) =
-            (Link::None, self.next_dial.max(now + pause), self.failures.saturating_add(1));
+            (ConnectionState::None, self.next_dial.max(now + pause), self.failures.saturating_add(1));
     }
 }

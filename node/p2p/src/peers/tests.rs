@@ -11,38 +11,38 @@ fn peer(number: u16) -> PeerId {
     PeerId::from_bytes(&[&[0, 2][..], &number.to_be_bytes()].concat()).unwrap()
 }
 
-/// A test wrapper around `Peers` with a clock of whole seconds. Peer 1 is configured, and the peer limit is three.
+/// A test wrapper around `PeerTable` with a clock of whole seconds. Peer 1 is configured, and the peer limit is three.
 struct Node {
-    peers: Peers,
+    peers: PeerTable,
     start: Instant,
 }
 
 impl Node {
     fn new() -> Self {
         let start = Instant::now();
-        Self { peers: Peers::new(peer(0), 3, [(peer(1), Some(ADDRESS))].into_iter(), start), start }
+        Self { peers: PeerTable::new(peer(0), 3, [(peer(1), Some(ADDRESS))].into_iter(), start), start }
     }
 
-    fn at(&mut self, second: u64, event: Event) -> Vec<Action> {
+    fn at(&mut self, second: u64, event: PeerEvent) -> Vec<PeerAction> {
         let mut actions = self.peers.step(self.start + Duration::from_secs(second), event);
-        actions.retain(|action| !matches!(action, Action::SetScore(..)));
+        actions.retain(|action| !matches!(action, PeerAction::SetScore(..)));
         actions
     }
 
     fn connect(&mut self, second: u64, number: u16) {
-        assert_eq!(self.at(second, Event::Connected(peer(number))), [Action::AskStatus(peer(number))]);
-        self.at(second, Event::Handshake(peer(number), Handshake::Passed));
+        assert_eq!(self.at(second, PeerEvent::Connected(peer(number))), [PeerAction::RequestStatus(peer(number))]);
+        self.at(second, PeerEvent::Handshake(peer(number), Handshake::Passed));
     }
 
     fn penalize(&mut self, second: u64, number: u16, times: usize) {
-        (0..times).for_each(|_| drop(self.at(second, Event::Penalized(peer(number), Penalty::Severe))));
+        (0..times).for_each(|_| drop(self.at(second, PeerEvent::Penalized(peer(number), Penalty::Severe))));
     }
 
     /// Returns the seconds at which a peer is dialled, if every dial fails.
     fn failing_dials(&mut self, number: u16, seconds: std::ops::Range<u64>) -> Vec<u64> {
         let is_dialled = |second: &u64| {
-            let is_dialled = self.at(*second, Event::Tick).contains(&Action::Dial(peer(number), ADDRESS));
-            self.at(*second, Event::DialFailed(peer(number)));
+            let is_dialled = self.at(*second, PeerEvent::Tick).contains(&PeerAction::Dial(peer(number), ADDRESS));
+            self.at(*second, PeerEvent::DialFailed(peer(number)));
             is_dialled
         };
         seconds.filter(is_dialled).collect()
@@ -53,7 +53,7 @@ impl Node {
 fn a_listed_peer_is_dialled_for_ever_and_a_found_one_three_times() {
     assert_eq!(Node::new().failing_dials(1, 0..40), [0, 1, 3, 7, 15, 23, 31, 39]);
     let mut node = Node::new();
-    node.at(0, Event::Discovered(peer(2), ADDRESS));
+    node.at(0, PeerEvent::Discovered(peer(2), ADDRESS));
     assert_eq!(node.failing_dials(2, 0..400), [0, 1, 3]);
 }
 
@@ -62,17 +62,17 @@ fn a_low_score_disconnects_a_lower_one_bans_and_each_ban_lasts_twice_as_long() {
     let mut node = Node::new();
     [1, 2, 3].into_iter().for_each(|number| node.connect(0, number));
     node.penalize(0, 2, 1);
-    assert_eq!(node.at(0, Event::Tick), [], "one severe fault is forgiven");
+    assert_eq!(node.at(0, PeerEvent::Tick), [], "one severe fault is forgiven");
     [(1, 9), (2, 1), (3, 3)].into_iter().for_each(|(number, times)| node.penalize(0, number, times));
-    let goodbyes = [Action::SayGoodbye(peer(2), Goodbye::LowScore), Action::SayGoodbye(peer(3), Goodbye::Banned)];
-    assert_eq!(node.at(0, Event::Tick), goodbyes, "the listed peer stays");
+    let goodbyes = [PeerAction::SayGoodbye(peer(2), Goodbye::LowScore), PeerAction::SayGoodbye(peer(3), Goodbye::Banned)];
+    assert_eq!(node.at(0, PeerEvent::Tick), goodbyes, "the listed peer stays");
     let is_refused = |node: &mut Node, second| {
-        node.at(second, Event::Disconnected(peer(3)));
-        node.at(second, Event::Connected(peer(3))) == [Action::Disconnect(peer(3))]
+        node.at(second, PeerEvent::Disconnected(peer(3)));
+        node.at(second, PeerEvent::Connected(peer(3))) == [PeerAction::Disconnect(peer(3))]
     };
     assert_eq!([3_599, 3_600].map(|second| is_refused(&mut node, second)), [true, false]);
     node.penalize(3_600, 3, 3);
-    node.at(3_600, Event::Tick);
+    node.at(3_600, PeerEvent::Tick);
     assert_eq!([10_799, 10_800].map(|second| is_refused(&mut node, second)), [true, false]);
     assert_eq!(node.peers.view(node.start + Duration::from_secs(10_800)), [PeerView { id: peer(1), score: 0.0 }]);
 }
@@ -81,16 +81,16 @@ fn a_low_score_disconnects_a_lower_one_bans_and_each_ban_lasts_twice_as_long() {
 fn above_the_limit_the_newest_unlisted_peer_goes() {
     let mut node = Node::new();
     [(0, 4), (1, 2), (2, 3), (3, 1)].into_iter().for_each(|(second, number)| node.connect(second, number));
-    assert_eq!(node.at(4, Event::Tick), [Action::SayGoodbye(peer(3), Goodbye::MaxPeers)]);
-    assert_eq!(node.at(4, Event::Tick), [], "it is told once");
+    assert_eq!(node.at(4, PeerEvent::Tick), [PeerAction::SayGoodbye(peer(3), Goodbye::MaxPeers)]);
+    assert_eq!(node.at(4, PeerEvent::Tick), [], "it is told once");
 }
 
 #[test]
 fn a_peer_of_another_network_goes_even_if_it_is_listed() {
     let mut node = Node::new();
-    node.at(0, Event::Connected(peer(1)));
-    assert_eq!(node.at(0, Event::Handshake(peer(1), Handshake::OtherNetwork)), [Action::Disconnect(peer(1))]);
-    node.at(0, Event::Disconnected(peer(1)));
+    node.at(0, PeerEvent::Connected(peer(1)));
+    assert_eq!(node.at(0, PeerEvent::Handshake(peer(1), Handshake::OtherNetwork)), [PeerAction::Disconnect(peer(1))]);
+    node.at(0, PeerEvent::Disconnected(peer(1)));
     assert_eq!(node.failing_dials(1, 0..301), [300]);
 }
 
@@ -98,12 +98,12 @@ fn a_peer_of_another_network_goes_even_if_it_is_listed() {
 fn no_replica_dials_a_node_for_an_hour_after_it_has_refused_the_authentication_of_one() {
     let mut refused = Node::new();
     refused.connect(0, 1);
-    refused.at(0, Event::Challenged(peer(1)));
-    refused.at(30, Event::Disconnected(peer(1)));
+    refused.at(0, PeerEvent::Challenged(peer(1)));
+    refused.at(30, PeerEvent::Disconnected(peer(1)));
     let refused_by = refused.peers.refused_by(refused.start + Duration::from_secs(31));
     assert_eq!(refused.failing_dials(1, 30..3_631), [3_630]);
     let mut sibling = Node::new();
-    sibling.at(0, Event::Siblings(Siblings { ids: BTreeSet::new(), refused_by: refused_by.into_iter().collect() }));
+    sibling.at(0, PeerEvent::Siblings(Siblings { ids: BTreeSet::new(), refused_by: refused_by.into_iter().collect() }));
     assert!(sibling.failing_dials(1, 0..100).is_empty());
 }
 
@@ -111,66 +111,70 @@ fn no_replica_dials_a_node_for_an_hour_after_it_has_refused_the_authentication_o
 fn a_node_that_has_gossiped_to_us_has_not_refused_us() {
     let mut node = Node::new();
     node.connect(0, 1);
-    node.at(0, Event::Challenged(peer(1)));
-    node.at(1, Event::Delivered(peer(1)));
-    node.at(2, Event::Disconnected(peer(1)));
-    assert_eq!(node.at(3, Event::Tick), [Action::Dial(peer(1), ADDRESS)]);
+    node.at(0, PeerEvent::Challenged(peer(1)));
+    node.at(1, PeerEvent::Delivered(peer(1)));
+    node.at(2, PeerEvent::Disconnected(peer(1)));
+    assert_eq!(node.at(3, PeerEvent::Tick), [PeerAction::Dial(peer(1), ADDRESS)]);
 }
 
 #[test]
 fn a_mute_replica_reconnects_when_another_is_lost_and_replicas_never_peer() {
     let mut node = Node::new();
-    let siblings =
-        |numbers: &[u16]| Event::Siblings(Siblings { ids: numbers.iter().copied().map(peer).collect(), ..Siblings::default() });
+    let siblings = |numbers: &[u16]| {
+        PeerEvent::Siblings(Siblings { ids: numbers.iter().copied().map(peer).collect(), ..Siblings::default() })
+    };
     node.at(0, siblings(&[8, 9]));
-    assert_eq!(node.at(0, Event::Connected(peer(9))), [Action::Disconnect(peer(9))]);
+    assert_eq!(node.at(0, PeerEvent::Connected(peer(9))), [PeerAction::Disconnect(peer(9))]);
     for number in [1, 2] {
         node.connect(0, number);
-        node.at(0, Event::Challenged(peer(number)));
+        node.at(0, PeerEvent::Challenged(peer(number)));
     }
-    node.at(0, Event::Delivered(peer(2)));
+    node.at(0, PeerEvent::Delivered(peer(2)));
     node.at(5, siblings(&[9]));
-    assert_eq!([5, 15].map(|second| node.at(second, Event::Tick)), [vec![], vec![Action::Disconnect(peer(1))]]);
-    node.at(15, Event::Disconnected(peer(1)));
-    assert_eq!(node.at(16, Event::Tick), [Action::Dial(peer(1), ADDRESS)], "our own disconnect is no refusal");
+    assert_eq!([5, 15].map(|second| node.at(second, PeerEvent::Tick)), [vec![], vec![PeerAction::Disconnect(peer(1))]]);
+    node.at(15, PeerEvent::Disconnected(peer(1)));
+    assert_eq!(node.at(16, PeerEvent::Tick), [PeerAction::Dial(peer(1), ADDRESS)], "our own disconnect is no refusal");
     node.connect(16, 1);
-    node.at(16, Event::Challenged(peer(1)));
+    node.at(16, PeerEvent::Challenged(peer(1)));
     node.at(17, siblings(&[]));
-    assert_eq!([60, 80].map(|second| node.at(second, Event::Tick).len()), [0, 1], "at most once a minute");
+    assert_eq!([60, 80].map(|second| node.at(second, PeerEvent::Tick).len()), [0, 1], "at most once a minute");
 }
 
 #[test]
 fn a_flood_of_new_peers_is_forgotten_before_a_ban_is() {
     let mut node = Node::new();
     node.penalize(0, 2, 3);
-    node.at(0, Event::Tick);
-    (10..1_200).for_each(|number| drop(node.at(1, Event::Discovered(peer(number), ADDRESS))));
-    assert_eq!(node.peers.records.len(), MAX_REMEMBERED + 1);
-    assert_eq!(node.at(2, Event::Connected(peer(2))), [Action::Disconnect(peer(2))]);
+    node.at(0, PeerEvent::Tick);
+    (10..1_200).for_each(|number| drop(node.at(1, PeerEvent::Discovered(peer(number), ADDRESS))));
+    assert_eq!(node.peers.records.len(), MAX_DISCONNECTED_PEERS + 1);
+    assert_eq!(node.at(2, PeerEvent::Connected(peer(2))), [PeerAction::Disconnect(peer(2))]);
 }
 
 #[test]
 fn hostile_orders_of_events_dial_no_banned_peer_and_keep_no_peer_too_many() {
-    Fuzz::new("peer-events").seeds([vec![1, 0, 0, 0], vec![3, 2, 6, 2, 6, 2, 6, 2, 0, 9]]).longest(512).run(|bytes| {
+    Fuzz::new("peer-events").seeds([vec![1, 0, 0, 0], vec![3, 2, 6, 2, 6, 2, 6, 2, 0, 9]]).max_input_bytes(512).run(|bytes| {
         let (mut node, mut second) = (Node::new(), 0);
         for [kind, value] in bytes.as_chunks::<2>().0 {
             let id = peer((value % 8).into());
             let event = match kind % 10 {
-                0 => Event::Tick,
-                1 => Event::Discovered(id, ADDRESS),
-                2 => Event::DialFailed(id),
-                3 => Event::Connected(id),
-                4 => Event::Disconnected(id),
-                5 => Event::Handshake(id, [Handshake::Passed, Handshake::Failed, Handshake::OtherNetwork][usize::from(kind % 3)]),
-                6 => Event::Penalized(id, Penalty::Severe),
-                7 => Event::Challenged(id),
-                8 => Event::SaidGoodbye(id),
-                _ => Event::Siblings(Siblings { ids: [id].into(), ..Siblings::default() }),
+                0 => PeerEvent::Tick,
+                1 => PeerEvent::Discovered(id, ADDRESS),
+                2 => PeerEvent::DialFailed(id),
+                3 => PeerEvent::Connected(id),
+                4 => PeerEvent::Disconnected(id),
+                5 => PeerEvent::Handshake(
+                    id,
+                    [Handshake::Passed, Handshake::Failed, Handshake::OtherNetwork][usize::from(kind % 3)],
+                ),
+                6 => PeerEvent::Penalized(id, Penalty::Severe),
+                7 => PeerEvent::Challenged(id),
+                8 => PeerEvent::SaidGoodbye(id),
+                _ => PeerEvent::Siblings(Siblings { ids: [id].into(), ..Siblings::default() }),
             };
-            let is_tick = matches!(event, Event::Tick);
+            let is_tick = matches!(event, PeerEvent::Tick);
             second += if is_tick { u64::from(*value) } else { 0 };
             for action in node.at(second, event) {
-                if let Action::Dial(dialled, _) = action {
+                if let PeerAction::Dial(dialled, _) = action {
                     assert!(
                         dialled != peer(0) && !node.peers.records[&dialled].is_banned(node.start + Duration::from_secs(second))
                     );

@@ -1,6 +1,6 @@
 //! Encodes a checkpoint's blocks as the field elements of its blobs, and decodes them again.
 
-use super::{BlobError, BlockEndMarker, BlockEndState, TxFields, checkpoint_end_marker, parse_checkpoint_end_marker};
+use super::{BlobCodecError, BlockEndMarker, BlockEndState, TxFields, checkpoint_end_marker, parse_checkpoint_end_marker};
 use crate::field::Fr;
 use crate::header::{BlockHeader, StateReference};
 use crate::units::{BlockIndex, BlockNumber};
@@ -51,8 +51,8 @@ impl DecodedBlock {
     /// Encodes the block as blob fields.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] if a number was modified after decoding and no longer fits its marker.
-    pub fn to_fields(&self) -> Result<Vec<Fr>, BlobError> {
+    /// [`BlobCodecError::TooLarge`] if a number was modified after decoding and no longer fits its marker.
+    pub fn to_fields(&self) -> Result<Vec<Fr>, BlobCodecError> {
         let mut fields: Vec<Fr> = self.transactions.iter().flat_map(TxFields::to_fields).collect();
         fields.extend(block_end_fields(&self.end)?);
         Ok(fields)
@@ -63,10 +63,10 @@ impl BlockEnd {
     /// Builds the block-end fields from the block's header. `index` is the block's position in its checkpoint.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] for mana above 64 bits.
-    pub fn of(header: &BlockHeader, index: BlockIndex, num_txs: u16) -> Result<Self, BlobError> {
+    /// [`BlobCodecError::TooLarge`] for mana above 64 bits.
+    pub fn from_header(header: &BlockHeader, index: BlockIndex, num_txs: u16) -> Result<Self, BlobCodecError> {
         let StateReference { l1_to_l2_message, partial } = &header.state;
-        let mana = BlobError::TooLarge { what: "mana", number: u64::MAX };
+        let mana = BlobCodecError::TooLarge { what: "mana", number: u64::MAX };
         Ok(Self {
             marker: BlockEndMarker {
                 num_txs,
@@ -92,10 +92,10 @@ impl BlockEnd {
 /// Encodes the end of a block as blob fields. There are seven fields if the message tree root is present, and otherwise six.
 ///
 /// # Errors
-/// [`BlobError::TooLarge`] if a number does not fit its marker.
+/// [`BlobCodecError::TooLarge`] if a number does not fit its marker.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_blob_data.ts`.
-pub fn block_end_fields(end: &BlockEnd) -> Result<Vec<Fr>, BlobError> {
+pub fn block_end_fields(end: &BlockEnd) -> Result<Vec<Fr>, BlobCodecError> {
     let mut fields = vec![
         end.marker.to_field()?,
         end.state.to_field()?,
@@ -111,12 +111,12 @@ pub fn block_end_fields(end: &BlockEnd) -> Result<Vec<Fr>, BlobError> {
 /// Returns all blob fields of a checkpoint, by appending the checkpoint end marker to the fields of its blocks.
 ///
 /// # Errors
-/// [`BlobError::TooLarge`] for a count above 32 bits.
-pub fn checkpoint_fields(block_fields: Vec<Fr>) -> Result<Vec<Fr>, BlobError> {
+/// [`BlobCodecError::TooLarge`] for a count above 32 bits.
+pub fn checkpoint_fields(block_fields: Vec<Fr>) -> Result<Vec<Fr>, BlobCodecError> {
     let count = block_fields.len() + 1;
     let marker = u32::try_from(count)
         .map(checkpoint_end_marker)
-        .map_err(|_| BlobError::TooLarge { what: "number of fields", number: u64::try_from(count).unwrap_or(u64::MAX) })?;
+        .map_err(|_| BlobCodecError::TooLarge { what: "number of fields", number: u64::try_from(count).unwrap_or(u64::MAX) })?;
     let mut fields = block_fields;
     fields.push(marker);
     Ok(fields)
@@ -125,12 +125,12 @@ pub fn checkpoint_fields(block_fields: Vec<Fr>) -> Result<Vec<Fr>, BlobError> {
 /// Decodes a checkpoint from the fields of all its blobs, including the padding.
 ///
 /// # Errors
-/// [`BlobError`], wherever the official decoder fails.
+/// [`BlobCodecError`], wherever the official decoder fails.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/checkpoint_blob_data.ts`.
-pub fn decode_checkpoint(fields: &[Fr]) -> Result<DecodedCheckpoint, BlobError> {
+pub fn decode_checkpoint(fields: &[Fr]) -> Result<DecodedCheckpoint, BlobCodecError> {
     if fields.is_empty() {
-        return Err(BlobError::Empty);
+        return Err(BlobCodecError::Empty);
     }
     let position = |rest: &[Fr]| fields.len() - rest.len();
     let mut blocks = Vec::new();
@@ -139,16 +139,16 @@ pub fn decode_checkpoint(fields: &[Fr]) -> Result<DecodedCheckpoint, BlobError> 
         let (block, behind) = read_block(rest, blocks.is_empty(), position(rest))?;
         blocks.push(block);
         let (next, tail) =
-            behind.split_first().ok_or(BlobError::Truncated { what: "checkpoint end marker", wanted: 1, left: 0 })?;
+            behind.split_first().ok_or(BlobCodecError::Truncated { what: "checkpoint end marker", wanted: 1, left: 0 })?;
         rest = behind;
         if let Some(num_fields) = parse_checkpoint_end_marker(*next) {
             let found = position(tail);
             let expected = usize::try_from(num_fields).unwrap_or(usize::MAX);
             if found != expected {
-                return Err(BlobError::Count { what: "fields", expected, found });
+                return Err(BlobCodecError::Count { what: "fields", expected, found });
             }
             return match tail.iter().position(|field| !field.is_zero()) {
-                Some(offset) => Err(BlobError::Padding { index: found + offset }),
+                Some(offset) => Err(BlobCodecError::Padding { index: found + offset }),
                 None => Ok(DecodedCheckpoint { blocks, num_fields }),
             };
         }
@@ -158,27 +158,27 @@ pub fn decode_checkpoint(fields: &[Fr]) -> Result<DecodedCheckpoint, BlobError> 
 /// Decodes a single transaction from blob fields.
 ///
 /// # Errors
-/// [`BlobError`] if the fields are malformed, or if any fields follow the transaction.
-pub fn decode_transaction(fields: &[Fr]) -> Result<TxFields, BlobError> {
+/// [`BlobCodecError`] if the fields are malformed, or if any fields follow the transaction.
+pub fn decode_transaction(fields: &[Fr]) -> Result<TxFields, BlobCodecError> {
     let (transaction, rest) = TxFields::read(fields, 0)?;
     if rest.is_empty() {
         Ok(transaction)
     } else {
-        Err(BlobError::Count { what: "fields", expected: fields.len() - rest.len(), found: fields.len() })
+        Err(BlobCodecError::Count { what: "fields", expected: fields.len() - rest.len(), found: fields.len() })
     }
 }
 
-fn read_block(fields: &[Fr], first: bool, position: usize) -> Result<(DecodedBlock, &[Fr]), BlobError> {
+fn read_block(fields: &[Fr], first: bool, position: usize) -> Result<(DecodedBlock, &[Fr]), BlobCodecError> {
     let mut transactions = Vec::new();
     let mut rest = fields;
     loop {
-        let next = rest.first().ok_or(BlobError::Truncated { what: "block end marker", wanted: 1, left: 0 })?;
+        let next = rest.first().ok_or(BlobCodecError::Truncated { what: "block end marker", wanted: 1, left: 0 })?;
         let index = position + (fields.len() - rest.len());
         if let Some(marker) = BlockEndMarker::from_field(*next) {
             let (end, tail) = read_block_end(rest, marker, first, index)?;
             let expected = usize::from(marker.num_txs);
             if expected != transactions.len() {
-                return Err(BlobError::Count { what: "transactions", expected, found: transactions.len() });
+                return Err(BlobCodecError::Count { what: "transactions", expected, found: transactions.len() });
             }
             return Ok((DecodedBlock { transactions, end }, tail));
         }
@@ -188,13 +188,13 @@ fn read_block(fields: &[Fr], first: bool, position: usize) -> Result<(DecodedBlo
     }
 }
 
-fn read_block_end(fields: &[Fr], marker: BlockEndMarker, first: bool, index: usize) -> Result<(BlockEnd, &[Fr]), BlobError> {
+fn read_block_end(fields: &[Fr], marker: BlockEndMarker, first: bool, index: usize) -> Result<(BlockEnd, &[Fr]), BlobCodecError> {
     let wanted = if first { 7 } else { 6 };
-    let truncated = BlobError::Truncated { what: "block end", wanted, left: fields.len() };
+    let truncated = BlobCodecError::Truncated { what: "block end", wanted, left: fields.len() };
     let (taken, rest) = fields.split_at_checked(wanted).ok_or_else(|| truncated.clone())?;
     let (&[_, state, last_archive_root, note_hash_root, nullifier_root, public_data_root], messages) =
         taken.split_first_chunk::<6>().ok_or(truncated)?;
-    let state = BlockEndState::from_field(state).ok_or(BlobError::Marker { what: "block end state", index: index + 1 })?;
+    let state = BlockEndState::from_field(state).ok_or(BlobCodecError::Marker { what: "block end state", index: index + 1 })?;
     let l1_to_l2_message_root = messages.first().copied();
     let end =
         BlockEnd { marker, state, last_archive_root, note_hash_root, nullifier_root, public_data_root, l1_to_l2_message_root };

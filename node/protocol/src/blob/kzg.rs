@@ -6,7 +6,7 @@ use alloy_primitives::{B256, hex};
 use c_kzg::{KzgSettings, ethereum_kzg_settings};
 use sha2::{Digest, Sha256};
 
-use super::{BLOB_BYTES, Blob, BlobError, COMMITMENT_BYTES};
+use super::{BLOB_BYTES, Blob, BlobCodecError, COMMITMENT_BYTES};
 
 /// The precomputation level of the KZG library, which is off. The tables speed up only cell proofs, and take 100 MB.
 const PRECOMPUTE: u64 = 0;
@@ -21,7 +21,7 @@ pub struct BlobCommitment([u8; COMMITMENT_BYTES]);
 impl BlobCommitment {
     /// The commitment to an all-zero blob, which is the compressed point at infinity. Every KZG proof for such a blob also
     /// consists of these bytes.
-    pub const OF_ZEROS: Self = {
+    pub const ZERO_BLOB: Self = {
         let mut point = [0; COMMITMENT_BYTES];
         point[0] = 0xc0;
         Self(point)
@@ -57,10 +57,10 @@ impl Blob {
     /// setup.
     ///
     /// # Errors
-    /// [`BlobError::Kzg`] for an element that is not below the BLS12-381 scalar modulus.
-    pub fn commitment(&self) -> Result<BlobCommitment, BlobError> {
+    /// [`BlobCodecError::Kzg`] for an element that is not below the BLS12-381 scalar modulus.
+    pub fn commitment(&self) -> Result<BlobCommitment, BlobCodecError> {
         let blob = c_kzg::Blob::new(*self.as_bytes());
-        let commitment = kzg_settings().blob_to_kzg_commitment(&blob).map_err(|_| BlobError::Kzg)?;
+        let commitment = kzg_settings().blob_to_kzg_commitment(&blob).map_err(|_| BlobCodecError::Kzg)?;
         Ok(BlobCommitment(commitment.to_bytes().into_inner()))
     }
 
@@ -68,7 +68,7 @@ impl Blob {
     ///
     /// # Errors
     /// The same as for [`Self::commitment`].
-    pub fn versioned_hash(&self) -> Result<B256, BlobError> {
+    pub fn versioned_hash(&self) -> Result<B256, BlobCodecError> {
         Ok(self.commitment()?.versioned_hash())
     }
 }

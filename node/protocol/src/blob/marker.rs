@@ -3,7 +3,7 @@
 
 use alloy_primitives::U256;
 
-use super::BlobError;
+use super::BlobCodecError;
 use crate::field::Fr;
 use crate::units::BlockNumber;
 
@@ -151,9 +151,9 @@ impl BlockEndMarker {
     /// Packs the marker into a field element.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] for a block number above 32 bits.
-    pub fn to_field(&self) -> Result<Fr, BlobError> {
-        let number = fit("block number", self.block_number.get(), 32)?;
+    /// [`BlobCodecError::TooLarge`] for a block number above 32 bits.
+    pub fn to_field(&self) -> Result<Fr, BlobCodecError> {
+        let number = check_fits("block number", self.block_number.get(), 32)?;
         Ok(Packer::new(BLOCK_END_PREFIX).push(self.timestamp, 64).push(number, 32).push(self.num_txs.into(), 16).field())
     }
 
@@ -171,13 +171,13 @@ impl BlockEndState {
     /// Packs the tree sizes and the mana into a field element.
     ///
     /// # Errors
-    /// [`BlobError::TooLarge`] if a number exceeds the bits reserved for it.
-    pub fn to_field(&self) -> Result<Fr, BlobError> {
-        Ok(Packer::new(fit("message tree size", self.l1_to_l2_message_size, 36)?)
-            .push(fit("note hash tree size", self.note_hash_size, 42)?, 42)
-            .push(fit("nullifier tree size", self.nullifier_size, 42)?, 42)
-            .push(fit("public data tree size", self.public_data_size, 40)?, 40)
-            .push(fit("mana", self.total_mana_used, 48)?, 48)
+    /// [`BlobCodecError::TooLarge`] if a number exceeds the bits reserved for it.
+    pub fn to_field(&self) -> Result<Fr, BlobCodecError> {
+        Ok(Packer::new(check_fits("message tree size", self.l1_to_l2_message_size, 36)?)
+            .push(check_fits("note hash tree size", self.note_hash_size, 42)?, 42)
+            .push(check_fits("nullifier tree size", self.nullifier_size, 42)?, 42)
+            .push(check_fits("public data tree size", self.public_data_size, 40)?, 40)
+            .push(check_fits("mana", self.total_mana_used, 48)?, 48)
             .field())
     }
 
@@ -214,8 +214,8 @@ pub fn parse_checkpoint_end_marker(field: Fr) -> Option<u32> {
     rest.ends_with(CHECKPOINT_END_PREFIX).then_some(num_blob_fields)
 }
 
-const fn fit(what: &'static str, number: u64, bits: u32) -> Result<u64, BlobError> {
-    if number >> bits == 0 { Ok(number) } else { Err(BlobError::TooLarge { what, number }) }
+const fn check_fits(what: &'static str, number: u64, bits: u32) -> Result<u64, BlobCodecError> {
+    if number >> bits == 0 { Ok(number) } else { Err(BlobCodecError::TooLarge { what, number }) }
 }
 
 #[cfg(test)]
@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn numbers_without_room_are_refused() {
         let marker = BlockEndMarker { num_txs: 0, block_number: BlockNumber::new(1 << 32), timestamp: 0 };
-        assert_eq!(marker.to_field(), Err(BlobError::TooLarge { what: "block number", number: 1 << 32 }));
+        assert_eq!(marker.to_field(), Err(BlobCodecError::TooLarge { what: "block number", number: 1 << 32 }));
         assert_eq!(BlockEndState::from_field(Fr::from_u256(U256::from(1) << 208).unwrap()), None);
     }
 }

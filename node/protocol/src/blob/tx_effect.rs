@@ -1,8 +1,8 @@
 //! Defines the effects of one transaction, with two encodings: blob fields, and the official byte serialization.
 
-use super::tx_fields::field_of;
+use super::tx_fields::count_to_field;
 use super::{TxFields, TxStartMarker};
-use crate::bytes::{ReadError, Reader};
+use crate::bytes::{ByteReadError, ByteReader};
 use crate::field::Fr;
 
 const MAX_NOTE_HASHES: usize = 64;
@@ -102,7 +102,7 @@ pub enum EffectError {
     },
     /// The serialized bytes are malformed.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] ByteReadError),
 }
 
 impl TryFrom<TxFields> for TxEffect {
@@ -134,7 +134,7 @@ impl TryFrom<TxFields> for TxEffect {
 }
 
 fn read_public_logs(flat: &[Fr]) -> Result<Vec<PublicLog>, EffectError> {
-    limit("public log fields", flat.len(), PUBLIC_LOGS_FIELDS)?;
+    check_limit("public log fields", flat.len(), PUBLIC_LOGS_FIELDS)?;
     let wrong = EffectError::PublicLogs(flat.len());
     let mut rest = flat;
     let mut logs = Vec::new();
@@ -158,7 +158,9 @@ impl TxEffect {
         let public_logs: Vec<Fr> = self
             .public_logs
             .iter()
-            .flat_map(|log| [field_of(log.fields.len()), log.contract_address].into_iter().chain(log.fields.iter().copied()))
+            .flat_map(|log| {
+                [count_to_field(log.fields.len()), log.contract_address].into_iter().chain(log.fields.iter().copied())
+            })
             .collect();
         let contract_class_log: Vec<Fr> = self
             .contract_class_logs
@@ -227,7 +229,7 @@ impl TxEffect {
     /// # Errors
     /// [`EffectError`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, EffectError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ByteReader::new(bytes);
         let revert_code = reader.byte()?;
         let tx_hash = reader.field()?;
         let transaction_fee = reader.field()?;
@@ -236,14 +238,14 @@ impl TxEffect {
         let l2_to_l1_messages = read_list(&mut reader)?;
         let public_data_writes = (0..reader.byte()?)
             .map(|_| Ok(PublicDataWrite { leaf_slot: reader.field()?, value: reader.field()? }))
-            .collect::<Result<_, ReadError>>()?;
+            .collect::<Result<_, ByteReadError>>()?;
         let private_logs =
             (0..reader.byte()?).map(|_| read_padded(&mut reader, PRIVATE_LOG_FIELDS)).collect::<Result<_, EffectError>>()?;
         let mut public_logs = Vec::new();
         for _ in 0..reader.u32()? {
             let length = reader.u32()?;
             let contract_address = reader.field()?;
-            let fields = (0..length).map(|_| reader.field()).collect::<Result<_, ReadError>>()?;
+            let fields = (0..length).map(|_| reader.field()).collect::<Result<_, ByteReadError>>()?;
             public_logs.push(PublicLog { contract_address, fields });
         }
         let contract_class_logs = (0..reader.byte()?)
@@ -274,34 +276,36 @@ impl TxEffect {
         if self.revert_code > MAX_REVERT_CODE {
             return Err(EffectError::RevertCode(self.revert_code));
         }
-        limit("note hashes", self.note_hashes.len(), MAX_NOTE_HASHES)?;
-        limit("nullifiers", self.nullifiers.len(), MAX_NULLIFIERS)?;
-        limit("messages to L1", self.l2_to_l1_messages.len(), MAX_L2_TO_L1_MESSAGES)?;
-        limit("public data writes", self.public_data_writes.len(), MAX_PUBLIC_DATA_WRITES)?;
-        limit("private logs", self.private_logs.len(), MAX_PRIVATE_LOGS)?;
-        limit("contract class logs", self.contract_class_logs.len(), MAX_CLASS_LOGS)?;
+        check_limit("note hashes", self.note_hashes.len(), MAX_NOTE_HASHES)?;
+        check_limit("nullifiers", self.nullifiers.len(), MAX_NULLIFIERS)?;
+        check_limit("messages to L1", self.l2_to_l1_messages.len(), MAX_L2_TO_L1_MESSAGES)?;
+        check_limit("public data writes", self.public_data_writes.len(), MAX_PUBLIC_DATA_WRITES)?;
+        check_limit("private logs", self.private_logs.len(), MAX_PRIVATE_LOGS)?;
+        check_limit("contract class logs", self.contract_class_logs.len(), MAX_CLASS_LOGS)?;
         let flat = self.public_logs.iter().map(|log| log.fields.len() + PUBLIC_LOG_HEADER_FIELDS).sum();
-        limit("public log fields", flat, PUBLIC_LOGS_FIELDS)?;
+        check_limit("public log fields", flat, PUBLIC_LOGS_FIELDS)?;
         for log in &self.private_logs {
-            limit("private log fields", log.len(), PRIVATE_LOG_FIELDS)?;
+            check_limit("private log fields", log.len(), PRIVATE_LOG_FIELDS)?;
         }
         for log in &self.contract_class_logs {
-            limit("contract class log fields", log.fields.len(), CLASS_LOG_FIELDS)?;
+            check_limit("contract class log fields", log.fields.len(), CLASS_LOG_FIELDS)?;
         }
-        none_empty("note hash", &self.note_hashes, Fr::is_zero)?;
-        none_empty("nullifier", &self.nullifiers, Fr::is_zero)?;
-        none_empty("message to L1", &self.l2_to_l1_messages, Fr::is_zero)?;
-        none_empty("public data write", &self.public_data_writes, |write| write.leaf_slot.is_zero() && write.value.is_zero())?;
-        none_empty("private log", &self.private_logs, Vec::is_empty)?;
-        none_empty("contract class log", &self.contract_class_logs, |log| log.fields.is_empty())
+        check_none_empty("note hash", &self.note_hashes, Fr::is_zero)?;
+        check_none_empty("nullifier", &self.nullifiers, Fr::is_zero)?;
+        check_none_empty("message to L1", &self.l2_to_l1_messages, Fr::is_zero)?;
+        check_none_empty("public data write", &self.public_data_writes, |write| {
+            write.leaf_slot.is_zero() && write.value.is_zero()
+        })?;
+        check_none_empty("private log", &self.private_logs, Vec::is_empty)?;
+        check_none_empty("contract class log", &self.contract_class_logs, |log| log.fields.is_empty())
     }
 }
 
-const fn limit(what: &'static str, count: usize, limit: usize) -> Result<(), EffectError> {
+const fn check_limit(what: &'static str, count: usize, limit: usize) -> Result<(), EffectError> {
     if count > limit { Err(EffectError::TooMany { what, count, limit }) } else { Ok(()) }
 }
 
-fn none_empty<T>(what: &'static str, items: &[T], empty: impl Fn(&T) -> bool) -> Result<(), EffectError> {
+fn check_none_empty<T>(what: &'static str, items: &[T], empty: impl Fn(&T) -> bool) -> Result<(), EffectError> {
     items.iter().position(empty).map_or(Ok(()), |index| Err(EffectError::Empty { what, index }))
 }
 
@@ -328,16 +332,16 @@ fn push_padded(bytes: &mut Vec<u8>, fields: &[Fr], width: usize) {
     bytes.extend(count_word(fields.len()));
 }
 
-fn read_list(reader: &mut Reader<'_>) -> Result<Vec<Fr>, ReadError> {
+fn read_list(reader: &mut ByteReader<'_>) -> Result<Vec<Fr>, ByteReadError> {
     (0..reader.byte()?).map(|_| reader.field()).collect()
 }
 
 /// Reads a log that is padded to `width` fields and followed by its real length. The padding must be zero, so that serializing
 /// the log again gives the same bytes.
-fn read_padded(reader: &mut Reader<'_>, width: usize) -> Result<Vec<Fr>, EffectError> {
-    let mut fields = (0..width).map(|_| reader.field()).collect::<Result<Vec<_>, ReadError>>()?;
+fn read_padded(reader: &mut ByteReader<'_>, width: usize) -> Result<Vec<Fr>, EffectError> {
+    let mut fields = (0..width).map(|_| reader.field()).collect::<Result<Vec<_>, ByteReadError>>()?;
     let emitted = usize::try_from(reader.u32()?).unwrap_or(usize::MAX);
-    limit("log fields", emitted, width)?;
+    check_limit("log fields", emitted, width)?;
     if fields.iter().skip(emitted).any(|field| !field.is_zero()) {
         return Err(EffectError::Padding);
     }

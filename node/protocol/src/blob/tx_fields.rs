@@ -1,6 +1,6 @@
 //! Splits the blob fields of one transaction into their parts, and joins them again.
 
-use super::{BlobError, PublicDataWrite, TxStartMarker};
+use super::{BlobCodecError, PublicDataWrite, TxStartMarker};
 use crate::field::Fr;
 
 /// The blob fields of one transaction, split into parts by the counts in its start marker. The contents have not been validated
@@ -33,12 +33,12 @@ pub struct TxFields {
 
 impl TxFields {
     /// Reads one transaction from the start of `fields`, and returns it with the remaining fields.
-    pub(super) fn read(fields: &[Fr], index: usize) -> Result<(Self, &[Fr]), BlobError> {
+    pub(super) fn read(fields: &[Fr], index: usize) -> Result<(Self, &[Fr]), BlobCodecError> {
         let (first, mut rest) = take(fields, 1, "tx start marker")?;
         let marker = first
             .first()
             .and_then(|field| TxStartMarker::from_field(*field))
-            .ok_or(BlobError::Marker { what: "tx start marker", index })?;
+            .ok_or(BlobCodecError::Marker { what: "tx start marker", index })?;
         // The declared total is only checked against the available fields, as in the official decoder. The individual counts
         // decide how much is read.
         let announced = usize::try_from(marker.num_blob_fields).unwrap_or(usize::MAX).saturating_sub(1);
@@ -46,7 +46,7 @@ impl TxFields {
         let mut next = |count: usize, what| {
             let (taken, left) = take(rest, count, what)?;
             rest = left;
-            Ok::<&[Fr], BlobError>(taken)
+            Ok::<&[Fr], BlobCodecError>(taken)
         };
         let head = next(2, "transaction hash and fee")?;
         let note_hashes = next(marker.num_note_hashes.into(), "note hashes")?.to_vec();
@@ -69,7 +69,7 @@ impl TxFields {
         };
         let contract_class_log = next(class_log, "contract class log")?.to_vec();
         let &[tx_hash, transaction_fee] = head else {
-            return Err(BlobError::Truncated { what: "transaction hash and fee", wanted: 2, left: 0 });
+            return Err(BlobCodecError::Truncated { what: "transaction hash and fee", wanted: 2, left: 0 });
         };
         let tx = Self {
             marker,
@@ -94,7 +94,7 @@ impl TxFields {
         fields.extend(&self.l2_to_l1_messages);
         fields.extend(self.public_data_writes.iter().flat_map(|write| [write.leaf_slot, write.value]));
         for log in &self.private_logs {
-            fields.push(field_of(log.len()));
+            fields.push(count_to_field(log.len()));
             fields.extend(log);
         }
         fields.extend(&self.public_logs);
@@ -103,11 +103,11 @@ impl TxFields {
     }
 }
 
-fn take<'a>(fields: &'a [Fr], wanted: usize, what: &'static str) -> Result<(&'a [Fr], &'a [Fr]), BlobError> {
-    fields.split_at_checked(wanted).ok_or(BlobError::Truncated { what, wanted, left: fields.len() })
+fn take<'a>(fields: &'a [Fr], wanted: usize, what: &'static str) -> Result<(&'a [Fr], &'a [Fr]), BlobCodecError> {
+    fields.split_at_checked(wanted).ok_or(BlobCodecError::Truncated { what, wanted, left: fields.len() })
 }
 
 /// Converts a count to a field element.
-pub(super) fn field_of(count: usize) -> Fr {
+pub(super) fn count_to_field(count: usize) -> Fr {
     Fr::from_u64(u64::try_from(count).unwrap_or(u64::MAX))
 }

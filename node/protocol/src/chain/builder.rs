@@ -1,10 +1,10 @@
 //! Assembles a checkpoint block by block, and computes its headers, hashes and blobs.
 
-use super::{BlockContent, BuiltBlock, BuiltCheckpoint, ChainError, ChainState, CheckpointInputs};
-use crate::blob::{self, Blob, BlobCommitment, BlobError, BlockEnd};
+use super::{BlockContent, BuiltBlock, BuiltCheckpoint, ChainState, CheckpointBuildError, CheckpointInputs};
+use crate::blob::{self, Blob, BlobCodecError, BlobCommitment, BlockEnd};
 use crate::field::Fr;
 use crate::hash::{SpongeBlob, SpongeFull};
-use crate::header::{BlockHeader, CheckpointHeader, PartialState, Snapshot, StateReference};
+use crate::header::{BlockHeader, CheckpointHeader, PartialState, StateReference, TreeSnapshot};
 use crate::tree::{
     MAX_CHECKPOINTS_PER_EPOCH, MESSAGE_SUBTREE_HEIGHT, TooManyLeaves, block_out_hash, blocks_root, checkpoint_out_hash,
     epoch_out_hash, in_hash, tx_out_hash,
@@ -32,8 +32,8 @@ pub struct CheckpointBuilder {
     /// The state after the most recently added block, including this checkpoint's L1-to-L2 messages.
     state: ChainState,
     /// The cached snapshots of the message and archive trees in `state`. Computing either takes about thirty hashes.
-    messages: Snapshot,
-    archive: Snapshot,
+    messages: TreeSnapshot,
+    archive: TreeSnapshot,
     sponge: SpongeBlob,
     block_fields: Vec<Fr>,
     blocks: Vec<BuiltBlock>,
@@ -44,12 +44,12 @@ pub struct CheckpointBuilder {
 /// Builds a complete checkpoint from `blocks`, on top of the state `parent`.
 ///
 /// # Errors
-/// Any [`ChainError`] from the steps of [`CheckpointBuilder`].
+/// Any [`CheckpointBuildError`] from the steps of [`CheckpointBuilder`].
 pub fn build_checkpoint(
     parent: &ChainState,
     inputs: CheckpointInputs,
     blocks: &[BlockContent],
-) -> Result<BuiltCheckpoint, ChainError> {
+) -> Result<BuiltCheckpoint, CheckpointBuildError> {
     let mut builder = CheckpointBuilder::begin(parent, inputs)?;
     for block in blocks {
         builder.add(block)?;
@@ -61,9 +61,9 @@ impl CheckpointBuilder {
     /// Starts a checkpoint on top of the state `parent`, and inserts the checkpoint's L1-to-L2 messages.
     ///
     /// # Errors
-    /// [`ChainError`] if the block or checkpoint number does not follow `parent`, there are too many messages, or the epoch or a
+    /// [`CheckpointBuildError`] if the block or checkpoint number does not follow `parent`, there are too many messages, or the epoch or a
     /// tree is full.
-    pub fn begin(parent: &ChainState, inputs: CheckpointInputs) -> Result<Self, ChainError> {
+    pub fn begin(parent: &ChainState, inputs: CheckpointInputs) -> Result<Self, CheckpointBuildError> {
         parent.check_order(&inputs)?;
         let mut state = parent.clone();
         state.messages.append_padded_subtree(MESSAGE_SUBTREE_HEIGHT, &inputs.messages)?;
@@ -92,15 +92,15 @@ impl CheckpointBuilder {
     /// Adds the next block, and returns its header and hash.
     ///
     /// # Errors
-    /// [`ChainError`] if the block is empty and not the first, exceeds a limit of the checkpoint, contains an invalid transaction
+    /// [`CheckpointBuildError`] if the block is empty and not the first, exceeds a limit of the checkpoint, contains an invalid transaction
     /// effect, or has trees that do not match its number of transactions.
-    pub fn add(&mut self, content: &BlockContent) -> Result<BuiltBlock, ChainError> {
+    pub fn add(&mut self, content: &BlockContent) -> Result<BuiltBlock, CheckpointBuildError> {
         let block = self.state.next_block();
         if self.blocks.len() >= MAX_BLOCKS_PER_CHECKPOINT {
-            return Err(ChainError::TooManyBlocks { block });
+            return Err(CheckpointBuildError::TooManyBlocks { block });
         }
         if content.effects.is_empty() && !self.blocks.is_empty() {
-            return Err(ChainError::EmptyBlock { block });
+            return Err(CheckpointBuildError::EmptyBlock { block });
         }
         check_trees(block, &self.state.partial, content)?;
         let mana = self.mana_with(block, content)?;
@@ -111,7 +111,7 @@ impl CheckpointBuilder {
         // below.
         let num_txs = u16::try_from(content.effects.len()).unwrap_or(u16::MAX);
         let fields = self.fields(&header, num_txs, content)?;
-        let sponge = self.sponge_with(&fields).map_err(BlobError::from)?;
+        let sponge = self.sponge_with(&fields).map_err(BlobCodecError::from)?;
         header.sponge_blob_hash = sponge.squeeze();
         let hash = header.hash();
         // This append is both the last step that can fail and the first that modifies the builder, so an error leaves the builder
@@ -132,8 +132,8 @@ impl CheckpointBuilder {
     /// Finishes the checkpoint and builds its blobs, which takes about 10 ms per blob.
     ///
     /// # Errors
-    /// [`ChainError::NoBlock`] if no block was added.
-    pub fn finish(self) -> Result<BuiltCheckpoint, ChainError> {
+    /// [`CheckpointBuildError::NoBlock`] if no block was added.
+    pub fn finish(self) -> Result<BuiltCheckpoint, CheckpointBuildError> {
         self.finish_with(Blob::commitment)
     }
 
@@ -142,10 +142,13 @@ impl CheckpointBuilder {
     ///
     /// # Errors
     /// The errors of [`Self::finish`], and any error from `commit`.
-    pub fn finish_with(self, commit: impl Fn(&Blob) -> Result<BlobCommitment, BlobError>) -> Result<BuiltCheckpoint, ChainError> {
+    pub fn finish_with(
+        self,
+        commit: impl Fn(&Blob) -> Result<BlobCommitment, BlobCodecError>,
+    ) -> Result<BuiltCheckpoint, CheckpointBuildError> {
         let Self { inputs, mut blocks, state, .. } = self;
         let block_hashes: Vec<Fr> = blocks.iter().map(|block| block.hash).collect();
-        let last_block = blocks.pop().ok_or(ChainError::NoBlock)?;
+        let last_block = blocks.pop().ok_or(CheckpointBuildError::NoBlock)?;
         let blob_fields = blob::checkpoint_fields(self.block_fields)?;
         let blobs = blob::blobs_from_fields(&blob_fields)?;
         let commitments = blobs.iter().map(commit).collect::<Result<Vec<_>, _>>()?;
@@ -169,11 +172,11 @@ impl CheckpointBuilder {
     }
 
     /// Returns the checkpoint's total mana including this block, or an error if the total exceeds the limit.
-    fn mana_with(&self, block: BlockNumber, content: &BlockContent) -> Result<u64, ChainError> {
+    fn mana_with(&self, block: BlockNumber, content: &BlockContent) -> Result<u64, CheckpointBuildError> {
         let mana = self.mana.saturating_add(content.mana);
         // Mana is billed to transactions, so an empty block must not use any.
         let limit = if content.effects.is_empty() { 0 } else { self.inputs.mana_limit.unwrap_or(u128::MAX) };
-        if u128::from(mana) > limit { Err(ChainError::Mana { block, mana, limit }) } else { Ok(mana) }
+        if u128::from(mana) > limit { Err(CheckpointBuildError::Mana { block, mana, limit }) } else { Ok(mana) }
     }
 
     /// Builds the block's header, with `sponge_blob_hash` left as zero for the caller to fill in.
@@ -189,15 +192,15 @@ impl CheckpointBuilder {
     }
 
     /// Encodes the block as blob fields.
-    fn fields(&self, header: &BlockHeader, num_txs: u16, content: &BlockContent) -> Result<Vec<Fr>, ChainError> {
+    fn fields(&self, header: &BlockHeader, num_txs: u16, content: &BlockContent) -> Result<Vec<Fr>, CheckpointBuildError> {
         let block = header.global_variables.block_number;
         let mut fields = Vec::new();
         for (transaction, effect) in content.effects.iter().enumerate() {
-            let effect = effect.to_fields().map_err(|source| ChainError::Effect { block, transaction, source })?;
+            let effect = effect.to_fields().map_err(|source| CheckpointBuildError::Effect { block, transaction, source })?;
             fields.extend(effect.to_fields());
         }
         let index = BlockIndex::new(block.get().saturating_sub(self.inputs.first_block.get()));
-        fields.extend(blob::block_end_fields(&BlockEnd::of(header, index, num_txs)?)?);
+        fields.extend(blob::block_end_fields(&BlockEnd::from_header(header, index, num_txs)?)?);
         Ok(fields)
     }
 
@@ -213,12 +216,12 @@ impl CheckpointBuilder {
 
 /// Checks the trees after a block against the trees before it, using only roots and sizes. The note hash and nullifier trees must
 /// grow by a fixed amount per transaction, and an empty block must change nothing.
-fn check_trees(block: BlockNumber, before: &PartialState, content: &BlockContent) -> Result<(), ChainError> {
+fn check_trees(block: BlockNumber, before: &PartialState, content: &BlockContent) -> Result<(), CheckpointBuildError> {
     let found = &content.state;
     let transactions = u32::try_from(content.effects.len()).unwrap_or(u32::MAX);
-    let grown = |before: Snapshot, found: Snapshot| {
+    let grown = |before: TreeSnapshot, found: TreeSnapshot| {
         let appended = transactions.saturating_mul(LEAVES_PER_TRANSACTION);
-        Snapshot { next_available_leaf_index: before.next_available_leaf_index.saturating_add(appended), ..found }
+        TreeSnapshot { next_available_leaf_index: before.next_available_leaf_index.saturating_add(appended), ..found }
     };
     let expected = match transactions {
         0 => *before,
@@ -234,7 +237,7 @@ fn check_trees(block: BlockNumber, before: &PartialState, content: &BlockContent
         ("public data tree", found.public_data, expected.public_data),
     ];
     match trees.into_iter().find(|(_, found, expected)| found != expected) {
-        Some((tree, found, expected)) => Err(ChainError::State { block, tree, found, expected }),
+        Some((tree, found, expected)) => Err(CheckpointBuildError::State { block, tree, found, expected }),
         None => Ok(()),
     }
 }

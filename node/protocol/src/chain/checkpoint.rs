@@ -5,7 +5,7 @@ use alloy_primitives::Address;
 use super::ChainState;
 use crate::blob::{Blob, BlobCommitment};
 use crate::field::Fr;
-use crate::header::{BlockHeader, CheckpointHeader, GasFees, GlobalVariables, Snapshot};
+use crate::header::{BlockHeader, CheckpointHeader, GasFees, GlobalVariables, TreeSnapshot};
 use crate::units::{BlockNumber, CheckpointNumber, Slot};
 
 /// The inputs to a checkpoint, apart from the content of its blocks.
@@ -46,7 +46,7 @@ pub struct BuiltBlock {
     /// The hash of the header, which is also the block's leaf in the archive tree.
     pub hash: Fr,
     /// The root and size of the archive tree after this block.
-    pub archive: Snapshot,
+    pub archive: TreeSnapshot,
     /// The number of transactions in the block.
     pub num_txs: u16,
 }

@@ -1,8 +1,8 @@
 //! Defines the content of a block, which comes either from executing its transactions or from decoding blobs.
 
-use super::ChainError;
+use super::CheckpointBuildError;
 use crate::blob::{DecodedBlock, EffectError, TxEffect, TxFields};
-use crate::header::{HeaderError, PartialState, Snapshot};
+use crate::header::{HeaderError, PartialState, TreeSnapshot};
 
 /// The result of executing one block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,20 +23,22 @@ impl BlockContent {
 }
 
 impl TryFrom<DecodedBlock> for BlockContent {
-    type Error = ChainError;
+    type Error = CheckpointBuildError;
 
     /// Validates each transaction of a block decoded from blobs. Unlike the official archiver, this also checks the marker
     /// lengths that decoding does not use, because a block with wrong lengths cannot be proven.
     ///
     /// Source: npm @aztec/archiver 4.1.2, `src/l1/data_retrieval.ts`.
-    fn try_from(decoded: DecodedBlock) -> Result<Self, ChainError> {
+    fn try_from(decoded: DecodedBlock) -> Result<Self, CheckpointBuildError> {
         let (block, end) = (decoded.number(), decoded.end);
         let transactions = decoded.transactions.into_iter().enumerate();
         let effects = transactions
-            .map(|(transaction, fields)| effect(fields).map_err(|source| ChainError::Effect { block, transaction, source }))
+            .map(|(transaction, fields)| {
+                effect(fields).map_err(|source| CheckpointBuildError::Effect { block, transaction, source })
+            })
             .collect::<Result<_, _>>()?;
         let tree = |what, root, size| match u32::try_from(size) {
-            Ok(next_available_leaf_index) => Ok(Snapshot { root, next_available_leaf_index }),
+            Ok(next_available_leaf_index) => Ok(TreeSnapshot { root, next_available_leaf_index }),
             Err(_) => Err(HeaderError::TooLarge { what, number: size }),
         };
         let state = PartialState {
@@ -69,7 +71,7 @@ mod tests {
         let private_logs = vec![vec![Fr::from_u64(1); 2], vec![Fr::from_u64(2)]];
         let effect = TxEffect { nullifiers: vec![Fr::from_u64(3)], private_logs, ..TxEffect::default() };
         let header = BlockHeader { state: ChainState::genesis().state_reference(), ..BlockHeader::default() };
-        let end = crate::blob::BlockEnd::of(&header, BlockIndex::new(0), 1).unwrap();
+        let end = crate::blob::BlockEnd::from_header(&header, BlockIndex::new(0), 1).unwrap();
         let block = [effect.to_fields().unwrap().to_fields(), block_end_fields(&end).unwrap()].concat();
         decode_checkpoint(&checkpoint_fields(block).unwrap()).unwrap().blocks.remove(0)
     }

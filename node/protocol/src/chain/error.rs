@@ -1,15 +1,15 @@
 //! Defines the errors from building a block or a checkpoint.
 
 use super::MAX_BLOCKS_PER_CHECKPOINT;
-use crate::blob::{BlobError, EffectError};
-use crate::header::{HeaderError, Snapshot};
+use crate::blob::{BlobCodecError, EffectError};
+use crate::header::{HeaderError, TreeSnapshot};
 use crate::tree::{TooManyLeaves, TreeError};
 use crate::units::{BlockNumber, CheckpointNumber};
 
 /// An error from building a checkpoint on top of a chain state.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
-pub enum ChainError {
+pub enum CheckpointBuildError {
     /// The requested block number or checkpoint number does not directly follow the given state.
     #[error(
         "block {block} of checkpoint {checkpoint} does not follow a state with {blocks} blocks and {checkpoints} checkpoints"
@@ -33,7 +33,7 @@ pub enum ChainError {
     Header(#[from] HeaderError),
     /// The blobs could not be built, or the block does not fit in them.
     #[error(transparent)]
-    Blob(#[from] BlobError),
+    Blob(#[from] BlobCodecError),
     /// A block other than the first of its checkpoint has no transactions.
     #[error("block {block} has no transactions: only the first one of a checkpoint may be empty")]
     EmptyBlock { block: BlockNumber },
@@ -59,8 +59,8 @@ pub enum ChainError {
     State {
         block: BlockNumber,
         tree: &'static str,
-        found: Snapshot,
+        found: TreeSnapshot,
         /// The root and size expected from the tree before the block and the number of transactions.
-        expected: Snapshot,
+        expected: TreeSnapshot,
     },
 }

@@ -4,7 +4,7 @@
 
 use alloy_primitives::{Address, B256, keccak256};
 
-use super::{BlockProposal, CheckpointTerms, write_hashes};
+use super::{BlockProposal, CheckpointSignedFields, write_hashes};
 use crate::bytes::{wire_count, wire_u32};
 use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader};
@@ -34,7 +34,7 @@ pub struct SigningDomain {
 
 impl SigningDomain {
     /// Returns the signing domain of a 4.x rollup. This crate implements the gossip messages of that family only.
-    pub const fn of_version_4(chain_id: u64, rollup: Address) -> Self {
+    pub const fn v4(chain_id: u64, rollup: Address) -> Self {
         Self { family: Family::V4, chain_id, rollup }
     }
 
@@ -55,13 +55,13 @@ impl SigningDomain {
     }
 
     /// Returns the root that a checkpoint's proposer signs.
-    pub fn checkpoint_root(&self, terms: &CheckpointTerms) -> SigningRoot {
+    pub fn checkpoint_root(&self, terms: &CheckpointSignedFields) -> SigningRoot {
         let message = checkpoint_message(&terms.header, terms.archive, terms.fee_asset_price_modifier.to_be_bytes());
         self.root(DutyKind::CheckpointProposal, &message)
     }
 
     /// Returns the root that a checkpoint's attesters sign.
-    pub fn attestation_root(&self, terms: &CheckpointTerms) -> SigningRoot {
+    pub fn attestation_root(&self, terms: &CheckpointSignedFields) -> SigningRoot {
         let message =
             attestation_message(terms.header.hash(), terms.archive.to_word(), terms.fee_asset_price_modifier.to_be_bytes());
         self.root(DutyKind::Attestation, &message)

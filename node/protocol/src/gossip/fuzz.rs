@@ -6,13 +6,14 @@ use ollin_fuzz::Fuzz;
 use super::*;
 use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader};
-use crate::request::{AuthRequest, BitVector, BlockTxsRequest, BlockTxsResponse, Status, decode_tx_request};
+use crate::request::{AuthRequest, BitVector, BlockTxsRequest, BlockTxsResponse, StatusMessage, decode_tx_request};
 use crate::signature::Signature;
 use crate::units::BlockIndex;
 
 fn samples() -> [ConsensusMessage; 3] {
     let signature = Signature::new(B256::repeat_byte(1), B256::repeat_byte(2), 27).unwrap();
-    let terms = CheckpointTerms { header: CheckpointHeader::default(), archive: Fr::ZERO, fee_asset_price_modifier: I256::MIN };
+    let terms =
+        CheckpointSignedFields { header: CheckpointHeader::default(), archive: Fr::ZERO, fee_asset_price_modifier: I256::MIN };
     let (header, index, tx_hashes) = (BlockHeader::default(), BlockIndex::new(1), vec![Fr::from_u64(7); 2]);
     let block = BlockProposal { header, index, in_hash: Fr::ZERO, archive: Fr::ZERO, tx_hashes, signature };
     [
@@ -26,7 +27,7 @@ fn samples() -> [ConsensusMessage; 3] {
 fn hostile_gossip_is_refused_or_read_as_a_message_that_can_be_written_again() {
     Fuzz::new("gossip-message").seeds(samples().iter().map(ConsensusMessage::encode)).run(|bytes| {
         let _ = unwrap_message(bytes);
-        for topic in Topic::ALL {
+        for topic in GossipTopic::ALL {
             if let Ok((message, _)) = ConsensusMessage::decode(topic, bytes) {
                 assert_eq!(ConsensusMessage::decode(topic, &message.encode()), Ok((message, None)));
             }
@@ -36,7 +37,7 @@ fn hostile_gossip_is_refused_or_read_as_a_message_that_can_be_written_again() {
 
 #[test]
 fn hostile_requests_and_responses_are_refused_or_read() {
-    let status = Status { version: "00-1".to_owned(), ..Status::default() };
+    let status = StatusMessage { version: "00-1".to_owned(), ..StatusMessage::default() };
     let wanted: BitVector = [true, false, true].into_iter().collect();
     let request = BlockTxsRequest { archive: Fr::ZERO, tx_hashes: vec![Fr::from_u64(1)], wanted: wanted.clone() };
     let seeds = [status.encode(), request.encode(), BlockTxsResponse::encode(Fr::ZERO, &[], &wanted)];
@@ -44,7 +45,8 @@ fn hostile_requests_and_responses_are_refused_or_read() {
         if let Ok(request) = BlockTxsRequest::decode(bytes) {
             assert_eq!(BlockTxsRequest::decode(&request.encode()), Ok(request));
         }
-        let _ = (Status::decode(bytes), AuthRequest::decode(bytes), BlockTxsResponse::decode(bytes), decode_tx_request(bytes));
+        let _ =
+            (StatusMessage::decode(bytes), AuthRequest::decode(bytes), BlockTxsResponse::decode(bytes), decode_tx_request(bytes));
     });
 }
 

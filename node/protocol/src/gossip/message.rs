@@ -2,7 +2,7 @@
 
 use alloy_primitives::I256;
 
-use super::Topic;
+use super::GossipTopic;
 use crate::field::Fr;
 use crate::header::{BlockHeader, CheckpointHeader};
 use crate::payload::{AttestationPayload, BlockPayload, CheckpointPayload};
@@ -42,7 +42,7 @@ pub struct BlockProposal {
 
 /// The values that a checkpoint's proposal and its attestations both sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CheckpointTerms {
+pub struct CheckpointSignedFields {
     /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// Archive root after the checkpoint.
@@ -56,7 +56,7 @@ pub struct CheckpointTerms {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointProposal {
     /// The checkpoint values that the proposer signed.
-    pub terms: CheckpointTerms,
+    pub terms: CheckpointSignedFields,
     /// The proposer's signature over `terms`. It does not cover `last_block`.
     pub signature: Signature,
     /// The block of the last sub-slot, if the proposal embeds it. Its `in_hash` and `archive` equal the values in `terms`.
@@ -67,7 +67,7 @@ pub struct CheckpointProposal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attestation {
     /// The checkpoint values that the attester signed.
-    pub terms: CheckpointTerms,
+    pub terms: CheckpointSignedFields,
     /// The attester's signature.
     pub signature: Signature,
     /// The proposer's signature, copied from the checkpoint proposal.
@@ -85,11 +85,11 @@ pub struct EmbeddedTxs {
 
 impl ConsensusMessage {
     /// Returns the topic that carries the message.
-    pub const fn topic(&self) -> Topic {
+    pub const fn topic(&self) -> GossipTopic {
         match self {
-            Self::Block(_) => Topic::BlockProposal,
-            Self::Checkpoint(_) => Topic::CheckpointProposal,
-            Self::Attestation(_) => Topic::CheckpointAttestation,
+            Self::Block(_) => GossipTopic::BlockProposal,
+            Self::Checkpoint(_) => GossipTopic::CheckpointProposal,
+            Self::Attestation(_) => GossipTopic::CheckpointAttestation,
         }
     }
 
@@ -140,7 +140,7 @@ impl CheckpointProposal {
     /// Returns the payload to claim for attesting to this proposal, or `None` if the rollup contract would reject the proposal's
     /// fee asset price modifier.
     pub fn attestation_payload(&self) -> Option<AttestationPayload> {
-        let CheckpointTerms { header, archive, fee_asset_price_modifier } = self.terms;
+        let CheckpointSignedFields { header, archive, fee_asset_price_modifier } = self.terms;
         let allowed = -MAX_FEE_ASSET_PRICE_MODIFIER..=MAX_FEE_ASSET_PRICE_MODIFIER;
         let fee_asset_price_modifier =
             i64::try_from(fee_asset_price_modifier).ok().filter(|modifier| allowed.contains(modifier))?;
@@ -155,7 +155,7 @@ impl Attestation {
     }
 }
 
-impl From<ProposeArgs> for CheckpointTerms {
+impl From<ProposeArgs> for CheckpointSignedFields {
     fn from(ProposeArgs { archive, fee_asset_price_modifier, header }: ProposeArgs) -> Self {
         Self { header, archive, fee_asset_price_modifier: I256::from_be_bytes(modifier_word(fee_asset_price_modifier)) }
     }

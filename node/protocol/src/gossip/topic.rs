@@ -6,8 +6,8 @@ use alloy_primitives::{Address, hex};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::WireError;
-use crate::bytes::{Reader, wire_count};
+use super::PeerMessageError;
+use crate::bytes::{ByteReader, wire_count};
 use crate::tx::{MAX_TX_BYTES, PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
 /// The version string that identifies an Aztec network. Peers compare it in the status handshake, in topic names and in discovery
@@ -20,7 +20,7 @@ pub struct ProtocolVersion(String);
 /// A gossip topic. The order of the variants is part of the message format between replicas. Append new variants, and never
 /// reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Topic {
+pub enum GossipTopic {
     /// The topic carries transactions.
     Tx,
     /// The topic carries block proposals that are sent separately from their checkpoint.
@@ -45,7 +45,7 @@ impl ProtocolVersion {
     }
 
     /// Returns the full name of `topic` on this network.
-    pub fn topic(&self, topic: Topic) -> String {
+    pub fn topic(&self, topic: GossipTopic) -> String {
         format!("/aztec/{}/{self}", topic.name())
     }
 }
@@ -56,7 +56,7 @@ impl fmt::Display for ProtocolVersion {
     }
 }
 
-impl Topic {
+impl GossipTopic {
     /// All four topics.
     pub const ALL: [Self; 4] = [Self::Tx, Self::BlockProposal, Self::CheckpointProposal, Self::CheckpointAttestation];
 
@@ -92,9 +92,9 @@ pub fn wrap_message(message: &[u8]) -> Vec<u8> {
 /// Removes the length prefix that [`wrap_message`] adds, and returns the message. Trailing bytes are ignored.
 ///
 /// # Errors
-/// [`WireError`] if the input is shorter than its length prefix declares.
-pub fn unwrap_message(wrapped: &[u8]) -> Result<&[u8], WireError> {
-    let mut reader = Reader::new(wrapped);
+/// [`PeerMessageError`] if the input is shorter than its length prefix declares.
+pub fn unwrap_message(wrapped: &[u8]) -> Result<&[u8], PeerMessageError> {
+    let mut reader = ByteReader::new(wrapped);
     let length = reader.count(usize::MAX)?;
     Ok(reader.take(length)?)
 }

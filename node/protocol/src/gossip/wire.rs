@@ -4,8 +4,8 @@
 
 use alloy_primitives::I256;
 
-use super::{Attestation, BlockProposal, CheckpointProposal, CheckpointTerms, ConsensusMessage, EmbeddedTxs, Topic};
-use crate::bytes::{ReadError, Reader, wire_count, wire_u32};
+use super::{Attestation, BlockProposal, CheckpointProposal, CheckpointSignedFields, ConsensusMessage, EmbeddedTxs, GossipTopic};
+use crate::bytes::{ByteReadError, ByteReader, wire_count, wire_u32};
 use crate::field::{FIELD_BYTES, Fr};
 use crate::header::{BLOCK_HEADER_BYTES, BlockHeader, CHECKPOINT_HEADER_BYTES, CheckpointHeader, HeaderError};
 use crate::payload::MAX_TX_HASHES;
@@ -20,10 +20,10 @@ const PRESENT: [u8; 4] = 1_u32.to_be_bytes();
 
 /// An error from decoding a message received from a peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WireError {
+pub enum PeerMessageError {
     /// The bytes end early, or hold an impossible value.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] ByteReadError),
     /// A block header cannot be read.
     #[error(transparent)]
     Header(#[from] HeaderError),
@@ -42,18 +42,18 @@ impl ConsensusMessage {
     /// Decodes a message received on `topic`, together with any transactions embedded in its block proposal.
     ///
     /// # Errors
-    /// [`WireError`].
-    pub fn decode(topic: Topic, bytes: &[u8]) -> Result<(Self, Option<EmbeddedTxs>), WireError> {
-        let reader = &mut Reader::tolerant(bytes);
+    /// [`PeerMessageError`].
+    pub fn decode(topic: GossipTopic, bytes: &[u8]) -> Result<(Self, Option<EmbeddedTxs>), PeerMessageError> {
+        let reader = &mut ByteReader::tolerant(bytes);
         let message = match topic {
-            Topic::Tx => return Err(WireError::Topic),
-            Topic::BlockProposal => Self::Block(read_block(reader, None)?),
-            Topic::CheckpointProposal => {
+            GossipTopic::Tx => return Err(PeerMessageError::Topic),
+            GossipTopic::BlockProposal => Self::Block(read_block(reader, None)?),
+            GossipTopic::CheckpointProposal => {
                 let (terms, signature) = (read_terms(reader)?, read_signature(reader)?);
                 let last_block = (reader.u32()? != 0).then(|| read_block(reader, Some(&terms))).transpose()?;
                 Self::Checkpoint(CheckpointProposal { terms, signature, last_block })
             }
-            Topic::CheckpointAttestation => {
+            GossipTopic::CheckpointAttestation => {
                 let terms = read_terms(reader)?;
                 Self::Attestation(Attestation {
                     terms,
@@ -93,7 +93,10 @@ impl ConsensusMessage {
 
 /// Reads a block proposal. A block embedded in a checkpoint proposal omits `in_hash` and `archive`, which are then taken from
 /// `checkpoint`.
-fn read_block(reader: &mut Reader<'_>, checkpoint: Option<&CheckpointTerms>) -> Result<BlockProposal, WireError> {
+fn read_block(
+    reader: &mut ByteReader<'_>,
+    checkpoint: Option<&CheckpointSignedFields>,
+) -> Result<BlockProposal, PeerMessageError> {
     let header = BlockHeader::from_bytes(reader.take(BLOCK_HEADER_BYTES)?)?;
     let index = BlockIndex::new(reader.u32()?.into());
     let (in_hash, archive) = match checkpoint {
@@ -113,23 +116,27 @@ fn write_block(block: &BlockProposal, own_roots: &[Fr], bytes: &mut Vec<u8>) {
     bytes.extend(ABSENT);
 }
 
-fn read_terms(reader: &mut Reader<'_>) -> Result<CheckpointTerms, WireError> {
+fn read_terms(reader: &mut ByteReader<'_>) -> Result<CheckpointSignedFields, PeerMessageError> {
     let header = CheckpointHeader::from_bytes(reader.take(CHECKPOINT_HEADER_BYTES)?)?;
-    Ok(CheckpointTerms { header, archive: reader.field()?, fee_asset_price_modifier: I256::from_be_bytes(reader.array::<32>()?) })
+    Ok(CheckpointSignedFields {
+        header,
+        archive: reader.field()?,
+        fee_asset_price_modifier: I256::from_be_bytes(reader.array::<32>()?),
+    })
 }
 
-fn write_terms(terms: &CheckpointTerms, bytes: &mut Vec<u8>) {
+fn write_terms(terms: &CheckpointSignedFields, bytes: &mut Vec<u8>) {
     bytes.extend(terms.header.to_bytes());
     bytes.extend(terms.archive.to_be_bytes());
     bytes.extend(terms.fee_asset_price_modifier.to_be_bytes::<32>());
 }
 
-pub(crate) fn read_signature(reader: &mut Reader<'_>) -> Result<Signature, WireError> {
+pub(crate) fn read_signature(reader: &mut ByteReader<'_>) -> Result<Signature, PeerMessageError> {
     Ok(Signature::from_wire68(reader.take(SIGNATURE_BYTES)?)?)
 }
 
 /// Reads a list of transaction hashes. The declared count is checked against the remaining input before any memory is allocated.
-pub(crate) fn read_hashes(reader: &mut Reader<'_>) -> Result<Vec<Fr>, ReadError> {
+pub(crate) fn read_hashes(reader: &mut ByteReader<'_>) -> Result<Vec<Fr>, ByteReadError> {
     let count = reader.count(MAX_TX_HASHES)?;
     let (words, _) = reader.take(count * FIELD_BYTES)?.as_chunks::<FIELD_BYTES>();
     Ok(words.iter().map(Fr::from_be_bytes).collect::<Result<_, _>>()?)
@@ -140,6 +147,6 @@ pub(crate) fn write_hashes(hashes: &[Fr], bytes: &mut Vec<u8>) {
     bytes.extend(hashes.iter().flat_map(Fr::to_be_bytes));
 }
 
-pub(crate) fn read_txs(reader: &mut Reader<'_>) -> Result<Vec<Tx>, WireError> {
+pub(crate) fn read_txs(reader: &mut ByteReader<'_>) -> Result<Vec<Tx>, PeerMessageError> {
     (0..reader.count(MAX_TX_HASHES)?).map(|_| Ok(Tx::read(reader)?)).collect()
 }

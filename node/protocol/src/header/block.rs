@@ -6,7 +6,7 @@ use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
 use super::GasFees;
-use crate::bytes::{ReadError, Reader, wire_u32};
+use crate::bytes::{ByteReadError, ByteReader, wire_u32};
 use crate::field::Fr;
 use crate::hash::{BLOCK_HEADER_HASH, poseidon2_hash_with_separator};
 use crate::units::{BlockNumber, Slot};
@@ -23,7 +23,7 @@ const BLOCK_HEADER_FIELDS: usize = 22;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockHeader {
     /// The root and size of the archive tree before this block. The size equals this block's number.
-    pub last_archive: Snapshot,
+    pub last_archive: TreeSnapshot,
     /// The state trees after this block.
     pub state: StateReference,
     /// The running hash over the checkpoint's blob fields, up to and including the fields of this block.
@@ -38,7 +38,7 @@ pub struct BlockHeader {
 
 /// Root and size of an append-only tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Snapshot {
+pub struct TreeSnapshot {
     /// The Merkle root of the full-height tree.
     pub root: Fr,
     /// Number of leaves, padding included.
@@ -49,18 +49,18 @@ pub struct Snapshot {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartialState {
     /// The root and size of the note hash tree.
-    pub note_hash: Snapshot,
+    pub note_hash: TreeSnapshot,
     /// The root and size of the nullifier tree.
-    pub nullifier: Snapshot,
+    pub nullifier: TreeSnapshot,
     /// The root and size of the public data tree.
-    pub public_data: Snapshot,
+    pub public_data: TreeSnapshot,
 }
 
 /// The four state trees of a block header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateReference {
     /// The root and size of the L1-to-L2 message tree.
-    pub l1_to_l2_message: Snapshot,
+    pub l1_to_l2_message: TreeSnapshot,
     /// The trees that transactions write.
     pub partial: PartialState,
 }
@@ -92,7 +92,7 @@ pub struct GlobalVariables {
 pub enum HeaderError {
     /// The serialized header is malformed.
     #[error("block header: {0}")]
-    Read(#[from] ReadError),
+    Read(#[from] ByteReadError),
     /// The block number or the slot does not fit in four bytes.
     #[error("{what} {number} of a block header exceeds 32 bits")]
     TooLarge { what: &'static str, number: u64 },
@@ -118,7 +118,7 @@ impl BlockHeader {
     /// # Errors
     /// [`HeaderError::Read`] for another length or an element that is not canonical.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, HeaderError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ByteReader::new(bytes);
         let header = Self::read(&mut reader)?;
         reader.finish()?;
         Ok(header)
@@ -153,15 +153,15 @@ impl BlockHeader {
         }
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self {
-            last_archive: Snapshot::read(reader)?,
+            last_archive: TreeSnapshot::read(reader)?,
             state: StateReference {
-                l1_to_l2_message: Snapshot::read(reader)?,
+                l1_to_l2_message: TreeSnapshot::read(reader)?,
                 partial: PartialState {
-                    note_hash: Snapshot::read(reader)?,
-                    nullifier: Snapshot::read(reader)?,
-                    public_data: Snapshot::read(reader)?,
+                    note_hash: TreeSnapshot::read(reader)?,
+                    nullifier: TreeSnapshot::read(reader)?,
+                    public_data: TreeSnapshot::read(reader)?,
                 },
             },
             sponge_blob_hash: reader.field()?,
@@ -172,18 +172,18 @@ impl BlockHeader {
     }
 }
 
-impl Snapshot {
+impl TreeSnapshot {
     fn write(&self, bytes: &mut Vec<u8>) {
         bytes.extend(self.root.to_be_bytes());
         bytes.extend(self.next_available_leaf_index.to_be_bytes());
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self { root: reader.field()?, next_available_leaf_index: reader.u32()? })
     }
 }
 
-impl fmt::Display for Snapshot {
+impl fmt::Display for TreeSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} leaves", self.root, self.next_available_leaf_index)
     }
@@ -191,7 +191,7 @@ impl fmt::Display for Snapshot {
 
 impl StateReference {
     /// Returns the snapshots of the four trees, in serialization order.
-    fn snapshots(&self) -> [&Snapshot; 4] {
+    fn snapshots(&self) -> [&TreeSnapshot; 4] {
         [&self.l1_to_l2_message, &self.partial.note_hash, &self.partial.nullifier, &self.partial.public_data]
     }
 }
@@ -208,7 +208,7 @@ impl GlobalVariables {
         self.gas_fees.write(bytes);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self {
             chain_id: reader.field()?,
             version: reader.field()?,

@@ -3,7 +3,7 @@
 use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
-use crate::bytes::{ReadError, Reader};
+use crate::bytes::{ByteReadError, ByteReader};
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::sha256_to_field;
 use crate::units::Slot;
@@ -69,9 +69,9 @@ impl CheckpointHeader {
     /// Deserializes a header from exactly 316 bytes.
     ///
     /// # Errors
-    /// [`ReadError`] for another length, an element that is not canonical or a slot above 32 bits.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, ReadError> {
-        let mut reader = Reader::new(bytes);
+    /// [`ByteReadError`] for another length, an element that is not canonical or a slot above 32 bits.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, ByteReadError> {
+        let mut reader = ByteReader::new(bytes);
         let header = Self {
             last_archive_root: reader.field()?,
             block_headers_hash: reader.field()?,
@@ -99,10 +99,10 @@ impl CheckpointHeader {
     }
 }
 
-fn read_slot(reader: &mut Reader<'_>) -> Result<Slot, ReadError> {
+fn read_slot(reader: &mut ByteReader<'_>) -> Result<Slot, ByteReadError> {
     let word: [u8; FIELD_BYTES] = reader.array()?;
-    let slot = Fr::from_be_bytes(&word)?.to_u64().ok_or(ReadError::SlotTooLarge)?;
-    if slot > u64::from(u32::MAX) { Err(ReadError::SlotTooLarge) } else { Ok(Slot::new(slot)) }
+    let slot = Fr::from_be_bytes(&word)?.to_u64().ok_or(ByteReadError::SlotTooLarge)?;
+    if slot > u64::from(u32::MAX) { Err(ByteReadError::SlotTooLarge) } else { Ok(Slot::new(slot)) }
 }
 
 impl GasFees {
@@ -111,7 +111,7 @@ impl GasFees {
         bytes.extend(self.fee_per_l2_gas.to_be_bytes());
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, ReadError> {
+    pub(super) fn read(reader: &mut ByteReader<'_>) -> Result<Self, ByteReadError> {
         Ok(Self { fee_per_da_gas: reader.u128()?, fee_per_l2_gas: reader.u128()? })
     }
 }

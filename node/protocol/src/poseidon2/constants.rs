@@ -26,11 +26,11 @@ pub(super) struct RoundConstants<T> {
 }
 
 /// The 80-bit Grain shift register (LFSR) that generates Poseidon's round constants.
-struct Grain(u128);
+struct GrainLfsr(u128);
 
 impl<T> RoundConstants<T> {
     pub(super) fn new(convert: fn(U256) -> T) -> Self {
-        let mut grain = Grain::new();
+        let mut grain = GrainLfsr::new();
         let mut next = || convert(grain.element());
         let first = [[(); 4]; FULL_ROUNDS].map(|round| round.map(|()| next()));
         let partial = [(); PARTIAL_ROUNDS].map(|()| next());
@@ -39,7 +39,7 @@ impl<T> RoundConstants<T> {
     }
 }
 
-impl Grain {
+impl GrainLfsr {
     fn new() -> Self {
         // The seed is a list of (value, bit width) pairs. They are the field type (prime), the S-box type (power), the field size
         // in bits, the state width, the numbers of full and partial rounds, and padding.

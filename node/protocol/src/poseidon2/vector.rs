@@ -18,7 +18,7 @@ use std::sync::LazyLock;
 use alloy_primitives::U256;
 use ark_bn254::Fr as Montgomery;
 
-use super::State;
+use super::Poseidon2State;
 use super::constants::{DIAGONAL, MODULUS, RoundConstants, shifted};
 
 /// Number of states that are permuted at once.
@@ -34,20 +34,20 @@ const R_OVER_P: u64 = 84;
 static CONSTANTS: LazyLock<Constants> = LazyLock::new(Constants::new);
 
 /// A number as five 52-bit limbs, least significant first.
-type Limbs = [u64; LIMBS];
+type Limbs52 = [u64; LIMBS];
 /// Eight numbers, one per SIMD lane, stored as one register per limb. After an addition, limbs may exceed 52 bits until [`carry`]
 /// is applied.
 type Vector = [__m512i; LIMBS];
 
 struct Constants {
-    rounds: RoundConstants<Limbs>,
-    diagonal: [Limbs; 4],
-    modulus: Limbs,
+    rounds: RoundConstants<Limbs52>,
+    diagonal: [Limbs52; 4],
+    modulus: Limbs52,
     /// The Montgomery radix R minus the modulus. Adding it subtracts the modulus, modulo R.
-    negated_modulus: Limbs,
+    negated_modulus: Limbs52,
     /// The square of the Montgomery radix, modulo p. A Montgomery multiplication by this value converts a number to Montgomery
     /// form.
-    r_squared: Limbs,
+    r_squared: Limbs52,
 }
 
 impl Constants {
@@ -68,7 +68,7 @@ impl Constants {
 
 /// Permutes up to [`LANES`] states. Returns `false`, and changes nothing, if this processor lacks the instructions.
 #[expect(unsafe_code, reason = "Rust has no safe way to call a function with target features after detecting them")]
-pub(super) fn try_permute(states: &mut [State]) -> bool {
+pub(super) fn try_permute(states: &mut [Poseidon2State]) -> bool {
     let is_supported = is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512ifma");
     if is_supported {
         // SAFETY: `permute` is safe code whose only requirement is the two features that were just detected.
@@ -78,7 +78,7 @@ pub(super) fn try_permute(states: &mut [State]) -> bool {
 }
 
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn permute(states: &mut [State]) {
+fn permute(states: &mut [Poseidon2State]) {
     let constants = &*CONSTANTS;
     let modulus = &broadcast(&constants.modulus);
     let mut state = [broadcast(&constants.r_squared); 4];
@@ -105,7 +105,7 @@ fn permute(states: &mut [State]) {
 }
 
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn full_round(state: &mut [Vector; 4], constants: &[Limbs; 4], modulus: &Vector) {
+fn full_round(state: &mut [Vector; 4], constants: &[Limbs52; 4], modulus: &Vector) {
     for place in 0..4 {
         state[place] = fifth_power(&add(&state[place], &broadcast(&constants[place])), modulus);
     }
@@ -163,7 +163,7 @@ fn add_product(low: &Vector, top: __m512i, factor: &Vector, limb: __m512i) -> (V
 /// subtracts that multiple of the modulus, modulo R.
 #[inline]
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn reduce(sum: &Vector, negated_modulus: &Limbs) -> Vector {
+fn reduce(sum: &Vector, negated_modulus: &Limbs52) -> Vector {
     let (zero, number) = (_mm512_setzero_si512(), carry(sum));
     let quotient = _mm512_madd52hi_epu64(zero, number[LIMBS - 1], _mm512_set1_epi64(R_OVER_P.cast_signed()));
     carry(&add_product(&number, zero, &broadcast(negated_modulus), quotient).0)
@@ -193,7 +193,7 @@ fn add(left: &Vector, right: &Vector) -> Vector {
 
 #[inline]
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn broadcast(number: &Limbs) -> Vector {
+fn broadcast(number: &Limbs52) -> Vector {
     let mut vector = [_mm512_setzero_si512(); LIMBS];
     for index in 0..LIMBS {
         vector[index] = _mm512_set1_epi64(number[index].cast_signed());
@@ -203,8 +203,8 @@ fn broadcast(number: &Limbs) -> Vector {
 
 /// Loads element `place` of every state into one vector. Lanes without a state are zero.
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn load(states: &[State], place: usize) -> Vector {
-    let lanes: [Limbs; LANES] = std::array::from_fn(|lane| states.get(lane).map_or([0; LIMBS], |state| split(state[place])));
+fn load(states: &[Poseidon2State], place: usize) -> Vector {
+    let lanes: [Limbs52; LANES] = std::array::from_fn(|lane| states.get(lane).map_or([0; LIMBS], |state| split(state[place])));
     let mut vector = [_mm512_setzero_si512(); LIMBS];
     for index in 0..LIMBS {
         let [a, b, c, d, e, f, g, h] = lanes.map(|number| number[index].cast_signed());
@@ -215,7 +215,7 @@ fn load(states: &[State], place: usize) -> Vector {
 
 /// Stores each lane's number as element `place` of that lane's state. The numbers must not exceed the modulus.
 #[target_feature(enable = "avx512f,avx512ifma")]
-fn store(vector: &Vector, states: &mut [State], place: usize) {
+fn store(vector: &Vector, states: &mut [Poseidon2State], place: usize) {
     for (lane, state) in states.iter_mut().enumerate() {
         let mut number = U256::ZERO;
         for limb in vector.iter().rev() {
@@ -225,6 +225,6 @@ fn store(vector: &Vector, states: &mut [State], place: usize) {
     }
 }
 
-fn split(number: U256) -> Limbs {
+fn split(number: U256) -> Limbs52 {
     std::array::from_fn(|index| (number >> (index * LIMB_BITS)).as_limbs()[0] & LIMB_MASK)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Schedule;
 
 /// The L1 slot duration below which the official node assumes a test chain with no gossip propagation delay.
-const TEST_CHAIN_BELOW: Duration = Duration::from_secs(8);
+const TEST_CHAIN_SLOT_THRESHOLD: Duration = Duration::from_secs(8);
 
 /// The proposer's deadlines within a slot, as offsets from [`Schedule::build_start`]. All values are sums of whole milliseconds.
 ///
@@ -65,7 +65,7 @@ impl Timetable {
         block_duration: Option<Duration>,
     ) -> Result<Self, TimetableError> {
         let slot = Duration::from_secs(schedule.slot_duration);
-        let test_chain = Duration::from_secs(schedule.ethereum_slot_duration) < TEST_CHAIN_BELOW;
+        let test_chain = Duration::from_secs(schedule.ethereum_slot_duration) < TEST_CHAIN_SLOT_THRESHOLD;
         let half = Duration::from_millis(500);
         let second = Duration::from_secs(1);
         let (initialization, assembly, minimum) = if test_chain { (half, half, second) } else { (second, second, second * 2) };

@@ -29,7 +29,7 @@ pub struct SlotWindow {
 
 /// The arrival time of a gossip message, relative to the window in which its slot's messages are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Timing {
+pub enum MessageTiming {
     /// The message arrived within its slot's window.
     Open,
     /// The message arrived so shortly before its slot's window that clock skew may be the cause.
@@ -53,16 +53,16 @@ impl Schedule {
     }
 
     /// Classifies the arrival time `now` of a message for `slot`, relative to the slot's gossip window.
-    pub fn timing(&self, slot: Slot, now: Duration) -> Timing {
+    pub fn timing(&self, slot: Slot, now: Duration) -> MessageTiming {
         let SlotWindow { opens, closes, .. } = self.window(slot);
         let one_slot = Duration::from_secs(self.slot_duration);
         match (opens.saturating_sub(now), now.checked_sub(closes)) {
-            (_, Some(late)) if late < one_slot => Timing::Near,
-            (_, Some(_)) => Timing::Far,
-            (Duration::ZERO, None) => Timing::Open,
-            (early, None) if early <= EARLY_TOLERANCE => Timing::Early,
-            (early, None) if early <= one_slot => Timing::Near,
-            (_, None) => Timing::Far,
+            (_, Some(late)) if late < one_slot => MessageTiming::Near,
+            (_, Some(_)) => MessageTiming::Far,
+            (Duration::ZERO, None) => MessageTiming::Open,
+            (early, None) if early <= EARLY_TOLERANCE => MessageTiming::Early,
+            (early, None) if early <= one_slot => MessageTiming::Near,
+            (_, None) => MessageTiming::Far,
         }
     }
 }
@@ -78,16 +78,16 @@ mod tests {
         let slot = Slot::new(10);
         for second in 0..1_000 {
             let is_official = [MAINNET.slot_at(second), MAINNET.slot_of_next_block(second)].contains(&Some(slot));
-            assert_eq!(MAINNET.timing(slot, Duration::from_secs(second)) == Timing::Open, is_official, "second {second}");
+            assert_eq!(MAINNET.timing(slot, Duration::from_secs(second)) == MessageTiming::Open, is_official, "second {second}");
         }
     }
 
     #[test]
     fn a_message_outside_its_window_is_early_near_or_far() {
         let at = |ms| MAINNET.timing(Slot::new(10), Duration::from_millis(ms));
-        assert_eq!([707_999, 707_000].map(at), [Timing::Early; 2]);
-        assert_eq!([706_999, 636_000, 792_000, 863_999].map(at), [Timing::Near; 4]);
-        assert_eq!([635_999, 864_000].map(at), [Timing::Far; 2]);
-        assert_eq!(MAINNET.timing(Slot::new(u64::MAX), Duration::from_secs(5)), Timing::Far);
+        assert_eq!([707_999, 707_000].map(at), [MessageTiming::Early; 2]);
+        assert_eq!([706_999, 636_000, 792_000, 863_999].map(at), [MessageTiming::Near; 4]);
+        assert_eq!([635_999, 864_000].map(at), [MessageTiming::Far; 2]);
+        assert_eq!(MAINNET.timing(Slot::new(u64::MAX), Duration::from_secs(5)), MessageTiming::Far);
     }
 }

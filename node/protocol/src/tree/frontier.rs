@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::field::Fr;
 use crate::hash::poseidon2_hash;
-use crate::header::Snapshot;
+use crate::header::TreeSnapshot;
 
 /// The maximum height of a tree, which is the height of the note hash and nullifier trees.
 const MAX_HEIGHT: u8 = 42;
@@ -119,9 +119,9 @@ impl Frontier {
     }
 
     /// Returns the tree's root and size, in the form that block headers use.
-    pub fn snapshot(&self) -> Snapshot {
+    pub fn snapshot(&self) -> TreeSnapshot {
         let size = u32::try_from(self.size).expect("capacity() keeps the size within u32");
-        Snapshot { root: self.root(), next_available_leaf_index: size }
+        TreeSnapshot { root: self.root(), next_available_leaf_index: size }
     }
 
     fn capacity(&self) -> u64 {

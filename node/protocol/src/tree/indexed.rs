@@ -47,7 +47,7 @@ impl IndexedLeaf {
     }
 
     /// Builds leaves for the sorted `entries`, starting at index 0. Each leaf links to the following leaf.
-    pub(crate) fn list(entries: &[(Fr, Option<Fr>)]) -> Vec<Self> {
+    pub(crate) fn linked_list(entries: &[(Fr, Option<Fr>)]) -> Vec<Self> {
         let behind = entries.iter().skip(1).map(|(key, _)| *key).zip(1..).chain([(Fr::ZERO, 0)]);
         entries
             .iter()

@@ -31,7 +31,7 @@ pub struct TooManyLeaves {
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/checkpoint`; npm @aztec/foundation 4.1.2, `src/trees`.
 pub fn blocks_root(block_hashes: &[Fr]) -> Fr {
-    unbalanced(block_hashes, &|left, right| poseidon2_hash(&[left, right]))
+    unbalanced_root(block_hashes, &|left, right| poseidon2_hash(&[left, right]))
 }
 
 /// Computes a checkpoint's `inHash`, which is the Merkle root over its L1-to-L2 messages, padded with zeros to 1024 leaves. The
@@ -42,7 +42,7 @@ pub fn blocks_root(block_hashes: &[Fr]) -> Fr {
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/messaging/in_hash.ts`.
 pub fn in_hash(messages: &[Fr]) -> Result<Fr, TooManyLeaves> {
-    balanced(messages, MESSAGES_PER_CHECKPOINT)
+    balanced_root(messages, MESSAGES_PER_CHECKPOINT)
 }
 
 /// Computes a transaction's out hash, which is the root of an unbalanced SHA-256 tree over its L2-to-L1 messages. The root is
@@ -50,19 +50,19 @@ pub fn in_hash(messages: &[Fr]) -> Result<Fr, TooManyLeaves> {
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/messaging/out_hash.ts`.
 pub fn tx_out_hash(messages: &[Fr]) -> Fr {
-    unbalanced(messages, &sha256_pair)
+    unbalanced_root(messages, &sha256_pair)
 }
 
 /// Computes a block's out hash (the Merkle root over its messages to L1) from the out hashes of its transactions. A zero node is
 /// skipped, and its sibling moves up a level without being hashed.
 pub fn block_out_hash(tx_out_hashes: &[Fr]) -> Fr {
-    unbalanced(tx_out_hashes, &compress)
+    unbalanced_root(tx_out_hashes, &compress)
 }
 
 /// Computes a checkpoint's out hash (the Merkle root over its messages to L1) from the out hashes of its blocks, in the same way
 /// as [`block_out_hash`].
 pub fn checkpoint_out_hash(block_out_hashes: &[Fr]) -> Fr {
-    unbalanced(block_out_hashes, &compress)
+    unbalanced_root(block_out_hashes, &compress)
 }
 
 /// Computes the root that commits to an epoch's L2-to-L1 messages in a checkpoint header. It is a balanced SHA-256 tree over the
@@ -72,7 +72,7 @@ pub fn checkpoint_out_hash(block_out_hashes: &[Fr]) -> Fr {
 /// # Errors
 /// [`TooManyLeaves`] above 32 checkpoints.
 pub fn epoch_out_hash(checkpoint_out_hashes: &[Fr]) -> Result<Fr, TooManyLeaves> {
-    balanced(checkpoint_out_hashes, MAX_CHECKPOINTS_PER_EPOCH)
+    balanced_root(checkpoint_out_hashes, MAX_CHECKPOINTS_PER_EPOCH)
 }
 
 fn compress(left: Fr, right: Fr) -> Fr {
@@ -85,19 +85,19 @@ fn compress(left: Fr, right: Fr) -> Fr {
 
 /// Computes the root of an unbalanced Merkle tree. The left subtree takes the largest power of two that is less than the number
 /// of leaves, and the right subtree takes the rest.
-fn unbalanced(leaves: &[Fr], node: &dyn Fn(Fr, Fr) -> Fr) -> Fr {
+fn unbalanced_root(leaves: &[Fr], node: &dyn Fn(Fr, Fr) -> Fr) -> Fr {
     match leaves {
         [] => Fr::ZERO,
         [leaf] => *leaf,
         _ => {
             let (left, right) = leaves.split_at(leaves.len().next_power_of_two() / 2);
-            node(unbalanced(left, node), unbalanced(right, node))
+            node(unbalanced_root(left, node), unbalanced_root(right, node))
         }
     }
 }
 
 /// Computes the root of a SHA-256 Merkle tree, with `leaves` padded by zeros to `width`. `width` must be a power of two.
-fn balanced(leaves: &[Fr], width: usize) -> Result<Fr, TooManyLeaves> {
+fn balanced_root(leaves: &[Fr], width: usize) -> Result<Fr, TooManyLeaves> {
     if leaves.len() > width {
         return Err(TooManyLeaves { count: leaves.len(), limit: width });
     }

@@ -1,8 +1,8 @@
 //! Defines the calldata of a transaction's public calls.
 
 use super::TxError;
-use super::wire::{Wire, read_fields};
-use crate::bytes::Reader;
+use super::wire::{TxEncoding, read_fields};
+use crate::bytes::ByteReader;
 use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::poseidon2_hash_with_separator;
 
@@ -36,7 +36,7 @@ impl Calldata {
         size_of::<u32>() + (self.values.len() + 1) * FIELD_BYTES
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+    pub(super) fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         let count = usize::try_from(reader.u32()?).unwrap_or(usize::MAX);
         Ok(Self { values: read_fields(reader, count)?, hash: reader.field()? })
     }

@@ -14,7 +14,7 @@ const PUBLIC_BYTECODE: u64 = 260_313_585;
 pub const CONTRACT_CLASS_REGISTRY: Fr = Fr::from_u64(3);
 
 /// The first field of a log that publishes a contract class (`CONTRACT_CLASS_PUBLISHED_MAGIC_VALUE`).
-const PUBLISHED: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";
+const CLASS_PUBLISHED_MAGIC: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";
 
 /// The number of log fields before the bytecode. They hold the magic value, class id, version, artifact hash, root of the private
 /// functions and bytecode length in bytes.
@@ -73,7 +73,7 @@ impl ContractClass {
     ///
     /// Source: npm @aztec/protocol-contracts 4.1.2, `src/class-registry/contract_class_published_event.ts`.
     pub fn from_log(contract_address: Fr, fields: &[Fr]) -> Result<Option<Self>, ContractClassError> {
-        let published = PUBLISHED.parse().expect("the magic value is a field element");
+        let published = CLASS_PUBLISHED_MAGIC.parse().expect("the magic value is a field element");
         if contract_address != CONTRACT_CLASS_REGISTRY || fields.first() != Some(&published) {
             return Ok(None);
         }

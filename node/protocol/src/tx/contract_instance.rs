@@ -18,7 +18,7 @@ const PUBLIC_KEYS_HASH: u32 = 777_457_226;
 /// The first field of a log that publishes a contract instance. It is the instance registry's event tag, hashed with the
 /// registry's address (`CONTRACT_INSTANCE_PUBLISHED_EVENT_TAG`).
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
-const PUBLISHED: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
+const INSTANCE_PUBLISHED_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 
 /// The only existing version of the contract instance format.
 const VERSION: Fr = Fr::from_u64(1);
@@ -76,7 +76,7 @@ impl ContractInstance {
     ///
     /// Source: npm @aztec/protocol-contracts 4.1.2, `src/instance-registry/contract_instance_published_event.ts`.
     pub fn from_log(fields: &[Fr]) -> Result<Option<Self>, ContractInstanceError> {
-        if fields.first() != Some(&PUBLISHED.parse().expect("the tag is a field element")) {
+        if fields.first() != Some(&INSTANCE_PUBLISHED_TAG.parse().expect("the tag is a field element")) {
             return Ok(None);
         }
         let mut log = [Fr::ZERO; PRIVATE_LOG_FIELDS];

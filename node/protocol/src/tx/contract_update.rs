@@ -7,7 +7,7 @@ use crate::field::Fr;
 const CONTRACT_INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
 
 /// The first field of a log that announces a contract upgrade (`CONTRACT_INSTANCE_UPDATED_MAGIC_VALUE`).
-const UPDATED: &str = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f5081bea58368ad008eaa6f37";
+const INSTANCE_UPDATED_MAGIC: &str = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f5081bea58368ad008eaa6f37";
 
 /// A scheduled upgrade of a contract to a new class, as announced in a log of the contract instance registry.
 ///
@@ -28,7 +28,7 @@ impl ContractUpdate {
     /// Parses the upgrade that a public log announces, or returns `None` for any other log.
     pub fn from_log(log: &PublicLog) -> Option<Self> {
         let &[tag, address, previous_class_id, new_class_id, timestamp] = log.fields.first_chunk()?;
-        if log.contract_address != CONTRACT_INSTANCE_REGISTRY || Ok(tag) != UPDATED.parse() {
+        if log.contract_address != CONTRACT_INSTANCE_REGISTRY || Ok(tag) != INSTANCE_UPDATED_MAGIC.parse() {
             return None;
         }
         Some(Self { address, previous_class_id, new_class_id, timestamp: timestamp.to_u64()? })
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn only_the_registry_announces_and_the_class_changes_on_the_second() {
-        let fields = [UPDATED.parse().unwrap()].into_iter().chain([9, 0, 7, 100].map(Fr::from_u64)).collect();
+        let fields = [INSTANCE_UPDATED_MAGIC.parse().unwrap()].into_iter().chain([9, 0, 7, 100].map(Fr::from_u64)).collect();
         let log = PublicLog { contract_address: CONTRACT_INSTANCE_REGISTRY, fields };
         let update = ContractUpdate::from_log(&log).unwrap();
         assert_eq!((update.class_at(99), update.class_at(100)), (None, Some(Fr::from_u64(7))));

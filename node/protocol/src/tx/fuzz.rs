@@ -10,7 +10,7 @@ use super::{ContractClass, ContractInstance, Tx};
 use crate::field::{FIELD_BYTES, Fr};
 
 /// The size in bytes at which the expansion of a fuzz input is capped. Larger transactions are rejected for their size anyway.
-const LONGEST: usize = 600 << 10;
+const MAX_EXPANDED_BYTES: usize = 600 << 10;
 
 fn vectors() -> Value {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tx.json");
@@ -51,7 +51,7 @@ fn expand(input: &[u8]) -> Vec<u8> {
         match (first, tail) {
             (0, [high, middle, low, tail @ ..]) => {
                 let zeros = u32::from_be_bytes([0, *high, *middle, *low]);
-                bytes.resize(LONGEST.min(bytes.len() + usize::try_from(zeros).unwrap()), 0);
+                bytes.resize(MAX_EXPANDED_BYTES.min(bytes.len() + usize::try_from(zeros).unwrap()), 0);
                 rest = tail;
             }
             (byte, _) => bytes.push(*byte),
@@ -62,7 +62,7 @@ fn expand(input: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_transaction_that_is_read_is_written_as_the_same_bytes() {
-    Fuzz::new("transaction").seeds(seeds()).free_bytes(8 << 20).run(|input| {
+    Fuzz::new("transaction").seeds(seeds()).base_memory_bytes(8 << 20).run(|input| {
         let bytes = expand(input);
         let Ok(tx) = Tx::from_bytes(&bytes) else { return };
         assert!(tx.to_bytes() == bytes);
@@ -74,7 +74,7 @@ fn a_transaction_that_is_read_is_written_as_the_same_bytes() {
 fn a_transaction_that_is_read_from_json_has_the_hash_of_its_contents() {
     let seeds = seeds().into_iter().take(2).map(|seed| serde_json::to_vec(&Tx::from_bytes(&expand(&seed)).unwrap()).unwrap());
     let words = ["\"data\":", "\"chonkProof\":", "\"contractClassLogFields\":[{\"fields\":[]}]", "\"values\":[]", "\"hash\":"];
-    Fuzz::new("transaction-json").seeds(seeds).words(&words).longest(160 << 10).run(|bytes| {
+    Fuzz::new("transaction-json").seeds(seeds).dictionary(&words).max_input_bytes(160 << 10).run(|bytes| {
         let Ok(tx) = serde_json::from_slice::<Tx>(bytes) else { return };
         assert_eq!(tx.hash, tx.data.tx_hash());
         assert!(Tx::from_bytes(&tx.to_bytes()).unwrap() == tx);
@@ -92,7 +92,7 @@ fn a_published_contract_is_read_or_refused() {
     });
     let classes = seeds().into_iter().flat_map(|seed| Tx::from_bytes(&expand(&seed)).unwrap().contract_class_logs);
     let classes = classes.map(|log| std::iter::once(3).chain(log.items().iter().flat_map(Fr::to_be_bytes)).collect());
-    Fuzz::new("published-contract").seeds(instances.chain(classes).collect::<Vec<_>>()).longest(4096).run(|bytes| {
+    Fuzz::new("published-contract").seeds(instances.chain(classes).collect::<Vec<_>>()).max_input_bytes(4096).run(|bytes| {
         let Some((address, words)) = bytes.split_first() else { return };
         let words = words.as_chunks::<FIELD_BYTES>().0.iter();
         let fields: Vec<Fr> = words.filter_map(|word| Fr::from_be_bytes(word).ok()).collect();

@@ -4,8 +4,8 @@ use alloy_primitives::U256;
 use serde::{Deserialize, Serialize};
 
 use super::TxError;
-use super::wire::Wire;
-use crate::bytes::Reader;
+use super::wire::TxEncoding;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 use crate::header::GasFees;
 
@@ -88,8 +88,8 @@ impl GasSettings {
     }
 }
 
-impl Wire for Gas {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for Gas {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self { da_gas: reader.u32()?, l2_gas: reader.u32()? })
     }
 
@@ -104,8 +104,8 @@ impl Wire for Gas {
     }
 }
 
-impl Wire for GasSettings {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for GasSettings {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             gas_limits: Gas::read(reader)?,
             teardown_gas_limits: Gas::read(reader)?,
@@ -117,8 +117,8 @@ impl Wire for GasSettings {
     fn write(&self, bytes: &mut Vec<u8>) {
         self.gas_limits.write(bytes);
         self.teardown_gas_limits.write(bytes);
-        Wire::write(&self.max_fees_per_gas, bytes);
-        Wire::write(&self.max_priority_fees_per_gas, bytes);
+        TxEncoding::write(&self.max_fees_per_gas, bytes);
+        TxEncoding::write(&self.max_priority_fees_per_gas, bytes);
     }
 
     fn push_fields(&self, fields: &mut Vec<Fr>) {

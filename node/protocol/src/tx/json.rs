@@ -4,9 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::wire::Wire;
+use super::wire::TxEncoding;
 use super::{Calldata, ContractClassLogFields, KernelOutput, Padded, Proof, Tx, TxError, TxHash, read_proof, write_proof};
-use crate::bytes::Reader;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 
 /// The JSON form of a transaction, as accepted by `node_sendTx`. The hash is included in output for convenience, and ignored in
@@ -73,8 +73,8 @@ impl TryFrom<TxJson> for Tx {
     type Error = TxError;
 
     fn try_from(json: TxJson) -> Result<Self, TxError> {
-        one_byte("contract class logs", json.contract_class_log_fields.len())?;
-        one_byte("calldata", json.public_function_calldata.len())?;
+        check_count_fits_byte("contract class logs", json.contract_class_log_fields.len())?;
+        check_count_fits_byte("calldata", json.public_function_calldata.len())?;
         let data = KernelOutput::from_bytes(&json.data.0)?;
         let calldata = |calldata: CalldataJson| Calldata { values: calldata.values, hash: calldata.hash };
         Ok(Self {
@@ -88,7 +88,7 @@ impl TryFrom<TxJson> for Tx {
 }
 
 fn proof(bytes: &[u8]) -> Result<Proof, TxError> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = ByteReader::new(bytes);
     let proof = read_proof(&mut reader)?;
     reader.finish()?;
     Ok(proof)
@@ -99,7 +99,7 @@ fn log(LogJson { fields }: LogJson) -> Result<ContractClassLogFields, TxError> {
     if fields.len() == super::CONTRACT_CLASS_LOG_FIELDS { Padded::new(fields).map_err(|_| wrong) } else { Err(wrong) }
 }
 
-const fn one_byte(what: &'static str, count: usize) -> Result<(), TxError> {
+const fn check_count_fits_byte(what: &'static str, count: usize) -> Result<(), TxError> {
     if count > 0xff { Err(TxError::TooMany { what, count }) } else { Ok(()) }
 }
 

@@ -1,9 +1,9 @@
 //! Defines the public inputs of a transaction's proof. They are the output of the last private kernel, the circuit that proves
 //! the transaction's private execution.
 
-use super::wire::Wire;
+use super::wire::TxEncoding;
 use super::{ContractClassLogHash, Expiry, Gas, GasSettings, PrivateLog, PublicPart, SideEffects, TxError, TxHash};
-use crate::bytes::Reader;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 use crate::hash::poseidon2_hash_with_separator;
 use crate::header::BlockHeader;
@@ -73,7 +73,7 @@ impl KernelOutput {
     /// # Errors
     /// [`TxError`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, TxError> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = ByteReader::new(bytes);
         let output = Self::read(&mut reader)?;
         reader.finish()?;
         Ok(output)
@@ -141,8 +141,8 @@ impl KernelOutput {
     }
 }
 
-impl Wire for KernelOutput {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for KernelOutput {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         let is_for_public = bool::read(reader)?;
         Ok(Self {
             constants: TxConstants::read(reader)?,
@@ -182,8 +182,8 @@ impl Wire for KernelOutput {
     }
 }
 
-impl Wire for TxConstants {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for TxConstants {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             anchor: BlockHeader::read(reader)?,
             chain_id: reader.field()?,

@@ -1,8 +1,8 @@
 //! Defines lists that are padded with zeros to a fixed length when they are serialized.
 
 use super::TxError;
-use super::wire::Wire;
-use crate::bytes::Reader;
+use super::wire::TxEncoding;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 
 /// A list of at most `N` items, which is padded with zero items to exactly `N` when it is serialized.
@@ -15,7 +15,7 @@ pub struct Padded<T, const N: usize>(Vec<T>);
 /// An error from creating a `Padded` list with more items than its fixed length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{count} items exceed the list's limit of {width}")]
-pub struct TooWide {
+pub struct TooManyItems {
     /// The number of items given.
     pub count: usize,
     /// The fixed length of the list.
@@ -26,10 +26,10 @@ impl<T: Default + PartialEq, const N: usize> Padded<T, N> {
     /// Creates a list from `items`, and drops trailing zeros.
     ///
     /// # Errors
-    /// [`TooWide`] for more than `N`.
-    pub fn new(mut items: Vec<T>) -> Result<Self, TooWide> {
+    /// [`TooManyItems`] for more than `N`.
+    pub fn new(mut items: Vec<T>) -> Result<Self, TooManyItems> {
         if items.len() > N {
-            return Err(TooWide { count: items.len(), width: N });
+            return Err(TooManyItems { count: items.len(), width: N });
         }
         let zero = T::default();
         items.truncate(items.iter().rposition(|item| *item != zero).map_or(0, |last| last + 1));
@@ -58,8 +58,8 @@ impl<T, const N: usize> Default for Padded<T, N> {
     }
 }
 
-impl<T: Wire + Default + PartialEq, const N: usize> Wire for Padded<T, N> {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl<T: TxEncoding + Default + PartialEq, const N: usize> TxEncoding for Padded<T, N> {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         let items = (0..N).map(|_| T::read(reader)).collect::<Result<Vec<T>, TxError>>()?;
         Ok(Self::new(items).expect("exactly N items were read"))
     }
@@ -92,6 +92,6 @@ mod tests {
         assert_eq!(short.items(), [Fr::ZERO, one]);
         assert_eq!(short.first(3).unwrap(), [Fr::ZERO, one, Fr::ZERO]);
         assert_eq!(short.first(5), None);
-        assert_eq!(Padded::<Fr, 1>::new(vec![one, two]), Err(TooWide { count: 2, width: 1 }));
+        assert_eq!(Padded::<Fr, 1>::new(vec![one, two]), Err(TooManyItems { count: 2, width: 1 }));
     }
 }

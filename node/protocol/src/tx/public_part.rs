@@ -1,8 +1,8 @@
 //! Defines the public calls that a transaction's private functions request.
 
-use super::wire::Wire;
+use super::wire::TxEncoding;
 use super::{Padded, SideEffects, TxError};
-use crate::bytes::Reader;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 
 /// The maximum number of public calls in one phase of a transaction.
@@ -70,8 +70,8 @@ impl PublicCallRequest {
     }
 }
 
-impl Wire for PublicPart {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for PublicPart {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             non_revertible: PhaseInput::read(reader)?,
             revertible: PhaseInput::read(reader)?,
@@ -92,8 +92,8 @@ impl Wire for PublicPart {
     }
 }
 
-impl Wire for PhaseInput {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for PhaseInput {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self { side_effects: SideEffects::read(reader)?, calls: Padded::read(reader)? })
     }
 
@@ -108,8 +108,8 @@ impl Wire for PhaseInput {
     }
 }
 
-impl Wire for PublicCallRequest {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for PublicCallRequest {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             msg_sender: reader.field()?,
             contract_address: reader.field()?,

@@ -2,9 +2,9 @@
 
 use alloy_primitives::Address;
 
-use super::wire::Wire;
+use super::wire::TxEncoding;
 use super::{Padded, TxError};
-use crate::bytes::Reader;
+use crate::bytes::ByteReader;
 use crate::field::Fr;
 
 /// The maximum number of note hashes in a transaction.
@@ -110,8 +110,8 @@ impl PrivateLog {
     }
 }
 
-impl Wire for SideEffects {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for SideEffects {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self {
             note_hashes: Padded::read(reader)?,
             nullifiers: Padded::read(reader)?,
@@ -138,8 +138,8 @@ impl Wire for SideEffects {
     }
 }
 
-impl Wire for L2ToL1Message {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for L2ToL1Message {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self { recipient: reader.address()?, content: reader.field()?, contract_address: reader.field()? })
     }
 
@@ -154,8 +154,8 @@ impl Wire for L2ToL1Message {
     }
 }
 
-impl Wire for PrivateLog {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for PrivateLog {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         let mut log = Self::default();
         for field in &mut log.fields {
             *field = reader.field()?;
@@ -175,8 +175,8 @@ impl Wire for PrivateLog {
     }
 }
 
-impl Wire for ContractClassLogHash {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for ContractClassLogHash {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self { value: reader.field()?, length: reader.u32()?, contract_address: reader.field()? })
     }
 

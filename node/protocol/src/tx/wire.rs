@@ -1,20 +1,20 @@
 //! Encodes the parts of a transaction in two forms: bytes for the network, and field elements for circuits and hashes.
 
-use crate::bytes::{ReadError, Reader};
+use crate::bytes::{ByteReadError, ByteReader};
 use crate::field::{FIELD_BYTES, Fr};
 use crate::header::{BLOCK_HEADER_BYTES, BlockHeader, GasFees};
 
 use super::TxError;
 
 /// A part of a transaction that has a fixed-size encoding, both as bytes and as field elements.
-pub(super) trait Wire: Sized {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError>;
+pub(super) trait TxEncoding: Sized {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError>;
     fn write(&self, bytes: &mut Vec<u8>);
     fn push_fields(&self, fields: &mut Vec<Fr>);
 }
 
-impl Wire for Fr {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for Fr {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(reader.field()?)
     }
 
@@ -29,8 +29,8 @@ impl Wire for Fr {
 
 /// A boolean, encoded as one byte that is 0 or 1. Official decoders read any non-zero byte as 1. Only a tolerant reader does that
 /// here, because it gives one transaction several encodings.
-impl Wire for bool {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for bool {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         match reader.byte()? {
             0 => Ok(false),
             1 => Ok(true),
@@ -48,8 +48,8 @@ impl Wire for bool {
     }
 }
 
-impl Wire for u32 {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for u32 {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(reader.u32()?)
     }
 
@@ -62,8 +62,8 @@ impl Wire for u32 {
     }
 }
 
-impl Wire for GasFees {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for GasFees {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self { fee_per_da_gas: reader.u128()?, fee_per_l2_gas: reader.u128()? })
     }
 
@@ -77,8 +77,8 @@ impl Wire for GasFees {
     }
 }
 
-impl Wire for BlockHeader {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, TxError> {
+impl TxEncoding for BlockHeader {
+    fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         Ok(Self::from_bytes(reader.take(BLOCK_HEADER_BYTES)?)?)
     }
 
@@ -92,7 +92,7 @@ impl Wire for BlockHeader {
 }
 
 /// Reads `count` field elements. The count is checked against the remaining input before any memory is allocated.
-pub(super) fn read_fields(reader: &mut Reader<'_>, count: usize) -> Result<Vec<Fr>, TxError> {
+pub(super) fn read_fields(reader: &mut ByteReader<'_>, count: usize) -> Result<Vec<Fr>, TxError> {
     let (words, _) = reader.take(count.saturating_mul(FIELD_BYTES))?.as_chunks::<FIELD_BYTES>();
-    Ok(words.iter().map(Fr::from_be_bytes).collect::<Result<_, _>>().map_err(ReadError::from)?)
+    Ok(words.iter().map(Fr::from_be_bytes).collect::<Result<_, _>>().map_err(ByteReadError::from)?)
 }

@@ -5,13 +5,13 @@ use ollin_protocol::units::Slot;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::endpoint::{PUBLISHER, TRANSACTION, View, endpoint, l1};
+use crate::mock_endpoint::{MockAccount, PUBLISHER, TRANSACTION, endpoint, l1};
 
 const NONCE: u64 = 3;
 
-const MINED: View = View { count: NONCE + 1, has_receipt: true, balance: 0 };
-const SPENT_BY_ANOTHER: View = View { count: NONCE + 1, has_receipt: false, balance: 0 };
-const UNSPENT: View = View { count: NONCE, has_receipt: false, balance: 0 };
+const MINED: MockAccount = MockAccount { count: NONCE + 1, has_receipt: true, balance: 0 };
+const SPENT_BY_ANOTHER: MockAccount = MockAccount { count: NONCE + 1, has_receipt: false, balance: 0 };
+const UNSPENT: MockAccount = MockAccount { count: NONCE, has_receipt: false, balance: 0 };
 
 async fn dead() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -34,8 +34,8 @@ fn attempt() -> RecordedAttempt {
 /// other transactions spent.
 async fn spender(urls: &[&String]) -> Result<Result<RecordedAttempt, u64>, Disagreement> {
     let (open, hashes) = ([attempt()], [(attempt(), TRANSACTION)]);
-    let sought = Sought { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes };
-    Ok(match sought.on_all(&l1(urls).await).await? {
+    let sought = SpenderQuery { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes };
+    Ok(match sought.query_all(&l1(urls).await).await? {
         Spender::Ours(attempt, _) => Ok(*attempt),
         Spender::Others { up_to } => Err(up_to),
     })
@@ -52,7 +52,7 @@ async fn a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise() {
 
 #[tokio::test]
 async fn nonces_that_others_spent_in_a_row_are_found_at_once() {
-    let further = |by| endpoint(View { count: NONCE + 1 + by, ..SPENT_BY_ANOTHER });
+    let further = |by| endpoint(MockAccount { count: NONCE + 1 + by, ..SPENT_BY_ANOTHER });
     assert_eq!(spender(&[&further(4).await, &further(2).await]).await, Ok(Err(NONCE + 2)), "as far as all see it");
 }
 
@@ -85,8 +85,11 @@ async fn more_than_half_of_the_configured_endpoints_must_answer() {
     assert_eq!((&disagreement.gone, &disagreement.silent), (&vec![up], &vec![down]));
     let since = Instant::now();
     let dispute = Dispute { disagreement, since };
-    assert!(dispute.stands(since + SILENCE / 2) && !dispute.stands(since + SILENCE), "the dead one is waited for in vain");
+    assert!(
+        dispute.is_blocking(since + UNRESPONSIVE_TIMEOUT / 2) && !dispute.is_blocking(since + UNRESPONSIVE_TIMEOUT),
+        "the dead one is waited for in vain"
+    );
     let not_gone = vec!["another".to_owned()];
     let contradicted = Dispute { disagreement: Disagreement { not_gone, ..dispute.disagreement.clone() }, ..dispute };
-    assert!(contradicted.stands(since + SILENCE), "who contradicts may be right");
+    assert!(contradicted.is_blocking(since + UNRESPONSIVE_TIMEOUT), "who contradicts may be right");
 }

@@ -7,13 +7,13 @@ use ollin_keystore::{SignError, SignedTransaction, TransactionParts};
 use ollin_l1::{L1Head, SendError};
 use ollin_protocol::payload::encode_bundle_calldata;
 
-use super::{Publisher, StepError};
+use super::{PublishStepError, Publisher};
 use crate::decide::waits_since;
-use crate::fees::{FeeCaps, Market, next_fees_for};
-use crate::job::Job;
-use crate::material::Material;
-use crate::report::PublishHindrance;
+use crate::fees::{FeeCaps, L1GasPrices, next_fees_for};
+use crate::job::PublishJob;
+use crate::report::PublishMissCause;
 use crate::sidecar;
+use crate::signed_bundle::SignedBundle;
 
 /// Maximum number of times that a slot's bundle is sent again after it was mined without the rollup accepting its checkpoint.
 const MAX_REVERTED: u32 = 2;
@@ -29,17 +29,17 @@ impl Publisher {
     /// Simulates the bundle, prices the next attempt, records it in the signing log, and sends it.
     pub(super) async fn record(
         &mut self,
-        job: &mut Job,
+        job: &mut PublishJob,
         head: &L1Head,
         nonce: u64,
         open: &[RecordedAttempt],
-    ) -> Result<(), StepError> {
+    ) -> Result<(), PublishStepError> {
         if job.reverted > MAX_REVERTED {
-            return Err(StepError::Reverted { times: job.reverted });
+            return Err(PublishStepError::Reverted { times: job.reverted });
         }
         let gas_limit = self.gas_limit(job, head).await?;
         let market = self.l1.market_fees().await?;
-        let market = Market {
+        let market = L1GasPrices {
             base_fee_wei: market.base_fee_wei,
             blob_base_fee_wei: market.blob_base_fee_wei,
             priority_fee_wei: market.priority_fee_wei,
@@ -59,22 +59,22 @@ impl Publisher {
             if self.keystore.publishers_of(&job.material.duty.attester).len() > 1 {
                 return Err(poor.into());
             }
-            let affordable = caps.within(balance, &market, gas_limit, DATA_GAS_PER_BLOB, blobs);
+            let affordable = caps.affordable_with(balance, &market, gas_limit, DATA_GAS_PER_BLOB, blobs);
             let least = next_fees_for(gas_limit, &market, &earlier, &affordable).map(request).map_err(|_| poor)?;
             require_funds(&least, blobs, balance)?;
-            Ok::<_, StepError>(least)
+            Ok::<_, PublishStepError>(least)
         };
         let bundle = priced(AttemptContent::Bundle { duty: job.material.duty }, gas_limit, &self.config.caps).await;
         // // Cancelling to save fees needs time for two L1 blocks: one for the cancellation, and one for the bundle.
         let after_next = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration.saturating_mul(2));
         let is_dear = match &bundle {
             Ok(bundle) => market.is_far_below(&bundle.fees) && after_next < self.schedule.slot_end(job.slot),
-            Err(error) => error.is_too_dear(),
+            Err(error) => error.is_too_expensive(),
         };
         let request = if is_dear && !open.is_empty() && open.iter().all(|attempt| attempt.request.slot < job.slot) {
             // // Attempts of earlier slots have doubled this nonce's fees until outbidding them with a bundle is unaffordable or
             // wasteful. Use up the nonce with a cancellation, so that the bundle pays market fees at the next nonce.
-            match priced(AttemptContent::Cancellation, CANCELLATION_GAS, &self.config.caps.of_cancellation()).await {
+            match priced(AttemptContent::Cancellation, CANCELLATION_GAS, &self.config.caps.for_cancellation()).await {
                 Ok(cancellation) => {
                     tracing::warn!(%cancellation.publisher, nonce, "missed slots have made this nonce too expensive for a bundle: it is cancelled");
                     cancellation
@@ -94,7 +94,7 @@ impl Publisher {
         self.send(job, head, grant).await
     }
 
-    async fn send(&mut self, job: &mut Job, head: &L1Head, grant: AttemptGrant) -> Result<(), StepError> {
+    async fn send(&mut self, job: &mut PublishJob, head: &L1Head, grant: AttemptGrant) -> Result<(), PublishStepError> {
         let (nonce, number) = (grant.attempt().request.nonce, grant.attempt().number);
         let blobs = match grant.attempt().request.content {
             AttemptContent::Bundle { .. } => Some(job.blobs.clone()),
@@ -104,7 +104,7 @@ impl Publisher {
         // // The process may have been paused since the attempt was recorded. Never start sending a transaction for a slot that
         // has ended.
         if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
-            return Err(StepError::SlotOver);
+            return Err(PublishStepError::SlotOver);
         }
         let transaction = self.sign(Some(&job.material), grant)?;
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
@@ -114,7 +114,7 @@ impl Publisher {
             // next poll finds out which.
             Err(error @ (SendError::Underpriced(_) | SendError::NonceTooLow(_))) => {
                 job.sent(nonce, number, since);
-                job.hindered(PublishHindrance::NotMined, error.to_string());
+                job.note_problem(PublishMissCause::NotMined, error.to_string());
             }
             Err(error) => return Err(error.into()),
         }
@@ -125,7 +125,11 @@ impl Publisher {
 
     /// Signs a recorded attempt, and caches its transaction hash. `material` is required for a bundle, but not for a
     /// cancellation.
-    pub(super) fn sign(&mut self, material: Option<&Material>, grant: AttemptGrant) -> Result<SignedTransaction, StepError> {
+    pub(super) fn sign(
+        &mut self,
+        material: Option<&SignedBundle>,
+        grant: AttemptGrant,
+    ) -> Result<SignedTransaction, PublishStepError> {
         let attempt = *grant.attempt();
         let signed = match (attempt.request.content, material) {
             (AttemptContent::Bundle { .. }, Some(material)) => self.keystore.sign_attempt(grant, self.parts(material))?,
@@ -135,7 +139,7 @@ impl Publisher {
         Ok(signed)
     }
 
-    fn parts(&self, material: &Material) -> TransactionParts {
+    fn parts(&self, material: &SignedBundle) -> TransactionParts {
         let contracts = self.l1.contracts();
         TransactionParts {
             chain_id: self.l1.constants().chain_id,
@@ -145,7 +149,7 @@ impl Publisher {
         }
     }
 
-    async fn gas_limit(&self, job: &mut Job, head: &L1Head) -> Result<u64, StepError> {
+    async fn gas_limit(&self, job: &mut PublishJob, head: &L1Head) -> Result<u64, PublishStepError> {
         if let Some((_, known)) = job.gas_limit.filter(|(on, _)| *on == head.hash) {
             return Ok(known);
         }
@@ -163,7 +167,12 @@ impl Publisher {
 
     /// Sends an attempt that the log already holds. The transaction is byte for byte the same as any earlier send of that
     /// attempt.
-    pub(super) async fn resume(&mut self, job: &mut Job, head: &L1Head, newest: &RecordedAttempt) -> Result<(), StepError> {
+    pub(super) async fn resume(
+        &mut self,
+        job: &mut PublishJob,
+        head: &L1Head,
+        newest: &RecordedAttempt,
+    ) -> Result<(), PublishStepError> {
         let RecordedAttempt { request, number, .. } = newest;
         let grant = self.log.reissue_attempt(request.publisher, request.nonce, *number).await?;
         tracing::info!(slot = %job.slot, nonce = request.nonce, attempt = number, "resuming a recorded attempt");

@@ -7,12 +7,12 @@ use ollin_keystore::SignError;
 use ollin_l1::{L1Error, SendError, SimulationError};
 
 use crate::first_nonce;
-use crate::report::PublishHindrance;
+use crate::report::PublishMissCause;
 use crate::sidecar::SidecarError;
 
 /// An error from one publishing step. The next poll tries again from the state in the log.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum StepError {
+pub(super) enum PublishStepError {
     #[error(transparent)]
     L1(#[from] L1Error),
     #[error(transparent)]
@@ -50,12 +50,12 @@ pub(super) enum StepError {
     )]
     Gap { publisher: Address, nonce: u64 },
     #[error(transparent)]
-    FirstNonce(#[from] first_nonce::NotAgreed),
+    FirstNonce(#[from] first_nonce::NonceDisagreement),
     #[error("the bundle was mined {times} times, but the rollup did not accept its checkpoint")]
     Reverted { times: u32 },
 }
 
-impl From<SimulationError> for StepError {
+impl From<SimulationError> for PublishStepError {
     /// Converts a simulation error. A revert for a wrong slot number becomes `SlotOver`, because the simulated next L1 block may
     /// already belong to the following slot. The real cause of the miss is then an earlier error.
     fn from(error: SimulationError) -> Self {
@@ -64,10 +64,10 @@ impl From<SimulationError> for StepError {
     }
 }
 
-impl StepError {
+impl PublishStepError {
     /// Checks whether the error means that a recorded attempt can never be signed again. For example, its slot was closed, its
     /// attester was frozen or released, or its payload was dropped.
-    pub(super) fn is_for_good(&self) -> bool {
+    pub(super) fn is_permanent(&self) -> bool {
         matches!(
             self,
             Self::Refused(_)
@@ -79,27 +79,27 @@ impl StepError {
 
     /// Checks whether another publisher account might succeed. That is the case if this account cannot pay, or if L1 and the log
     /// disagree on its nonces.
-    pub(super) fn is_the_accounts(&self) -> bool {
-        self.is_too_dear() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
+    pub(super) fn is_account_specific(&self) -> bool {
+        self.is_too_expensive() || matches!(self, Self::FirstNonce(_) | Self::Gap { .. })
     }
 
     /// Checks whether the bundle costs more than the publisher's balance or the operator's fee caps allow.
-    pub(super) fn is_too_dear(&self) -> bool {
+    pub(super) fn is_too_expensive(&self) -> bool {
         matches!(self, Self::Fees(_) | Self::Send(SendError::InsufficientFunds(_)))
     }
 
-    pub(super) fn hindrance(&self) -> PublishHindrance {
+    pub(super) fn miss_cause(&self) -> PublishMissCause {
         match self {
-            Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishHindrance::L1Down,
-            Self::Fees(_) => PublishHindrance::FeesAboveCap,
+            Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishMissCause::L1Down,
+            Self::Fees(_) => PublishMissCause::FeesAboveCap,
             Self::Send(_) | Self::Simulation(_) | Self::Reverted { .. } | Self::Sidecar(_) | Self::Interrupted(_) => {
-                PublishHindrance::Failed
+                PublishMissCause::Failed
             }
-            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishHindrance::NoQuorum,
-            Self::Sign(_) | Self::NoPublisher { .. } => PublishHindrance::SignerFailed,
-            Self::PayloadGone { .. } | Self::Refused(_) => PublishHindrance::Refused,
-            Self::SlotOver => PublishHindrance::Late,
-            Self::Unresolved { .. } | Self::Gap { .. } => PublishHindrance::NotMined,
+            Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishMissCause::NoQuorum,
+            Self::Sign(_) | Self::NoPublisher { .. } => PublishMissCause::SignerFailed,
+            Self::PayloadGone { .. } | Self::Refused(_) => PublishMissCause::Refused,
+            Self::SlotOver => PublishMissCause::Late,
+            Self::Unresolved { .. } | Self::Gap { .. } => PublishMissCause::NotMined,
         }
     }
 }

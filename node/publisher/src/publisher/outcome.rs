@@ -3,22 +3,22 @@
 use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, B256};
-use ollin_consensus::{AttemptContent, AttemptRefusal, LogError, MinedNonce, Outcome, PublisherState, RecordedAttempt};
-use ollin_l1::Receipt;
+use ollin_consensus::{AttemptContent, AttemptRefusal, LogError, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt};
+use ollin_l1::L1Receipt;
 
-use super::{Publisher, StepError};
-use crate::absence::{Disagreement, Dispute, Sought, Spender, confirm_gone, confirm_unspent};
-use crate::follow::{Look, Standing, follow, is_to_be_looked_up};
+use super::{PublishStepError, Publisher};
+use crate::absence::{Disagreement, Dispute, Spender, SpenderQuery, confirm_gone, confirm_unspent};
+use crate::finality::{NonceObservation, NonceStatus, follow, needs_receipt};
 
 /// The number of polls that find no receipt of ours at a spent nonce before all endpoints are queried. An endpoint's receipts may
 /// lag behind its transaction count.
-const FOREIGN_AFTER_LOOKS: u32 = 30;
+const MAX_INCONCLUSIVE_POLLS: u32 = 30;
 /// The backoff before retrying a step that made no progress, where each try costs log entries or requests to L1.
-pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(500);
+pub(super) const POLL_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The count and latest time of the polls that failed to determine a nonce's outcome.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Looks {
+pub(super) struct InconclusivePolls {
     count: u32,
     last: Instant,
 }
@@ -30,21 +30,21 @@ impl Publisher {
         &mut self,
         publisher: Address,
         state: &PublisherState,
-    ) -> Result<Option<(RecordedAttempt, Receipt)>, StepError> {
+    ) -> Result<Option<(RecordedAttempt, L1Receipt)>, PublishStepError> {
         let Some((nonce, open)) = state.lowest_open() else {
             return Ok(None);
         };
         // Rate-limit the polls. Even a failed poll signs every attempt again, which writes to the log and so wakes the publisher
         // for another poll.
-        if self.looked_just_now(publisher) {
-            return Err(StepError::Unresolved { nonce });
+        if self.polled_recently(publisher) {
+            return Err(PublishStepError::Unresolved { nonce });
         }
-        self.looked(publisher, 0);
+        self.note_poll(publisher, 0);
         let mut hashes = Vec::new();
         for attempt in open.iter().rev() {
             let hash = match self.hash_of(attempt).await {
                 Ok(hash) => hash,
-                Err(error) if error.is_for_good() => {
+                Err(error) if error.is_permanent() => {
                     tracing::debug!(%publisher, nonce, attempt = attempt.number, %error, "a spent attempt is not signed again");
                     continue;
                 }
@@ -55,18 +55,18 @@ impl Publisher {
             }
             hashes.push((*attempt, hash));
         }
-        let sought = Sought { publisher, nonce, open, hashes: &hashes };
+        let sought = SpenderQuery { publisher, nonce, open, hashes: &hashes };
         if let Some((attempt, receipt)) = sought.by_nonce(&self.l1).await? {
             return self.mined(&attempt, receipt).await.map(Some);
         }
-        if self.looked(publisher, 1) < FOREIGN_AFTER_LOOKS {
-            return Err(StepError::Unresolved { nonce });
+        if self.note_poll(publisher, 1) < MAX_INCONCLUSIVE_POLLS {
+            return Err(PublishStepError::Unresolved { nonce });
         }
-        self.unresolved.insert(publisher, Looks { count: 0, last: Instant::now() });
-        let up_to = match sought.on_all(&self.l1).await {
+        self.unresolved.insert(publisher, InconclusivePolls { count: 0, last: Instant::now() });
+        let up_to = match sought.query_all(&self.l1).await {
             Ok(Spender::Ours(attempt, receipt)) => return self.mined(&attempt, receipt).await.map(Some),
             Err(disagreement) if self.is_disputed(publisher, nonce, &disagreement) => {
-                return Err(StepError::Unresolved { nonce });
+                return Err(PublishStepError::Unresolved { nonce });
             }
             Err(_) => nonce,
             // Stop before the next nonce that has recorded attempts, because that nonce is resolved separately.
@@ -76,34 +76,39 @@ impl Publisher {
             }
         };
         tracing::error!(%publisher, nonce, up_to, "transactions that are not known as ours spent the nonce: is the publisher's key used elsewhere?");
-        self.conclude(publisher, nonce, Outcome::ForeignSpend { publisher, nonce: up_to }).await?;
+        self.conclude(publisher, nonce, NonceOutcome::ForeignSpend { publisher, nonce: up_to }).await?;
         self.unresolved.remove(&publisher);
         Ok(None)
     }
 
     /// Records the time of a poll for `publisher`, and adds `times` to its count of inconclusive polls. Returns the new count.
-    fn looked(&mut self, publisher: Address, times: u32) -> u32 {
+    fn note_poll(&mut self, publisher: Address, times: u32) -> u32 {
         let last = Instant::now();
-        let looks = self.unresolved.entry(publisher).or_insert(Looks { count: 0, last });
-        *looks = Looks { count: looks.count.saturating_add(times), last };
+        let looks = self.unresolved.entry(publisher).or_insert(InconclusivePolls { count: 0, last });
+        *looks = InconclusivePolls { count: looks.count.saturating_add(times), last };
         looks.count
     }
 
     /// Reopens a nonce that the log considers spent but L1 does not. This happens if L1 loses a transaction that was reported as
     /// final or that someone else sent. Returns true if the nonce is open now.
-    pub(super) async fn close_gap(&mut self, publisher: Address, nonce: u64, state: &PublisherState) -> Result<bool, StepError> {
+    pub(super) async fn close_gap(
+        &mut self,
+        publisher: Address,
+        nonce: u64,
+        state: &PublisherState,
+    ) -> Result<bool, PublishStepError> {
         // A mined nonce that is not final yet needs nothing here, because `settle` detects its reorg.
-        if state.mined.iter().any(|mined| mined.nonce == nonce) || self.looked_just_now(publisher) {
+        if state.mined.iter().any(|mined| mined.nonce == nonce) || self.polled_recently(publisher) {
             return Ok(false);
         }
         // Start the backoff now. Even a refused command is written to the log, which wakes the publisher again.
-        self.looked(publisher, 0);
+        self.note_poll(publisher, 0);
         if let Err(disagreement) = confirm_unspent(&self.l1, publisher, nonce).await
             && self.is_disputed(publisher, nonce, &disagreement)
         {
             return Ok(false);
         }
-        match self.conclude(publisher, nonce, Outcome::Reorged { publisher, nonce }).await {
+        match self.conclude(publisher, nonce, NonceOutcome::Reorged { publisher, nonce }).await {
             Ok(()) => {
                 tracing::error!(%publisher, nonce, "a nonce that L1 had reported as finally spent is unspent: it is open again");
                 Ok(true)
@@ -114,12 +119,12 @@ impl Publisher {
         }
     }
 
-    fn looked_just_now(&self, publisher: Address) -> bool {
-        self.unresolved.get(&publisher).is_some_and(|looks| looks.last.elapsed() < LOOK_AGAIN)
+    fn polled_recently(&self, publisher: Address) -> bool {
+        self.unresolved.get(&publisher).is_some_and(|looks| looks.last.elapsed() < POLL_BACKOFF)
     }
 
     /// Records a nonce's outcome in the log, and drops the dispute and cached hashes that it makes obsolete.
-    async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: Outcome) -> Result<(), LogError<AttemptRefusal>> {
+    async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: NonceOutcome) -> Result<(), LogError<AttemptRefusal>> {
         self.log.record_outcome(outcome, self.deadline()).await?;
         self.disputes.remove(&(publisher, nonce));
         self.hashes.retain(|attempt, _| attempt.request.publisher != publisher || attempt.request.nonce > nonce);
@@ -133,23 +138,23 @@ impl Publisher {
         if let Some(known) = self.disputes.get(&(publisher, nonce))
             && known.disagreement == *disagreement
         {
-            return known.stands(now);
+            return known.is_blocking(now);
         }
         tracing::warn!(%publisher, nonce, %disagreement, "the L1 endpoints disagree, so the nonce's outcome is not recorded: repair or remove the L1 endpoint that differs");
         let dispute = Dispute { disagreement: disagreement.clone(), since: now };
-        let stands = dispute.stands(now);
+        let stands = dispute.is_blocking(now);
         self.disputes.insert((publisher, nonce), dispute);
         stands
     }
 
     /// Returns the hash of a recorded attempt's transaction. If the hash is not cached from this term, the attempt is signed
     /// again, which gives the same bytes.
-    async fn hash_of(&mut self, attempt: &RecordedAttempt) -> Result<B256, StepError> {
+    async fn hash_of(&mut self, attempt: &RecordedAttempt) -> Result<B256, PublishStepError> {
         if let Some(known) = self.hashes.get(attempt) {
             return Ok(*known);
         }
         let material = match attempt.request.content {
-            AttemptContent::Bundle { duty } => Some(self.material(duty).await?),
+            AttemptContent::Bundle { duty } => Some(self.sign_bundle(duty).await?),
             AttemptContent::Cancellation => None,
         };
         let grant = self.log.reissue_attempt(attempt.request.publisher, attempt.request.nonce, attempt.number).await?;
@@ -157,10 +162,14 @@ impl Publisher {
     }
 
     /// Records that an attempt was mined.
-    async fn mined(&mut self, attempt: &RecordedAttempt, receipt: Receipt) -> Result<(RecordedAttempt, Receipt), StepError> {
+    async fn mined(
+        &mut self,
+        attempt: &RecordedAttempt,
+        receipt: L1Receipt,
+    ) -> Result<(RecordedAttempt, L1Receipt), PublishStepError> {
         let (publisher, nonce) = (attempt.request.publisher, attempt.request.nonce);
         let (tx_hash, l1_block, l1_block_hash) = (receipt.transaction, receipt.block, receipt.block_hash);
-        let mined = Outcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash };
+        let mined = NonceOutcome::Mined { publisher, nonce, tx_hash, l1_block, l1_block_hash };
         self.conclude(publisher, nonce, mined).await?;
         self.unresolved.remove(&publisher);
         if receipt.checkpoint_proposed {
@@ -182,7 +191,7 @@ impl Publisher {
         }
     }
 
-    async fn settle(&mut self, publisher: Address, busy: bool) -> Result<(), StepError> {
+    async fn settle(&mut self, publisher: Address, busy: bool) -> Result<(), PublishStepError> {
         let state = self.log.publisher_state(publisher);
         if let (Some((open, _)), false) = (state.lowest_open(), busy) {
             let count = self.l1.transaction_count(publisher).await?;
@@ -194,13 +203,13 @@ impl Publisher {
             return Ok(());
         }
         let (finalized, count) = (self.l1.finalized().await?.number, self.l1.transaction_count(publisher).await?);
-        for mined in state.mined.iter().filter(|mined| is_to_be_looked_up(mined, count, finalized)) {
+        for mined in state.mined.iter().filter(|mined| needs_receipt(mined, count, finalized)) {
             let nonce = mined.nonce;
             let block = self.l1.receipt(mined.at.tx_hash).await?.map(|receipt| receipt.block);
-            match follow(mined, &Look { block, count, finalized }) {
-                Standing::Spent => {}
-                Standing::Final => self.conclude(publisher, nonce, Outcome::Settled { publisher, nonce }).await?,
-                Standing::Gone => self.open_again(publisher, mined).await?,
+            match follow(mined, &NonceObservation { block, count, finalized }) {
+                NonceStatus::Spent => {}
+                NonceStatus::Final => self.conclude(publisher, nonce, NonceOutcome::Settled { publisher, nonce }).await?,
+                NonceStatus::Gone => self.open_again(publisher, mined).await?,
             }
         }
         Ok(())
@@ -208,7 +217,7 @@ impl Publisher {
 
     /// Reopens a mined nonce after one endpoint has reported its transaction as gone, provided that the other endpoints agree. If
     /// they all merely lag, the transaction is later found mined again.
-    async fn open_again(&mut self, publisher: Address, mined: &MinedNonce) -> Result<(), StepError> {
+    async fn open_again(&mut self, publisher: Address, mined: &MinedNonce) -> Result<(), PublishStepError> {
         let nonce = mined.nonce;
         if let Err(disagreement) = confirm_gone(&self.l1, publisher, nonce, mined.at.tx_hash).await
             && self.is_disputed(publisher, nonce, &disagreement)
@@ -216,7 +225,7 @@ impl Publisher {
             return Ok(());
         }
         tracing::warn!(%publisher, nonce, "a mined attempt is gone from L1: its nonce is open again");
-        self.conclude(publisher, nonce, Outcome::Reorged { publisher, nonce }).await?;
+        self.conclude(publisher, nonce, NonceOutcome::Reorged { publisher, nonce }).await?;
         // Allow the attempts' slot to be published again. It may still have time left, even if the archiver never saw the
         // checkpoint.
         self.concluded = self.concluded.filter(|slot| mined.attempts.iter().all(|attempt| attempt.request.slot != *slot));

@@ -23,7 +23,7 @@ use ollin_protocol::units::{CheckpointNumber, L1BlockNumber, ReplicaId};
 use tempfile::TempDir;
 
 use super::*;
-use crate::endpoint::{EMPTY, PUBLISHER, View, endpoint, l1};
+use crate::mock_endpoint::{EMPTY, MockAccount, PUBLISHER, endpoint, l1};
 
 const ATTESTER: Address = address!("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266");
 /// The well-known development keys of the attester, of an account without ether, and of a funded account.
@@ -39,13 +39,13 @@ const GAS: u64 = 1_000;
 const COST: u64 = 3 * GAS + 2 * DATA_GAS_PER_BLOB;
 
 /// A test fixture with a bundle that is bound in the log but not yet sent.
-struct Bound {
+struct BoundBundleFixture {
     publisher: Publisher,
-    job: Job,
+    job: PublishJob,
     _directory: TempDir,
 }
 
-impl Bound {
+impl BoundBundleFixture {
     /// Creates the fixture on a replica without keys, so that recorded attempts are never sent.
     async fn new() -> Self {
         Self::with(Keystore::without_keys()).await
@@ -53,7 +53,7 @@ impl Bound {
 
     async fn with(keystore: UnboundKeystore) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let l1 = l1(&[&endpoint(View::default()).await]).await;
+        let l1 = l1(&[&endpoint(MockAccount::default()).await]).await;
         let slot = l1.schedule().slot_at(ollin_clock::now().as_secs()).unwrap();
         let log = log(&directory, slot).await;
         for slot in [slot.previous().unwrap(), slot] {
@@ -73,13 +73,13 @@ impl Bound {
             proofs: vec![Bytes48::ZERO],
         };
         let (duty, bundle) = (duty(slot), Arc::new(bundle(slot)));
-        let mut job = Job::new(PUBLISHER, Material { duty, bundle, signature }, sidecar.into());
+        let mut job = PublishJob::new(PUBLISHER, SignedBundle { duty, bundle, signature }, sidecar.into());
         job.gas_limit = Some((B256::ZERO, GAS));
         Self { publisher, job, _directory: directory }
     }
 
     /// Runs one publisher step against a mock L1 that reports `view`.
-    async fn step(&mut self, view: View) -> Result<Look, StepError> {
+    async fn step(&mut self, view: MockAccount) -> Result<PublishPollOutcome, PublishStepError> {
         self.publisher.l1 = l1(&[&endpoint(view).await]).await;
         let head = L1Head {
             number: L1BlockNumber::new(5),
@@ -152,24 +152,24 @@ fn deadline() -> Instant {
 /// never sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_publisher_cannot_pay_is_not_recorded() {
-    let mut bound = Bound::new().await;
-    let refused = bound.step(View { balance: COST / 2, ..View::default() }).await;
-    assert!(matches!(refused, Err(StepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
+    let mut bound = BoundBundleFixture::new().await;
+    let refused = bound.step(MockAccount { balance: COST / 2, ..MockAccount::default() }).await;
+    assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
     assert_eq!(bound.recorded(), [], "no pool would take it");
 
-    let unsigned = bound.step(View { balance: COST, ..View::default() }).await;
-    assert!(matches!(unsigned, Err(StepError::Sign(_))), "{unsigned:?}");
+    let unsigned = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
     assert_eq!(bound.recorded(), [bound.job.slot], "it was refilled");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again() {
-    let mut bound = Bound::new().await;
+    let mut bound = BoundBundleFixture::new().await;
     let earlier = bound.record_earlier(1).await;
 
-    let rich = View { count: NONCE, balance: 10 * COST, ..View::default() };
-    let behind = View { count: NONCE - 1, ..rich };
-    assert_eq!(bound.step(behind).await.unwrap(), Look::Again);
+    let rich = MockAccount { count: NONCE, balance: 10 * COST, ..MockAccount::default() };
+    let behind = MockAccount { count: NONCE - 1, ..rich };
+    assert_eq!(bound.step(behind).await.unwrap(), PublishPollOutcome::PollAgain);
     assert_eq!(bound.recorded(), [earlier], "L1 mines nothing behind a gap");
     assert_eq!(
         bound.publisher.log.publisher_state(PUBLISHER).next_nonce,
@@ -178,49 +178,49 @@ async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again()
     );
 
     let unsigned = bound.step(behind).await;
-    assert!(matches!(unsigned, Err(StepError::Sign(_))), "{unsigned:?}");
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "the gap is closed first");
 
     let resumed = bound.step(behind).await;
-    assert!(matches!(resumed, Err(StepError::Sign(_))), "{resumed:?}");
+    assert!(matches!(resumed, Err(PublishStepError::Sign(_))), "{resumed:?}");
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "what is open behind it is no reason to pay more");
 }
 
 /// Fees at a nonce only rise, so without a cancellation the publisher account would be stuck forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_nonce_for_which_no_bundle_can_pay_any_more_is_cancelled() {
-    let mut bound = Bound::new().await;
+    let mut bound = BoundBundleFixture::new().await;
     let cap = FeeCaps::default().max_fee_wei;
     bound.record_earlier(cap / 2 + 1).await;
     let cost = 21_000 * (cap + 2) + 2 * u128::from(DATA_GAS_PER_BLOB);
-    let view = |balance| View { count: NONCE, balance: u64::try_from(balance).unwrap(), ..View::default() };
+    let view = |balance| MockAccount { count: NONCE, balance: u64::try_from(balance).unwrap(), ..MockAccount::default() };
     let refused = bound.step(view(cost - 1)).await;
-    assert!(matches!(refused, Err(StepError::Fees(_))), "{refused:?}");
+    assert!(matches!(refused, Err(PublishStepError::Fees(_))), "{refused:?}");
     assert_eq!(bound.attempts().len(), 1, "the account cannot pay for that either");
 
     let unsigned = bound.step(view(cost)).await;
-    assert!(matches!(unsigned, Err(StepError::Sign(_))), "{unsigned:?}");
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
     let newest = bound.attempts().remove(1);
     assert_eq!((newest.request.content, newest.request.slot), (AttemptContent::Cancellation, bound.job.slot));
     assert!(newest.request.fees.max_fee_per_gas > cap, "twice what was open");
 
     let again = bound.step(view(cost)).await;
-    assert!(matches!(again, Err(StepError::Sign(_))), "{again:?}");
+    assert!(matches!(again, Err(PublishStepError::Sign(_))), "{again:?}");
     assert_eq!(bound.attempts().len(), 2, "the same one is sent until it is mined");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_attempt_of_this_slot_is_never_cancelled() {
-    let mut bound = Bound::new().await;
-    let poor = View { count: NONCE, balance: COST, ..View::default() };
+    let mut bound = BoundBundleFixture::new().await;
+    let poor = MockAccount { count: NONCE, balance: COST, ..MockAccount::default() };
     let unsigned = bound.step(poor).await;
-    assert!(matches!(unsigned, Err(StepError::Sign(_))), "{unsigned:?}");
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
     let newest = bound.attempts().remove(0);
     bound.job.sent(newest.request.nonce, newest.number, 0);
     assert_eq!(bound.job.gas_limit.replace((B256::ZERO, GAS)), None, "the next one is simulated again");
     // The step fails at signing, because this replica has no key.
     let refused = bound.step(poor).await;
-    assert!(matches!(refused, Err(StepError::Sign(_))), "the same one is to be sent again: {refused:?}");
+    assert!(matches!(refused, Err(PublishStepError::Sign(_))), "the same one is to be sent again: {refused:?}");
     assert_eq!(bound.attempts().len(), 1, "it may still be mined");
 }
 
@@ -237,16 +237,20 @@ fn keystore() -> UnboundKeystore {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_it() {
-    let mut bound = Bound::with(keystore()).await;
+    let mut bound = BoundBundleFixture::with(keystore()).await;
     let duty = bound.job.material.duty;
-    let (poor, rich) = (View::default(), View { balance: COST, ..View::default() });
-    bound.job.material = bound.publisher.material(duty).await.unwrap();
+    let (poor, rich) = (MockAccount::default(), MockAccount { balance: COST, ..MockAccount::default() });
+    bound.job.material = bound.publisher.sign_bundle(duty).await.unwrap();
     bound.job.publisher = bound.publisher.publisher_for(&duty).unwrap();
-    assert_eq!((bound.job.publisher, bound.step(poor).await.unwrap()), (EMPTY, Look::Again));
+    assert_eq!((bound.job.publisher, bound.step(poor).await.unwrap()), (EMPTY, PublishPollOutcome::PollAgain));
     let refused = bound.step(poor).await;
-    assert!(matches!(refused, Err(StepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
-    assert_eq!((bound.job.publisher, bound.step(rich).await.unwrap()), (EMPTY, Look::Again), "each may have been refilled");
-    assert_eq!((bound.job.publisher, bound.step(rich).await.unwrap()), (NEXT, Look::Rest));
+    assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
+    assert_eq!(
+        (bound.job.publisher, bound.step(rich).await.unwrap()),
+        (EMPTY, PublishPollOutcome::PollAgain),
+        "each may have been refilled"
+    );
+    assert_eq!((bound.job.publisher, bound.step(rich).await.unwrap()), (NEXT, PublishPollOutcome::WaitForL1));
     let recorded = |account| bound.publisher.log.publisher_state(account).open.len();
     assert_eq!((recorded(EMPTY), recorded(NEXT)), (0, 1));
     assert_eq!(bound.publisher.publisher_for(&duty), Some(NEXT), "a successor would let another account pay, too");
@@ -254,7 +258,7 @@ async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_account_that_has_begun_is_not_followed_by_another() {
-    let mut bound = Bound::with(keystore()).await;
+    let mut bound = BoundBundleFixture::with(keystore()).await;
     let (slot, duty) = (bound.job.slot, bound.job.material.duty);
     let fees = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: 1, max_fee_per_blob_gas: 1 };
     let content = AttemptContent::Bundle { duty };
@@ -262,17 +266,17 @@ async fn an_account_that_has_begun_is_not_followed_by_another() {
     bound.publisher.log.record_attempt(request, deadline()).await.unwrap();
     bound.job.publisher = EMPTY;
     bound.job.sent(0, 0, 0);
-    let refused = bound.step(View { balance: COST, ..View::default() }).await;
-    assert!(matches!(refused, Err(StepError::Sign(_))), "what it has begun with is to be sent again: {refused:?}");
+    let refused = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
+    assert!(matches!(refused, Err(PublishStepError::Sign(_))), "what it has begun with is to be sent again: {refused:?}");
     assert_eq!(bound.job.publisher, EMPTY, "both may be mined");
 }
 
 #[test]
 fn a_simulated_block_of_the_next_slot_means_that_the_slot_is_over() {
     let refused = |name: &str| {
-        let revert = ollin_l1::Revert { name: name.to_owned(), arguments: Vec::new() };
-        StepError::from(SimulationError::Refused { revert })
+        let revert = ollin_l1::RevertReason { name: name.to_owned(), arguments: Vec::new() };
+        PublishStepError::from(SimulationError::Refused { revert })
     };
-    assert!(matches!(refused("HeaderLib__InvalidSlotNumber"), StepError::SlotOver));
-    assert!(matches!(refused("Rollup__InvalidManaMinFee"), StepError::Simulation(_)));
+    assert!(matches!(refused("HeaderLib__InvalidSlotNumber"), PublishStepError::SlotOver));
+    assert!(matches!(refused("Rollup__InvalidManaMinFee"), PublishStepError::Simulation(_)));
 }

@@ -11,18 +11,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use alloy::primitives::Address;
 use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView};
 use ollin_builder::{BlockPolicy, Executor};
-use ollin_clock::Horizon;
+use ollin_clock::HorizonUpdater;
 use ollin_consensus::{Binding, ConsensusConfig, SigningLog, certificates};
-use ollin_dev_l1::{Account, DevL1};
+use ollin_dev_l1::{DevAccount, DevL1};
 use ollin_keystore::{Keystore, OutletRecord};
 use ollin_l1::L1;
-use ollin_mempool::{Exchange, Pool, PoolConfig};
+use ollin_mempool::{Pool, PoolConfig, PoolSync};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Timetable;
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_publisher::fees::{FeeCaps, Market, next_fees};
-use ollin_publisher::{PublishHindrance, PublishReport, Publisher, PublisherConfig};
-use ollin_sequencer::{Hindrance, Readiness, Sequencer, SequencerConfig, SlotReport};
+use ollin_publisher::fees::{FeeCaps, L1GasPrices, next_fees};
+use ollin_publisher::{PublishMissCause, PublishReport, Publisher, PublisherConfig};
+use ollin_sequencer::{DraftSender, MissCause, ProposerConfig, Sequencer, SlotReport};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -30,11 +30,11 @@ use tokio_util::sync::CancellationToken;
 use crate::proposer::l1_config;
 
 /// The timeout for an expected event. It covers several slots on a slow machine.
-const PATIENCE: Duration = Duration::from_secs(180);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The problems to inject into a test replica. The default has none.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Manner {
+pub(crate) struct ReplicaSetup {
     pub(crate) build_if_empty: bool,
     /// True if the deadline for starting a slot has always passed already.
     pub(crate) always_late: bool,
@@ -53,7 +53,7 @@ pub(crate) struct Manner {
     pub(crate) others: usize,
 }
 
-impl Default for Manner {
+impl Default for ReplicaSetup {
     fn default() -> Self {
         Self {
             build_if_empty: true,
@@ -70,7 +70,7 @@ impl Default for Manner {
 }
 
 /// A running test replica. Its tasks stop when it is dropped.
-pub(crate) struct Replica {
+pub(crate) struct TestSequencerNode {
     pub(crate) l1: L1,
     sequencer: mpsc::Receiver<SlotReport>,
     publisher: mpsc::Receiver<PublishReport>,
@@ -81,14 +81,14 @@ pub(crate) struct Replica {
     _directory: TempDir,
 }
 
-impl Drop for Replica {
+impl Drop for TestSequencerNode {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }
 }
 
-impl Replica {
-    pub(crate) async fn start(dev: &DevL1, manner: Manner) -> Self {
+impl TestSequencerNode {
+    pub(crate) async fn start(dev: &DevL1, manner: ReplicaSetup) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let l1 = L1::connect(l1_config(dev)).await.unwrap();
         let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone(), &Genesis::default()).unwrap();
@@ -97,9 +97,9 @@ impl Replica {
         let keystore = Arc::new(keystore(directory.path(), dev, manner));
         let log = log(directory.path(), dev, &l1, manner).await;
         let mut role = log.role();
-        tokio::time::timeout(PATIENCE, role.wait_for(|role| role.active_term().is_some())).await.unwrap().unwrap();
+        tokio::time::timeout(EVENT_TIMEOUT, role.wait_for(|role| role.active_term().is_some())).await.unwrap().unwrap();
         let mut read = view.view();
-        tokio::time::timeout(PATIENCE, read.wait_for(|view| view.synced_at.is_some())).await.unwrap().unwrap();
+        tokio::time::timeout(EVENT_TIMEOUT, read.wait_for(|view| view.synced_at.is_some())).await.unwrap().unwrap();
         let began = slot_now(&l1).saturating_add(1);
 
         let (to_sequencer, sequencer) = mpsc::channel(64);
@@ -118,19 +118,19 @@ impl Replica {
             allocation_percent: 100,
         };
         let timetable = Timetable { initialize_deadline, ..timetable };
-        let config = SequencerConfig { timetable, policy, claim_timeout: Duration::from_secs(2) };
+        let config = ProposerConfig { timetable, policy, claim_timeout: Duration::from_secs(2) };
         let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
-        let executor = Executor::new(view.clone(), Exchange::connect(pool, &log).0);
+        let executor = Executor::new(view.clone(), PoolSync::connect(pool, &log).0);
         let engine = Sequencer::new(
             log.clone(),
             Arc::clone(&keystore),
             l1.clone(),
             executor,
-            Readiness::open(log.clone()).0,
+            DraftSender::open(log.clone()).0,
             config,
             to_sequencer,
         );
-        let horizon = Horizon::new(log.clone(), view.clone(), l1.schedule());
+        let horizon = HorizonUpdater::new(log.clone(), view.clone(), l1.schedule());
         tokio::spawn(horizon.clone().run(shutdown.clone()));
         tokio::spawn(engine.run(horizon, shutdown.clone()));
         let config = PublisherConfig { caps: manner.caps, stall: 3, max_attempts: 4, claim_timeout: Duration::from_secs(2) };
@@ -141,16 +141,16 @@ impl Replica {
 
     /// Waits for a sequencer report that matches `is_it` and contains `words`. Only slots that the replica saw from their start
     /// count.
-    pub(crate) async fn sequencer_states(&mut self, is_it: impl Fn(&Hindrance) -> bool, words: &str) {
-        stated(&mut self.sequencer, |report| {
-            self.began < report.slot && is_it(&report.hindrance) && report.detail.contains(words)
+    pub(crate) async fn await_sequencer_report(&mut self, is_it: impl Fn(&MissCause) -> bool, words: &str) {
+        await_report(&mut self.sequencer, |report| {
+            self.began < report.slot && is_it(&report.cause) && report.detail.contains(words)
         })
         .await;
     }
 
     /// Waits for a publisher report that has this `hindrance` and contains `words`.
-    pub(crate) async fn publisher_states(&mut self, hindrance: PublishHindrance, words: &str) {
-        stated(&mut self.publisher, |report| report.hindrance == hindrance && report.detail.contains(words)).await;
+    pub(crate) async fn await_publisher_report(&mut self, hindrance: PublishMissCause, words: &str) {
+        await_report(&mut self.publisher, |report| report.cause == hindrance && report.detail.contains(words)).await;
     }
 
     /// Ignores the sequencer's reports about all slots that have already begun.
@@ -162,14 +162,14 @@ impl Replica {
     pub(crate) async fn lands_after(&self, slot: Slot) -> Arc<ArchiverView> {
         let mut view = self.archiver.view();
         let landed = view.wait_for(|view| view.tip.slot.is_some_and(|tip| tip > slot));
-        tokio::time::timeout(PATIENCE, landed).await.unwrap().unwrap().clone()
+        tokio::time::timeout(EVENT_TIMEOUT, landed).await.unwrap().unwrap().clone()
     }
 }
 
 /// Returns the maximum fee per gas, in wei, that a first attempt would offer now.
 pub(crate) async fn first_fee(dev: &DevL1) -> u128 {
     let asked = L1::connect(l1_config(dev)).await.unwrap().market_fees().await.unwrap();
-    let market = Market {
+    let market = L1GasPrices {
         base_fee_wei: asked.base_fee_wei,
         blob_base_fee_wei: asked.blob_base_fee_wei,
         priority_fee_wei: asked.priority_fee_wei,
@@ -179,8 +179,8 @@ pub(crate) async fn first_fee(dev: &DevL1) -> u128 {
 
 /// Waits for a report that matches `is_it`. Other reports are skipped, because on a busy machine some slots first fail for lack
 /// of time.
-async fn stated<R: Debug>(reports: &mut mpsc::Receiver<R>, is_it: impl Fn(&R) -> bool) {
-    let (deadline, mut others) = (tokio::time::Instant::now() + PATIENCE, Vec::new());
+async fn await_report<R: Debug>(reports: &mut mpsc::Receiver<R>, is_it: impl Fn(&R) -> bool) {
+    let (deadline, mut others) = (tokio::time::Instant::now() + EVENT_TIMEOUT, Vec::new());
     loop {
         match tokio::time::timeout_at(deadline, reports.recv()).await {
             Ok(Some(report)) if is_it(&report) => return,
@@ -195,12 +195,12 @@ pub(crate) fn slot_now(l1: &L1) -> Slot {
     l1.schedule().slot_at(now).unwrap()
 }
 
-fn ours(dev: &DevL1, manner: Manner) -> &[Account] {
+fn ours(dev: &DevL1, manner: ReplicaSetup) -> &[DevAccount] {
     let validators = &dev.info().validators;
     &validators[..validators.len() - manner.others]
 }
 
-fn keystore(directory: &Path, dev: &DevL1, manner: Manner) -> Keystore {
+fn keystore(directory: &Path, dev: &DevL1, manner: ReplicaSetup) -> Keystore {
     let info = dev.info();
     let attesters: Vec<String> = ours(dev, manner).iter().map(|one| one.private_key.to_string()).collect();
     let funded = manner.has_funds.then(|| info.publisher_keys[0].private_key.to_string());
@@ -215,7 +215,7 @@ fn keystore(directory: &Path, dev: &DevL1, manner: Manner) -> Keystore {
 }
 
 /// Opens the signing log of a cluster with a single replica.
-async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: Manner) -> SigningLog {
+async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: ReplicaSetup) -> SigningLog {
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
     let listen = held.local_addr().unwrap();
     drop(held);
@@ -228,6 +228,6 @@ async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: Manner) -> SigningL
     let floor = slot_now(l1).saturating_add(manner.slots_to_floor);
     let binding = Binding::native(dev.info().chain_id, dev.info().rollup, attesters);
     log.create_cluster(binding, floor).await.unwrap();
-    log.leadership().set_starts(!manner.handing_over);
+    log.leadership().set_may_start_slots(!manner.handing_over);
     log
 }

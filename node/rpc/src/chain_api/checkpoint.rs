@@ -8,18 +8,18 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber, Epoch};
 use serde_json::{Value, json};
 
 use super::{ChainApi, MAX_ITEMS, json};
-use crate::call::{CallError, Outcome, Params, Whole, list, object, page, result};
+use crate::call::{IntegerParam, MethodError, MethodResult, Params, list, object, page, result};
 
 impl ChainApi {
-    pub(super) fn get_checkpoints(&self, params: &Params) -> Outcome {
+    pub(super) fn get_checkpoints(&self, params: &Params) -> MethodResult {
         result(page(params.numbers(MAX_ITEMS)?.map(|number| self.published(CheckpointNumber::new(number))))?)
     }
 
-    pub(super) fn get_checkpointed_blocks(&self, params: &Params) -> Outcome {
+    pub(super) fn get_checkpointed_blocks(&self, params: &Params) -> MethodResult {
         result(page(params.numbers(MAX_ITEMS)?.map(|number| self.checkpointed(BlockNumber::new(number))))?)
     }
 
-    pub(super) fn get_checkpoints_data_for_epoch(&self, params: &Params) -> Outcome {
+    pub(super) fn get_checkpoints_data_for_epoch(&self, params: &Params) -> MethodResult {
         list(self.blocks_of_epoch(params)?.chunk_by(same_checkpoint).map(|blocks| {
             let Some(checkpoint) = self.checkpoint(blocks[0].checkpoint)? else { return Ok(None) };
             result(json!({
@@ -38,9 +38,9 @@ impl ChainApi {
     /// Returns an epoch's L2-to-L1 messages, grouped by checkpoint, block and transaction.
     ///
     /// Only blocks are read, because a withdrawal may be claimed long after its checkpoint was deleted from the store.
-    pub(super) fn get_l2_to_l1_messages(&self, params: &Params) -> Outcome {
+    pub(super) fn get_l2_to_l1_messages(&self, params: &Params) -> MethodResult {
         let messages = |block: &StoredBlock| {
-            let effects = self.archiver.effects(block)?.ok_or(CallError::Unavailable)?;
+            let effects = self.archiver.effects(block)?.ok_or(MethodError::Unavailable)?;
             result(effects.iter().map(|effect| &effect.l2_to_l1_messages).collect::<Vec<_>>())
         };
         list(self.blocks_of_epoch(params)?.chunk_by(same_checkpoint).map(|blocks| list(blocks.iter().map(messages))))
@@ -52,9 +52,9 @@ impl ChainApi {
         checkpoint.attestations.unpack(members).unwrap_or_default()
     }
 
-    fn published(&self, number: CheckpointNumber) -> Outcome {
+    fn published(&self, number: CheckpointNumber) -> MethodResult {
         let Some(checkpoint) = self.checkpoint(number)? else { return Ok(None) };
-        let blocks = list(checkpoint.blocks().map(|block| self.whole(block)));
+        let blocks = list(checkpoint.blocks().map(|block| self.full_block_json(block)));
         // Check that the checkpoint is still in the chain. A reorg between the reads could have removed or replaced some of its
         // blocks.
         if self.archiver.block_by_archive(checkpoint.archive.root)?.is_none() {
@@ -74,7 +74,7 @@ impl ChainApi {
         ])
     }
 
-    fn checkpointed(&self, number: BlockNumber) -> Outcome {
+    fn checkpointed(&self, number: BlockNumber) -> MethodResult {
         let Some(block) = self.archiver.block(number)? else { return Ok(None) };
         let (Some(checkpoint), Some(whole)) = (self.checkpoint(block.checkpoint)?, self.with_effects(&block)?) else {
             return Ok(None);
@@ -91,21 +91,21 @@ impl ChainApi {
     ///
     /// An old checkpoint that is no longer stored is an error, because a client would take an empty result for the end of the
     /// chain.
-    fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, CallError> {
+    fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, MethodError> {
         let (finalized, checkpoint) = (self.tips().finalized.checkpoint.number, self.archiver.checkpoint(number)?);
         if checkpoint.is_none() && number < finalized {
-            return Err(CallError::Refused(format!("Checkpoint {number} is no longer kept: ask for its blocks")));
+            return Err(MethodError::Refused(format!("Checkpoint {number} is no longer kept: ask for its blocks")));
         }
         Ok(checkpoint)
     }
 
-    fn blocks_of_epoch(&self, params: &Params) -> Result<Vec<StoredBlock>, CallError> {
+    fn blocks_of_epoch(&self, params: &Params) -> Result<Vec<StoredBlock>, MethodError> {
         let (epoch, schedule, tip) =
-            (Epoch::new(params.get::<Whole>(0)?.0), self.l1.schedule(), self.archiver.state().tip()?.block());
+            (Epoch::new(params.get::<IntegerParam>(0)?.0), self.l1.schedule(), self.archiver.state().tip()?.block());
         let first = self.first_block(tip, |header| schedule.epoch_of(header.global_variables.slot) >= epoch)?;
         let end = self.first_block(tip, |header| schedule.epoch_of(header.global_variables.slot) > epoch)?;
         (first.get().max(1)..end.get())
-            .map(|number| self.archiver.block(BlockNumber::new(number))?.ok_or(CallError::Unavailable))
+            .map(|number| self.archiver.block(BlockNumber::new(number))?.ok_or(MethodError::Unavailable))
             .collect()
     }
 

@@ -1,13 +1,13 @@
 //! The JSON-RPC methods for contracts and their functions.
 
-use ollin_execution::{Allowed, Target, protocol_class, protocol_instance};
+use ollin_execution::{AllowListEntry, AllowListTarget, protocol_class, protocol_instance};
 use serde_json::{Value, json};
 
-use super::{ChainApi, MAX_NAMES, json};
-use crate::call::{Outcome, Params, optional, result};
+use super::{ChainApi, MAX_QUERY_ITEMS, json};
+use crate::call::{MethodResult, Params, optional, result};
 
 impl ChainApi {
-    pub(super) fn get_contract(&self, params: &Params) -> Outcome {
+    pub(super) fn get_contract(&self, params: &Params) -> MethodResult {
         let address = params.get(0)?;
         let Some(instance) = self.archiver.contract_instance(address)?.or_else(|| protocol_instance(address)) else {
             return Ok(None);
@@ -18,26 +18,26 @@ impl ChainApi {
         result(json::instance(&instance, upgraded.unwrap_or(instance.original_class_id)))
     }
 
-    pub(super) fn get_contract_class(&self, params: &Params) -> Outcome {
+    pub(super) fn get_contract_class(&self, params: &Params) -> MethodResult {
         let id = params.get(0)?;
         optional(self.archiver.contract_class(id)?.or_else(|| protocol_class(id)).as_ref().map(json::class))
     }
 
-    pub(super) fn get_allowed_public_setup(&self, _: &Params) -> Outcome {
+    pub(super) fn get_allowed_public_setup(&self, _: &Params) -> MethodResult {
         result(self.mempool.pool().runtime().allow_list().entries().map(allowed).collect::<Value>())
     }
 
     /// Validates the function signatures and discards them. Official nodes use them only in their own log output, and a replica
     /// does not log calls.
-    pub(super) fn register_contract_function_signatures(&self, params: &Params) -> Outcome {
-        params.items::<String>(0, MAX_NAMES).map(|_| None)
+    pub(super) fn register_contract_function_signatures(&self, params: &Params) -> MethodResult {
+        params.items::<String>(0, MAX_QUERY_ITEMS).map(|_| None)
     }
 }
 
-fn allowed(entry: &Allowed) -> Value {
+fn allowed(entry: &AllowListEntry) -> Value {
     let (kind, name) = match entry.target {
-        Target::Instance(address) => ("address", address),
-        Target::Class(id) => ("classId", id),
+        AllowListTarget::Instance(address) => ("address", address),
+        AllowListTarget::Class(id) => ("classId", id),
     };
     json::without_nulls(json!({
         kind: name,

@@ -6,16 +6,16 @@ use base64::Engine;
 use ollin_archiver::StoredBlock;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::field::{Fr, fields_to_bytes};
-use ollin_protocol::header::{BlockHeader, GasFees, GlobalVariables, Snapshot};
+use ollin_protocol::header::{BlockHeader, GasFees, GlobalVariables, TreeSnapshot};
 use ollin_protocol::tx::{CONTRACT_CLASS_LOG_FIELDS, ContractClass, ContractInstance, PRIVATE_LOG_FIELDS, Point};
 use serde_json::{Value, json};
 
-use crate::call::{Outcome, list, object, result};
+use crate::call::{MethodResult, list, object, result};
 
 /// Serialises a block with its transaction effects.
 ///
 /// The effects are serialised one at a time, because padding can make them a thousand times larger than they are in the blobs.
-pub(super) fn block(block: &StoredBlock, effects: &[TxEffect]) -> Outcome {
+pub(super) fn block(block: &StoredBlock, effects: &[TxEffect]) -> MethodResult {
     object([
         ("archive", result(snapshot(&block.archive))),
         ("header", result(header(&block.header))),
@@ -139,7 +139,7 @@ pub(super) fn without_nulls(mut object: Value) -> Value {
     object
 }
 
-pub(super) fn snapshot(tree: &Snapshot) -> Value {
+pub(super) fn snapshot(tree: &TreeSnapshot) -> Value {
     json!({ "root": tree.root, "nextAvailableLeafIndex": tree.next_available_leaf_index })
 }
 

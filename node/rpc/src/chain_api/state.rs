@@ -3,16 +3,16 @@
 
 use ollin_protocol::field::{Fr, fields_to_bytes};
 use ollin_protocol::genesis::public_data_slot;
-use ollin_protocol::header::Snapshot;
+use ollin_protocol::header::TreeSnapshot;
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{BlockState, ReadError, Tree, View};
+use ollin_world_state::{BlockState, StateReadError, StateView, Tree};
 use serde_json::{Value, json};
 
-use super::{ChainApi, MAX_NAMES, json};
-use crate::call::{CallError, Outcome, Params, list, result};
+use super::{ChainApi, MAX_QUERY_ITEMS, json};
+use crate::call::{MethodError, MethodResult, Params, list, result};
 
 impl ChainApi {
-    pub(super) fn get_world_state_sync_status(&self, _: &Params) -> Outcome {
+    pub(super) fn get_world_state_sync_status(&self, _: &Params) -> MethodResult {
         let (tip, finalized) = (self.archiver.latest()?.state, self.archiver.view().borrow().tips.finalized.block);
         result(json!({
             "latestBlockNumber": tip.block(),
@@ -24,14 +24,14 @@ impl ChainApi {
         }))
     }
 
-    pub(super) fn get_public_storage_at(&self, params: &Params) -> Outcome {
+    pub(super) fn get_public_storage_at(&self, params: &Params) -> MethodResult {
         result(self.state(params)?.public_data(public_data_slot(params.get(1)?, params.get(2)?))?)
     }
 
-    pub(super) fn find_leaves_indexes(&self, params: &Params) -> Outcome {
+    pub(super) fn find_leaves_indexes(&self, params: &Params) -> MethodResult {
         let id: usize = params.get(1)?;
-        let unknown = || CallError::Param { position: 1, message: format!("There is no tree {id}, only 0 to 4") };
-        let (tree, leaves) = (*Tree::ALL.get(id).ok_or_else(unknown)?, params.items(2, MAX_NAMES)?);
+        let unknown = || MethodError::Param { position: 1, message: format!("There is no tree {id}, only 0 to 4") };
+        let (tree, leaves) = (*Tree::ALL.get(id).ok_or_else(unknown)?, params.items(2, MAX_QUERY_ITEMS)?);
         let state = self.state(params)?;
         list(leaves.into_iter().map(|leaf| {
             let Some(index) = state.find(tree, leaf)? else { return result(Value::Null) };
@@ -41,61 +41,61 @@ impl ChainApi {
         }))
     }
 
-    pub(super) fn get_nullifier_membership_witness(&self, params: &Params) -> Outcome {
+    pub(super) fn get_nullifier_membership_witness(&self, params: &Params) -> MethodResult {
         let (state, nullifier) = (self.state(params)?, params.get(1)?);
         state.find(Tree::Nullifier, nullifier)?.map_or(Ok(None), |_| low_leaf(&state, Tree::Nullifier, nullifier))
     }
 
-    pub(super) fn get_low_nullifier_membership_witness(&self, params: &Params) -> Outcome {
+    pub(super) fn get_low_nullifier_membership_witness(&self, params: &Params) -> MethodResult {
         low_leaf(&self.state(params)?, Tree::Nullifier, params.get(1)?)
     }
 
-    pub(super) fn get_public_data_witness(&self, params: &Params) -> Outcome {
+    pub(super) fn get_public_data_witness(&self, params: &Params) -> MethodResult {
         low_leaf(&self.state(params)?, Tree::PublicData, params.get(1)?)
     }
 
-    pub(super) fn get_note_hash_membership_witness(&self, params: &Params) -> Outcome {
+    pub(super) fn get_note_hash_membership_witness(&self, params: &Params) -> MethodResult {
         membership(&self.state(params)?, Tree::NoteHash, params.get(1)?)
     }
 
     /// Returns the Merkle witness of a block hash in the archive tree.
     ///
     /// The tree is the one that the requested block's header commits to, which is the archive as of the preceding block.
-    pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> Outcome {
-        let Some(parent) = self.anchor(params)?.previous() else { return Ok(None) };
+    pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> MethodResult {
+        let Some(parent) = self.require_block_number(params)?.previous() else { return Ok(None) };
         let state = self.state_at(parent)?;
-        self.anchor(params)?;
+        self.require_block_number(params)?;
         membership(&state, Tree::Archive, params.get(1)?)
     }
 
-    pub(super) fn get_l1_to_l2_message_membership_witness(&self, params: &Params) -> Outcome {
+    pub(super) fn get_l1_to_l2_message_membership_witness(&self, params: &Params) -> MethodResult {
         let state = self.state(params)?;
         let Some(index) = state.find(Tree::L1ToL2Message, params.get(1)?)? else { return Ok(None) };
         result([index.to_string(), sibling_path(&state, Tree::L1ToL2Message, index)?])
     }
 
     /// Returns the world state after the block given by the first parameter.
-    fn state(&self, params: &Params) -> Result<View, CallError> {
-        let state = self.state_at(self.anchor(params)?)?;
+    fn state(&self, params: &Params) -> Result<StateView, MethodError> {
+        let state = self.state_at(self.require_block_number(params)?)?;
         // Resolve the parameter again. If it is a hash, a reorg since the first lookup may have put a different block at that
         // number.
-        self.anchor(params).map(|_| state)
+        self.require_block_number(params).map(|_| state)
     }
 
-    fn anchor(&self, params: &Params) -> Result<BlockNumber, CallError> {
-        if let Some(number) = self.number(params)? {
+    fn require_block_number(&self, params: &Params) -> Result<BlockNumber, MethodError> {
+        if let Some(number) = self.resolve_block_number(params)? {
             return Ok(number);
         }
-        Err(CallError::Refused(format!(
+        Err(MethodError::Refused(format!(
             "Block hash {} not found when querying world state. \
              If the node API has been queried with anchor block hash possibly a reorg has occurred.",
             params.get::<Fr>(0)?
         )))
     }
 
-    fn state_at(&self, block: BlockNumber) -> Result<View, CallError> {
+    fn state_at(&self, block: BlockNumber) -> Result<StateView, MethodError> {
         match self.archiver.state_at(block) {
-            Err(ReadError::Outside { newest, .. }) if block > newest => Err(CallError::Refused(format!(
+            Err(StateReadError::NotKept { newest, .. }) if block > newest => Err(MethodError::Refused(format!(
                 "Queried block {block} not yet synced by the node (node is synced upto {newest})."
             ))),
             state => Ok(state?),
@@ -104,17 +104,17 @@ impl ChainApi {
 
     /// Returns the block that added the leaf at `index` to `tree`. It searches the tree sizes in the block headers, because
     /// headers are kept longer than old states.
-    fn block_of_leaf(&self, state: &View, tree: Tree, index: u32) -> Result<BlockNumber, CallError> {
+    fn block_of_leaf(&self, state: &StateView, tree: Tree, index: u32) -> Result<BlockNumber, MethodError> {
         if tree == Tree::Archive {
             return Ok(BlockNumber::new(index.into()));
         }
         self.first_block(state.block(), |header| {
-            index < BlockState { state: header.state, archive: Snapshot::default() }.of(tree).next_available_leaf_index
+            index < BlockState { state: header.state, archive: TreeSnapshot::default() }.of(tree).next_available_leaf_index
         })
     }
 }
 
-fn low_leaf(state: &View, tree: Tree, key: Fr) -> Outcome {
+fn low_leaf(state: &StateView, tree: Tree, key: Fr) -> MethodResult {
     let Some((index, low)) = state.low_leaf(tree, key)? else { return Ok(None) };
     let leaf = low.value.map_or_else(|| json!({ "nullifier": low.key }), |value| json!({ "slot": low.key, "value": value }));
     result(json!({
@@ -128,7 +128,7 @@ fn low_leaf(state: &View, tree: Tree, key: Fr) -> Outcome {
 /// leaf.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/trees/membership_witness.ts`.
-fn membership(state: &View, tree: Tree, leaf: Fr) -> Outcome {
+fn membership(state: &StateView, tree: Tree, leaf: Fr) -> MethodResult {
     let Some(index) = state.find(tree, leaf)? else { return Ok(None) };
     result(json::buffer(&fields_to_bytes(&[vec![Fr::from_u64(index.into())], state.path(tree, index)?].concat())))
 }
@@ -136,6 +136,6 @@ fn membership(state: &View, tree: Tree, leaf: Fr) -> Outcome {
 /// Returns the sibling path of the leaf at `index`, in the official base64 encoding.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/trees/sibling_path.ts`.
-fn sibling_path(state: &View, tree: Tree, index: u32) -> Result<String, ReadError> {
+fn sibling_path(state: &StateView, tree: Tree, index: u32) -> Result<String, StateReadError> {
     Ok(json::buffer(&[u32::from(tree.height()).to_be_bytes().to_vec(), fields_to_bytes(&state.path(tree, index)?)].concat()))
 }

@@ -1,14 +1,14 @@
 //! The JSON-RPC methods that submit transactions and look up pending and mined transactions.
 
-use ollin_archiver::{MinedTx, Tips};
-use ollin_execution::Reasons;
-use ollin_mempool::Standing;
+use ollin_archiver::{ArchiverTips, MinedTx};
+use ollin_execution::InvalidReasons;
+use ollin_mempool::PoolStatus;
 use ollin_protocol::tx::TxHash;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{ChainApi, MAX_ITEMS, json};
-use crate::call::{CallError, Outcome, Params, list, optional, result};
+use crate::call::{MethodError, MethodResult, Params, list, optional, result};
 
 /// The values of a receipt's `executionResult`, indexed by revert code.
 const EXECUTION_RESULTS: [&str; 4] = ["success", "app_logic_reverted", "teardown_reverted", "both_reverted"];
@@ -22,16 +22,17 @@ struct ValidationOptions {
 }
 
 impl ChainApi {
-    pub(super) async fn send_tx(&self, params: Params) -> Outcome {
+    pub(super) async fn send_tx(&self, params: Params) -> MethodResult {
         let tx = self.blocking(params, |_, params| params.get(0)).await?;
-        self.mempool.send(tx).await?.map(|()| None).map_err(|refusal| CallError::Refused(refusal.to_string()))
+        self.mempool.send(tx).await?.map(|()| None).map_err(|refusal| MethodError::Refused(refusal.to_string()))
     }
 
-    pub(super) async fn is_valid_tx(&self, params: Params) -> Outcome {
+    pub(super) async fn is_valid_tx(&self, params: Params) -> MethodResult {
         let skips_gas =
             params.get::<Option<ValidationOptions>>(1)?.and_then(|options| options.skip_fee_enforcement) == Some(true);
         let reasons = self.mempool.check(self.blocking(params, |_, params| params.get(0)).await?).await?;
-        let reasons: Reasons = reasons.all().iter().filter(|reason| !(skips_gas && reason.is_about_gas())).cloned().collect();
+        let reasons: InvalidReasons =
+            reasons.all().iter().filter(|reason| !(skips_gas && reason.is_about_gas())).cloned().collect();
         if reasons.is_empty() {
             return result(json!({ "result": "valid" }));
         }
@@ -39,49 +40,49 @@ impl ChainApi {
         result(json!({ "result": if reasons.is_skipped() { "skipped" } else { "invalid" }, "reason": words }))
     }
 
-    pub(super) fn get_tx_receipt(&self, params: &Params) -> Outcome {
+    pub(super) fn get_tx_receipt(&self, params: &Params) -> MethodResult {
         let hash: TxHash = params.get(0)?;
         let view = self.archiver.view().borrow().clone();
         // Ignore the tips until L1 has been read once. Before that they point to genesis, whatever the store contains.
         let is_among_tips = |mined: &MinedTx| view.synced_at.is_none() || mined.block.number() <= view.tips.proposed.block;
         // Query the pool before the archiver. A transaction that is mined between the two lookups is then still found in the
         // archiver.
-        result(match (self.mempool.pool().standing(hash), self.archiver.transaction(hash)?) {
+        result(match (self.mempool.pool().status(hash), self.archiver.transaction(hash)?) {
             (_, Some(mined)) if is_among_tips(&mined) => self.receipt(&mined, &view.tips),
             // A stored transaction stays pending until the tips include its block, which can take a moment. The wallet uses the
             // tips to choose the notes for its next transaction.
-            (_, Some(_)) | (Standing::Held, None) => json!({ "txHash": hash, "status": "pending" }),
-            (Standing::Dropped(reason), None) => {
+            (_, Some(_)) | (PoolStatus::Held, None) => json!({ "txHash": hash, "status": "pending" }),
+            (PoolStatus::Dropped(reason), None) => {
                 json!({ "txHash": hash, "status": "dropped", "error": format!("{DROPPED}: {reason}") })
             }
             // Do not report `dropped` while the pool is out of date, because a wallet treats that status as final.
-            (Standing::Unknown, None) if !self.mempool.pool().is_current() => return Err(CallError::Unavailable),
-            (Standing::Unknown, None) => json!({ "txHash": hash, "status": "dropped", "error": DROPPED }),
+            (PoolStatus::Unknown, None) if !self.mempool.pool().is_current() => return Err(MethodError::Unavailable),
+            (PoolStatus::Unknown, None) => json!({ "txHash": hash, "status": "dropped", "error": DROPPED }),
         })
     }
 
-    pub(super) fn get_tx_effect(&self, params: &Params) -> Outcome {
+    pub(super) fn get_tx_effect(&self, params: &Params) -> MethodResult {
         let Some(MinedTx { block, index, effect }) = self.archiver.transaction(params.get(0)?)? else { return Ok(None) };
         result(
             json!({ "data": json::effect(&effect), "l2BlockNumber": block.number(), "l2BlockHash": block.hash, "txIndexInBlock": index }),
         )
     }
 
-    pub(super) fn get_tx_by_hash(&self, params: &Params) -> Outcome {
+    pub(super) fn get_tx_by_hash(&self, params: &Params) -> MethodResult {
         optional(self.mempool.pool().body(params.get(0)?))
     }
 
-    pub(super) fn get_txs_by_hash(&self, params: &Params) -> Outcome {
+    pub(super) fn get_txs_by_hash(&self, params: &Params) -> MethodResult {
         list(params.items(0, MAX_ITEMS)?.into_iter().filter_map(|hash| self.mempool.pool().body(hash)).map(result))
     }
 
     /// Returns the priority fees that the highest-ranked pending transaction offers.
-    pub(super) fn get_max_priority_fees(&self, _: &Params) -> Outcome {
+    pub(super) fn get_max_priority_fees(&self, _: &Params) -> MethodResult {
         let best = self.mempool.pool().pending().into_iter().find_map(|hash| self.mempool.pool().body(hash));
         result(json::gas_fees(&best.map(|tx| tx.data.constants.gas_settings.max_priority_fees_per_gas).unwrap_or_default()))
     }
 
-    pub(super) fn get_pending_txs(&self, params: &Params) -> Outcome {
+    pub(super) fn get_pending_txs(&self, params: &Params) -> MethodResult {
         let (limit, pool) = (params.limit(0, MAX_ITEMS)?, self.mempool.pool());
         let mut pending = pool.pending().into_iter();
         if let Some(after) = params.get::<Option<TxHash>>(1)? {
@@ -90,7 +91,7 @@ impl ChainApi {
         list(pending.filter_map(|hash| pool.body(hash)).take(limit).map(result))
     }
 
-    fn receipt(&self, MinedTx { block, effect, .. }: &MinedTx, tips: &Tips) -> Value {
+    fn receipt(&self, MinedTx { block, effect, .. }: &MinedTx, tips: &ArchiverTips) -> Value {
         let reached =
             [("finalized", tips.finalized), ("proven", tips.proven)].into_iter().find(|(_, tip)| block.number() <= tip.block);
         let is_proposed = tips.checkpointed.block < block.number() && block.number() <= tips.proposed.block;

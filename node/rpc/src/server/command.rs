@@ -10,13 +10,13 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Duration, timeout};
 
-use super::request::{BodyRefusal, read_body};
+use super::request::{BodyError, read_body};
 use super::response;
 use crate::limit::Limits;
 use ollin_schema::{AdminCommand, CommandRefused, CommandReply};
 
 /// The timeout for an admin command. It is long enough for commands that wait for a suitable moment in a slot.
-pub(super) const DEADLINE: Duration = Duration::from_secs(180);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Parses the command in a request's body.
 ///
@@ -33,14 +33,14 @@ pub(super) async fn read<T: DeserializeOwned>(
             Some(body) => serde_json::from_value(body).map_err(|error| error.to_string()),
             None => Err("a JSON object is expected, with the content type application/json".to_owned()),
         },
-        Err(BodyRefusal::Malformed(message) | BodyRefusal::Unread(message)) => Err(message),
+        Err(BodyError::Malformed(message) | BodyError::Unread(message)) => Err(message),
     };
     order.map_err(|message| Box::new(refuse(StatusCode::BAD_REQUEST, "malformed", &format!("not {what}: {message}"))))
 }
 
 /// Sends a command to the `ollin` binary and waits for its outcome. If the outcome stays unknown, the error includes `look`,
 /// which is advice on what to check before retrying.
-pub(super) async fn carry_out<T: Serialize>(
+pub(super) async fn execute<T: Serialize>(
     commands: &mpsc::Sender<AdminCommand>,
     command: impl FnOnce(CommandReply<T>) -> AdminCommand,
     look: &str,
@@ -53,7 +53,7 @@ pub(super) async fn carry_out<T: Serialize>(
         };
         return refuse(StatusCode::SERVICE_UNAVAILABLE, code, message);
     }
-    match timeout(DEADLINE, outcome).await {
+    match timeout(COMMAND_TIMEOUT, outcome).await {
         Ok(Ok(Ok(done))) => response::json(StatusCode::OK, &done),
         Ok(Ok(Err(refused))) => response::json(StatusCode::CONFLICT, &refused),
         Ok(Err(_)) | Err(_) => refuse(StatusCode::GATEWAY_TIMEOUT, "unknown", &format!("the outcome is not known: {look}")),

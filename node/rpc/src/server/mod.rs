@@ -21,14 +21,14 @@ use tower_http::compression::predicate::SizeAbove;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
 use crate::admin_api::AdminApi;
-use crate::budget::{Budget, Share};
-use crate::envelope::{self, Answer, Api, Reply};
+use crate::budget::{MemoryBudget, MemoryReservation};
+use crate::envelope::{self, Api, JsonRpcReply, JsonRpcResponse};
 use crate::limit::Limits;
 use crate::listener::BoundedListener;
 use crate::node_api::NodeApi;
 use crate::port::{AdminViews, Views};
 use ollin_schema::AdminCommand;
-use request::{BodyRefusal, Route, read_within};
+use request::{BodyError, HttpRoute, read_body_within_budget};
 
 /// The HTML page that shows the live cluster status. It is self-contained, and polls `/cluster/status` on the port that served
 /// it.
@@ -44,7 +44,7 @@ const MAX_DUTIES_BYTES: usize = 96 << 20;
 /// Returns any IO error from the listener.
 pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) -> io::Result<()> {
     let limits = views.limits;
-    let served = Arc::new(Served { version: views.headers(), budget: Budget::default(), views });
+    let served = Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views });
     serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await
 }
 
@@ -55,16 +55,16 @@ pub async fn serve_public(listener: TcpListener, views: Views, shutdown: Cancell
 pub async fn serve_admin(listener: TcpListener, views: AdminViews, shutdown: CancellationToken) -> io::Result<()> {
     let limits = views.views.limits;
     // A connection is idle while its command runs, so the idle timeout must exceed the command timeout.
-    let idle_timeout = limits.idle_timeout.max(command::DEADLINE + Duration::from_secs(20));
+    let idle_timeout = limits.idle_timeout.max(command::COMMAND_TIMEOUT + Duration::from_secs(20));
     let limits = Limits { idle_timeout, ..limits };
-    let served = Arc::new(Served { version: views.views.headers(), budget: Budget::default(), views });
+    let served = Arc::new(PortState { version: views.views.headers(), budget: MemoryBudget::default(), views });
     serve(listener, Router::new().fallback(admin).with_state(served), limits, shutdown).await
 }
 
 /// The state shared by a port's request handlers: the precomputed version headers, the memory budget and the data sources.
-struct Served<V> {
+struct PortState<V> {
     version: HeaderMap,
-    budget: Budget,
+    budget: MemoryBudget,
     views: V,
 }
 
@@ -84,55 +84,61 @@ async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: 
     }
 }
 
-async fn public(State(served): State<Arc<Served<Views>>>, request: Request) -> Response {
+async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -> Response {
     let views = &served.views;
-    let mut response = match Route::of(&request, Route::PUBLIC) {
-        Ok(Route::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.share(), request).await,
-        Ok(Route::Status) => response::text(StatusCode::OK, "OK"),
-        Ok(Route::Metrics) => response::metrics((views.metrics)()),
-        Ok(Route::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
-        Ok(Route::ClusterPage) => response::page(CLUSTER_PAGE),
-        Ok(Route::ClusterCreate | Route::ClusterLeadership | Route::Duties | Route::ClusterMembers | Route::ClusterUpgrade) => {
-            response::text(StatusCode::NOT_FOUND, "Not Found")
-        }
+    let mut response = match HttpRoute::of(&request, HttpRoute::PUBLIC) {
+        Ok(HttpRoute::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.new_reservation(), request).await,
+        Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
+        Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
+        Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
+        Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
+        Ok(
+            HttpRoute::ClusterCreate
+            | HttpRoute::ClusterLeadership
+            | HttpRoute::Duties
+            | HttpRoute::ClusterMembers
+            | HttpRoute::ClusterUpgrade,
+        ) => response::text(StatusCode::NOT_FOUND, "Not Found"),
         Err(answered) => *answered,
     };
     response.headers_mut().extend(served.version.clone());
     response
 }
 
-async fn admin(State(served): State<Arc<Served<AdminViews>>>, request: Request) -> Response {
+async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Request) -> Response {
     let AdminViews { views, key, commands, .. } = &served.views;
-    if !Route::is_open(&request) && !key.admits(request.headers()) {
+    if !HttpRoute::is_exempt_from_key(&request) && !key.admits(request.headers()) {
         tracing::warn!("admin request without a valid key refused");
         return response::unauthorized();
     }
-    let mut response = match Route::of(&request, Route::ADMIN) {
-        Ok(Route::JsonRpc) => json_rpc(&AdminApi(&served.views), &views.limits, served.budget.share(), request).await,
-        Ok(Route::Status) => response::text(StatusCode::OK, "OK"),
-        Ok(Route::Metrics) => response::metrics((views.metrics)()),
-        Ok(Route::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
-        Ok(Route::ClusterPage) => response::page(CLUSTER_PAGE),
-        Ok(Route::ClusterCreate) => create_cluster(commands, &views.limits, request).await,
-        Ok(Route::Duties) => answer_duties(commands, &views.limits, request).await,
-        Ok(Route::ClusterLeadership) => order_leadership(commands, &views.limits, request).await,
-        Ok(Route::ClusterUpgrade) => upgrade(commands).await,
-        Ok(Route::ClusterMembers) => change_members(commands, &views.limits, request).await,
+    let mut response = match HttpRoute::of(&request, HttpRoute::ADMIN) {
+        Ok(HttpRoute::JsonRpc) => {
+            json_rpc(&AdminApi(&served.views), &views.limits, served.budget.new_reservation(), request).await
+        }
+        Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
+        Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
+        Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
+        Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
+        Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,
+        Ok(HttpRoute::Duties) => answer_duties(commands, &views.limits, request).await,
+        Ok(HttpRoute::ClusterLeadership) => change_leadership(commands, &views.limits, request).await,
+        Ok(HttpRoute::ClusterUpgrade) => upgrade(commands).await,
+        Ok(HttpRoute::ClusterMembers) => change_members(commands, &views.limits, request).await,
         Err(answered) => *answered,
     };
     response.headers_mut().extend(served.version.clone());
     response
 }
 
-async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: Share, request: Request<Body>) -> Response {
-    let body = match read_within(request, limits, &mut share).await {
+async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: MemoryReservation, request: Request<Body>) -> Response {
+    let body = match read_body_within_budget(request, limits, &mut share).await {
         Ok(body) => body,
         Err(refusal) => {
             let (status, code, message) = match refusal {
-                BodyRefusal::Malformed(message) => (StatusCode::BAD_REQUEST, -32700, format!("Parse error: {message}")),
-                BodyRefusal::Unread(message) => (StatusCode::INTERNAL_SERVER_ERROR, -32600, message),
+                BodyError::Malformed(message) => (StatusCode::BAD_REQUEST, -32700, format!("Parse error: {message}")),
+                BodyError::Unread(message) => (StatusCode::INTERNAL_SERVER_ERROR, -32600, message),
             };
-            let reply = Reply::Single(Answer::unattributed(code, message));
+            let reply = JsonRpcReply::Single(JsonRpcResponse::unattributed(code, message));
             return response::without_cors(response::rpc(status, &reply, share));
         }
     };
@@ -147,17 +153,17 @@ async fn create_cluster(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, 
         Err(refused) => return *refused,
     };
     let look = "look at /cluster/status before asking again";
-    command::carry_out(commands, |reply| AdminCommand::CreateCluster { order, reply }, look).await
+    command::execute(commands, |reply| AdminCommand::CreateCluster { order, reply }, look).await
 }
 
-async fn order_leadership(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
+async fn change_leadership(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
     let what = "a leadership request (use `ollin cluster transfer` or `drain`)";
     let order = match command::read(request, limits, None, what).await {
         Ok(order) => order,
         Err(refused) => return *refused,
     };
     let look = "look at `ollin status` before asking again";
-    command::carry_out(commands, |reply| AdminCommand::Leadership { order, reply }, look).await
+    command::execute(commands, |reply| AdminCommand::Leadership { order, reply }, look).await
 }
 
 async fn change_members(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
@@ -166,11 +172,11 @@ async fn change_members(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, 
         Err(refused) => return *refused,
     };
     let look = "look at the members before asking again";
-    command::carry_out(commands, |reply| AdminCommand::ChangeMembers { change, reply }, look).await
+    command::execute(commands, |reply| AdminCommand::ChangeMembers { change, reply }, look).await
 }
 
 async fn upgrade(commands: &mpsc::Sender<AdminCommand>) -> Response {
-    command::carry_out(commands, |reply| AdminCommand::Upgrade { reply }, "it is safe to retry").await
+    command::execute(commands, |reply| AdminCommand::Upgrade { reply }, "it is safe to retry").await
 }
 
 async fn answer_duties(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, request: Request<Body>) -> Response {
@@ -180,5 +186,5 @@ async fn answer_duties(commands: &mpsc::Sender<AdminCommand>, limits: &Limits, r
         Err(refused) => return *refused,
     };
     let look = "list the duties before asking again";
-    command::carry_out(commands, |reply| AdminCommand::Duties { request, reply }, look).await
+    command::execute(commands, |reply| AdminCommand::Duties { request, reply }, look).await
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::response;
-use crate::budget::Share;
+use crate::budget::MemoryReservation;
 use crate::limit::Limits;
 
 /// The content types that the official server's body parser treats as JSON.
@@ -26,7 +26,7 @@ const JSON_TYPES: [&str; 5] = [
 
 /// An HTTP endpoint of the public port or the admin port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Route {
+pub(crate) enum HttpRoute {
     JsonRpc,
     Status,
     Metrics,
@@ -39,7 +39,7 @@ pub(crate) enum Route {
     ClusterUpgrade,
 }
 
-impl Route {
+impl HttpRoute {
     pub(super) const PUBLIC: &'static [Self] =
         &[Self::JsonRpc, Self::Status, Self::Metrics, Self::ClusterStatus, Self::ClusterPage];
     pub(super) const ADMIN: &'static [Self] = &[
@@ -72,7 +72,7 @@ impl Route {
     }
 
     /// Checks whether the request may skip the admin key check, which only `GET /status` may.
-    pub(super) fn is_open(request: &Request) -> bool {
+    pub(super) fn is_exempt_from_key(request: &Request) -> bool {
         request.method() == Method::GET && request.uri().path() == "/status"
     }
 
@@ -119,7 +119,7 @@ impl Route {
 
 /// An error from reading or parsing a request body.
 #[derive(Debug)]
-pub(crate) enum BodyRefusal {
+pub(crate) enum BodyError {
     /// The body is not JSON, or is JSON but neither an object nor an array.
     Malformed(String),
     /// The body is too large, arrived too slowly, has an unsupported encoding, or is truncated.
@@ -127,30 +127,34 @@ pub(crate) enum BodyRefusal {
 }
 
 /// Reads and parses a JSON request body. Returns `None` if the body is empty or its content type is not JSON.
-pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyRefusal> {
+pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyError> {
     decode(&read_text(request, limits).await?)
 }
 
 /// Reads and parses a JSON request body like `read_body`, but fails if the port's memory budget cannot hold the parsed value.
-pub(crate) async fn read_within(
+pub(crate) async fn read_body_within_budget(
     request: Request<Body>,
     limits: &Limits,
-    share: &mut Share,
-) -> Result<Option<Value>, BodyRefusal> {
+    share: &mut MemoryReservation,
+) -> Result<Option<Value>, BodyError> {
     let text = read_text(request, limits).await?;
-    if share.grow_for_tree(&text) { decode(&text) } else { Err(BodyRefusal::Unread("too many large requests at once".into())) }
+    if share.try_reserve_for_json(&text) {
+        decode(&text)
+    } else {
+        Err(BodyError::Unread("too many large requests at once".into()))
+    }
 }
 
-async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, BodyRefusal> {
+async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, BodyError> {
     if !is_json(request.headers()) {
         return Ok(String::new());
     }
     if let Some(encoding) = request.headers().get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
         let encoding = encoding.to_str().unwrap_or("?");
-        return Err(BodyRefusal::Unread(format!("Unsupported Content-Encoding: {encoding}")));
+        return Err(BodyError::Unread(format!("Unsupported Content-Encoding: {encoding}")));
     }
     let collected = timeout(limits.body_timeout, collect(request.into_body(), limits.body_bytes)).await;
-    let bytes = collected.unwrap_or_else(|_| Err(BodyRefusal::Unread("request body timed out".into())))?;
+    let bytes = collected.unwrap_or_else(|_| Err(BodyError::Unread("request body timed out".into())))?;
     // Bytes that are not UTF-8 become U+FFFD, as in JavaScript.
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -159,11 +163,11 @@ async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, Bo
 ///
 /// If the body is larger, up to about `limit` further bytes are read and discarded, so that the error reaches a client that is
 /// still sending.
-async fn collect(mut body: Body, limit: usize) -> Result<Vec<u8>, BodyRefusal> {
+async fn collect(mut body: Body, limit: usize) -> Result<Vec<u8>, BodyError> {
     let mut bytes = Vec::new();
     let mut surplus = 0_usize;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| BodyRefusal::Unread(error.to_string()))?;
+        let frame = frame.map_err(|error| BodyError::Unread(error.to_string()))?;
         let Some(chunk) = frame.data_ref() else { continue };
         if surplus == 0 && bytes.len().saturating_add(chunk.len()) <= limit {
             bytes.extend_from_slice(chunk);
@@ -174,18 +178,18 @@ async fn collect(mut body: Body, limit: usize) -> Result<Vec<u8>, BodyRefusal> {
             break;
         }
     }
-    if surplus == 0 { Ok(bytes) } else { Err(BodyRefusal::Unread("request entity too large".into())) }
+    if surplus == 0 { Ok(bytes) } else { Err(BodyError::Unread("request entity too large".into())) }
 }
 
-pub(crate) fn decode(text: &str) -> Result<Option<Value>, BodyRefusal> {
+pub(crate) fn decode(text: &str) -> Result<Option<Value>, BodyError> {
     if text.is_empty() {
         return Ok(None);
     }
     // Like the official body parser, check the first character before parsing, and accept only an object or an array.
     if !text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '[']) {
-        return Err(BodyRefusal::Malformed("invalid JSON, only supports object and array".into()));
+        return Err(BodyError::Malformed("invalid JSON, only supports object and array".into()));
     }
-    serde_json::from_str(text).map(Some).map_err(|error| BodyRefusal::Malformed(error.to_string()))
+    serde_json::from_str(text).map(Some).map_err(|error| BodyError::Malformed(error.to_string()))
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

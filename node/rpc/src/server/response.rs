@@ -9,8 +9,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use serde::Serialize;
 
-use crate::budget::Share;
-use crate::envelope::{Answer, Reply};
+use crate::budget::MemoryReservation;
+use crate::envelope::{JsonRpcReply, JsonRpcResponse};
 
 const JSON: &str = "application/json; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -48,11 +48,11 @@ pub(crate) fn json<T: Serialize>(status: StatusCode, document: &T) -> Response {
 }
 
 /// Builds the HTTP response for a JSON-RPC reply.
-pub(super) fn rpc(status: StatusCode, reply: &Reply, share: Share) -> Response {
+pub(super) fn rpc(status: StatusCode, reply: &JsonRpcReply, share: MemoryReservation) -> Response {
     match reply.encode() {
         Ok(bytes) => with_cors(plain(status, JSON, Body::from(share.hold(bytes)))),
         Err(error) => {
-            let fault = Answer::unattributed(-32700, format!("Unable to serialize response: {error}"));
+            let fault = JsonRpcResponse::unattributed(-32700, format!("Unable to serialize response: {error}"));
             json(StatusCode::INTERNAL_SERVER_ERROR, &fault)
         }
     }
@@ -89,7 +89,7 @@ pub(super) fn preflight(headers: &HeaderMap) -> Response {
 
 /// Builds the response for a missing or wrong admin key. As on the official server, it has neither CORS nor version headers.
 pub(super) fn unauthorized() -> Response {
-    let fault = Answer::unattributed(-32000, "Unauthorized: invalid or missing API key");
+    let fault = JsonRpcResponse::unattributed(-32000, "Unauthorized: invalid or missing API key");
     without_cors(json(StatusCode::UNAUTHORIZED, &fault))
 }
 

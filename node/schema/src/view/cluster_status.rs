@@ -48,7 +48,7 @@ pub struct ClusterStatus {
     /// The watermark. Every claim at or below this slot is refused.
     pub watermark: Option<Slot>,
     /// All members of the cluster, including this replica.
-    pub members: Vec<Member>,
+    pub members: Vec<MemberStatus>,
     /// The attesters that this cluster signs for.
     pub attesters: Vec<Address>,
     /// The state of this replica's L1 endpoints, and the latest L1 block.
@@ -74,7 +74,7 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub frozen: Vec<FrozenAttester>,
     /// The problems that need an operator's attention. The list is empty when all is well.
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<StatusWarning>,
     /// The state of this replica's connection to the p2p network.
     pub p2p: P2pSection,
     /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
@@ -128,7 +128,7 @@ pub struct ReplicaSection {
     /// The replica's Raft id. It equals `id` for a founding member, and differs for a replica that was added or healed later.
     pub raft_id: u64,
     /// The replica's role in Raft.
-    pub role: RoleWord,
+    pub role: RoleName,
     /// The state that shows whether this replica is the one that performs the attesters' duties.
     pub duty_state: DutyState,
     /// The Unix time at which the replica started, in milliseconds.
@@ -141,7 +141,7 @@ pub struct ReplicaSection {
 /// A replica's role in Raft.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RoleWord {
+pub enum RoleName {
     /// The replica leads, and replicates the log to the others.
     Leader,
     /// The replica votes, and follows the leader.
@@ -177,7 +177,7 @@ pub struct LogPosition {
 
 /// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct MemberStatus {
     /// The member's number in `cluster.json`. A member that is being healed is listed twice, under two Raft ids.
     pub id: ReplicaId,
     /// The member's Raft id.
@@ -247,7 +247,7 @@ pub struct ReleasedSlot {
     /// The slot that the signatures belong to.
     pub slot: Slot,
     /// The kinds of duty that were signed for the slot.
-    pub kinds: Vec<DutyWord>,
+    pub kinds: Vec<DutyName>,
     /// The L1 block that includes the slot's checkpoint, or `null` if the checkpoint has not been mined.
     pub landed_l1_block: Option<L1BlockNumber>,
     /// The leaders that this replica saw during the slot, in order. There are several after a failover, and the last of them
@@ -256,13 +256,13 @@ pub struct ReleasedSlot {
     /// The slot's protection against a failover, if this replica started building the slot. It is `null` otherwise, and after a
     /// restart.
     #[serde(default)]
-    pub protection: Option<ProtectionWord>,
+    pub protection: Option<ProtectionName>,
 }
 
 /// An indication of whether another replica could have finished a slot at the time its checkpoint was claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ProtectionWord {
+pub enum ProtectionName {
     /// Another replica had already executed the checkpoint.
     Ready,
     /// No other replica had executed the checkpoint in time. If the leader had crashed then, the slot might have been lost.
@@ -288,7 +288,7 @@ pub struct LeaderChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "the words of docs/ARCHITECTURE.md")]
-pub enum DutyWord {
+pub enum DutyName {
     BlockProposal,
     CheckpointProposal,
     Attestation,
@@ -299,7 +299,7 @@ pub enum DutyWord {
 
 /// A problem that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Warning {
+pub struct StatusWarning {
     /// The machine-readable code, such as `clock_skew`, `l1_endpoint` or `keystore_mode`.
     pub code: String,
     /// The human-readable message. The public port shows it too, so it must not contain hosts, paths or secrets.
@@ -315,7 +315,7 @@ pub struct FrozenAttester {
     /// The slot of the duty that was signed elsewhere.
     pub slot: Slot,
     /// The kind of the duty that was signed elsewhere.
-    pub kind: DutyWord,
+    pub kind: DutyName,
     /// The signing root that was signed elsewhere.
     pub root: B256,
     /// A description of where the signature was seen.

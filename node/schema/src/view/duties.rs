@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256};
 use ollin_protocol::units::{BlockIndex, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
-use super::DutyWord;
+use super::DutyName;
 
 /// The attesters and bound duties in the signing log, as far as one replica has applied it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub struct DutyList {
     /// The head of the audit hash chain. It is the same on all replicas that have applied the same log entries.
     pub audit: AuditPosition,
     /// The status of every attester that has ever been bound to the cluster.
-    pub attesters: Vec<AttesterStanding>,
+    pub attesters: Vec<AttesterSummary>,
     /// The total number of duties that match the query. `duties` may list fewer.
     pub total: usize,
     /// The newest matching duties, newest first.
@@ -47,7 +47,7 @@ pub struct AuditPosition {
 
 /// The status of one attester in the signing log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AttesterStanding {
+pub struct AttesterSummary {
     /// The attester's address.
     pub address: Address,
     /// True if the attester is bound as drop-in, which means that official nodes perform its duties.
@@ -77,7 +77,7 @@ pub struct ListedDuty {
     /// The duty's slot.
     pub slot: Slot,
     /// The kind of duty.
-    pub kind: DutyWord,
+    pub kind: DutyName,
     /// The block's index within its checkpoint, or `null` if the duty is not a block proposal.
     pub index: Option<BlockIndex>,
     /// The attester that the duty belongs to.
@@ -112,7 +112,7 @@ pub struct MissedDuty {
     /// The number of missed duties, counting one per attester and slot.
     pub count: u64,
     /// The kind of duty. A missed checkpoint also stands for its blocks and its bundle.
-    pub kind: DutyWord,
+    pub kind: DutyName,
     /// The attesters that missed the duty.
     pub attesters: Vec<Address>,
     /// The reason why the duty was missed.
@@ -209,7 +209,7 @@ pub struct DutiesImported {
 
 /// The result of adding, releasing or unfreezing an attester.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AttesterMoved {
+pub struct AttesterChanged {
     /// The attester's address.
     pub attester: Address,
     /// The slot at which the change takes effect. For an added or unfrozen attester, nothing is signed at or below it. For a

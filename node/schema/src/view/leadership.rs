@@ -23,7 +23,7 @@ pub struct ReplicaFitness {
     /// The replica that this entry describes.
     pub id: ReplicaId,
     /// The replica's fitness class, or `null` before its first report.
-    pub class: Option<FitnessWord>,
+    pub class: Option<FitnessName>,
     /// The problems that lower the replica's fitness, most serious first. The list is empty if the replica is fit.
     pub reasons: Vec<String>,
     /// The age of the replica's latest fitness report, in milliseconds.
@@ -35,7 +35,7 @@ pub struct ReplicaFitness {
 /// A class of fitness to lead. The variants are ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FitnessWord {
+pub enum FitnessName {
     /// The replica could not perform a slot's duties.
     Unable,
     /// The replica could lead, but an operator has drained it so that another replica leads.
@@ -46,9 +46,9 @@ pub enum FitnessWord {
     Fit,
 }
 
-impl FitnessWord {
+impl FitnessName {
     /// Returns the class's lower-case name, as used in JSON.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Unable => "unable",
             Self::Draining => "draining",

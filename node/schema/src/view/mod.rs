@@ -14,14 +14,14 @@ mod transactions;
 
 pub use admin_config::AdminConfig;
 pub use cluster_status::{
-    ClusterStatus, DutyState, DutyWord, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, Member, ProtectionWord,
-    PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleWord, RulesSection, Warning,
+    ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus,
+    ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
 };
 pub use duties::{
-    AttesterMoved, AttesterStanding, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason, MissedDuties, MissedDuty,
+    AttesterChanged, AttesterSummary, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason, MissedDuties, MissedDuty,
 };
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
-pub use leadership::{FitnessWord, LeadershipSection, ReplicaFitness, TimersSection};
+pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};

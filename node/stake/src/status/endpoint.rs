@@ -17,7 +17,7 @@ const CONTRACT: Address = Address::with_last_byte(1);
 
 /// A transaction that proposed a checkpoint, with the hashes that the rollup logged.
 #[derive(Clone, serde::Deserialize)]
-pub(super) struct Proposal {
+pub(super) struct MockProposal {
     pub(super) input: Bytes,
     pub(super) payload_digest: B256,
     pub(super) attestations_hash: B256,
@@ -25,14 +25,14 @@ pub(super) struct Proposal {
 
 /// A mock L1 endpoint and the rollup state that it serves. Slot N contains proposal N, and the slot after the last proposal has
 /// begun.
-pub(super) struct Endpoint {
+pub(super) struct MockL1Endpoint {
     pub(super) committee: Vec<Address>,
-    pub(super) proposals: Vec<Proposal>,
+    pub(super) proposals: Vec<MockProposal>,
     /// The attester's `Status` in the staking contract.
     pub(super) status: u8,
 }
 
-impl Endpoint {
+impl MockL1Endpoint {
     /// Answers requests until the future is dropped.
     pub(super) async fn serve(&self, listener: TcpListener) {
         loop {
@@ -105,7 +105,7 @@ fn block(slot: usize) -> Value {
     json!(block)
 }
 
-fn log((slot, proposal): (usize, &Proposal)) -> Value {
+fn log((slot, proposal): (usize, &MockProposal)) -> Value {
     let data = (Vec::<B256>::new(), proposal.payload_digest, proposal.attestations_hash).abi_encode_params();
     json!({
         "address": CONTRACT, "topics": [IRollup::CheckpointProposed::SIGNATURE_HASH, hash(slot + 1), B256::ZERO],
@@ -114,7 +114,7 @@ fn log((slot, proposal): (usize, &Proposal)) -> Value {
     })
 }
 
-fn transaction(hash: &Value, proposal: &Proposal) -> Value {
+fn transaction(hash: &Value, proposal: &MockProposal) -> Value {
     json!({
         "type": "0x0", "hash": hash, "from": Address::repeat_byte(2), "to": CONTRACT, "input": proposal.input, "nonce": "0x0",
         "gas": "0x1", "gasPrice": "0x1", "value": "0x0", "v": "0x1b", "r": "0x1", "s": "0x1",

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use alloy_primitives::{Address, B256, U64};
 use ollin_dev_l1::DevL1;
-use ollin_doctor::Ailment;
+use ollin_doctor::Diagnosis;
 use serde_json::{Value, json};
 
-use super::patient::Patient;
+use super::fixture::DoctorFixture;
 use crate::cluster::UNUSED;
 use crate::host::{RECIPIENT, address, whole};
 use crate::relay::{self, answering, without};
@@ -29,9 +29,12 @@ async fn shifted(l1: &DevL1, seconds: i64) -> String {
     .await
 }
 
-pub(super) async fn endpoints(patient @ Patient { l1, host, cluster, .. }: &Patient) {
+pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }: &DoctorFixture) {
     let dead = format!("{}/v3/my-api-key", cluster.url(1, UNUSED));
-    patient.finds(&host.with("ETHEREUM_HOSTS", dead), &[Ailment::L1Unreachable, Ailment::L1Missing]).await.hides("my-api-key");
+    patient
+        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", dead), &[Diagnosis::L1Unreachable, Diagnosis::L1Missing])
+        .await
+        .assert_omits("my-api-key");
     let in_a_row = Arc::new(AtomicU32::new(0));
     let throttle = move |request: &Value, result| {
         if request["method"] != "eth_chainId" {
@@ -44,35 +47,38 @@ pub(super) async fn endpoints(patient @ Patient { l1, host, cluster, .. }: &Pati
         (to - from < 10).then_some(result)
     };
     for (url, ailment) in [
-        (answering(l1, "eth_chainId", json!("0x7")).await, Ailment::L1WrongChain),
-        (answering(l1, "eth_syncing", json!({"currentBlock": "0x1", "highestBlock": "0x99"})).await, Ailment::L1Syncing),
-        (answering(l1, "eth_getBlockByNumber", json!({"number": "0x1", "timestamp": "0x1"})).await, Ailment::L1Stalled),
-        (relay::endpoint(l1, throttle).await, Ailment::L1Throttled),
-        (relay::endpoint(l1, ten_blocks).await, Ailment::L1ShortRanges),
-        (without(l1, "eth_getLogs").await, Ailment::L1NoLogs),
-        (answering(l1, "eth_getLogs", json!([])).await, Ailment::L1NoHistory),
-        (without(l1, "eth_blobBaseFee").await, Ailment::L1NoBlobFees),
-        (without(l1, "eth_getBalance").await, Ailment::L1Unread),
+        (answering(l1, "eth_chainId", json!("0x7")).await, Diagnosis::L1WrongChain),
+        (answering(l1, "eth_syncing", json!({"currentBlock": "0x1", "highestBlock": "0x99"})).await, Diagnosis::L1Syncing),
+        (answering(l1, "eth_getBlockByNumber", json!({"number": "0x1", "timestamp": "0x1"})).await, Diagnosis::L1Stalled),
+        (relay::endpoint(l1, throttle).await, Diagnosis::L1Throttled),
+        (relay::endpoint(l1, ten_blocks).await, Diagnosis::L1ShortRanges),
+        (without(l1, "eth_getLogs").await, Diagnosis::L1NoLogs),
+        (answering(l1, "eth_getLogs", json!([])).await, Diagnosis::L1NoHistory),
+        (without(l1, "eth_blobBaseFee").await, Diagnosis::L1NoBlobFees),
+        (without(l1, "eth_getBalance").await, Diagnosis::L1Unread),
     ] {
-        patient.finds(&host.with("ETHEREUM_HOSTS", url), &[ailment]).await;
+        patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", url), &[ailment]).await;
     }
 }
 
-pub(super) async fn clock(patient @ Patient { l1, host, .. }: &Patient) {
+pub(super) async fn clock(patient @ DoctorFixture { l1, host, .. }: &DoctorFixture) {
     let (early, late) = (shifted(l1, 90).await, shifted(l1, -90).await);
-    patient.finds(&host.with("ETHEREUM_HOSTS", early), &[Ailment::ClockBehind]).await;
-    patient.finds(&host.with("ETHEREUM_HOSTS", &late), &[Ailment::ClockAhead]).await;
-    patient.finds(&host.with("ETHEREUM_HOSTS", format!("{late},{}", l1.info().rpc_url)), &[Ailment::L1Behind]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", early), &[Diagnosis::ClockBehind]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", &late), &[Diagnosis::ClockAhead]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", format!("{late},{}", l1.info().rpc_url)), &[Diagnosis::L1Behind]).await;
 }
 
-pub(super) async fn rollup(patient @ Patient { l1, host, .. }: &Patient) {
-    patient.finds(&host.with("REGISTRY_CONTRACT_ADDRESS", Address::repeat_byte(1)), &[Ailment::RollupMissing]).await;
-    patient.finds(&host.with("ETHEREUM_SLOT_DURATION", 12), &[Ailment::SlotDuration]).await;
+pub(super) async fn rollup(patient @ DoctorFixture { l1, host, .. }: &DoctorFixture) {
+    patient.expect_diagnoses(&host.with("REGISTRY_CONTRACT_ADDRESS", Address::repeat_byte(1)), &[Diagnosis::RollupMissing]).await;
+    patient.expect_diagnoses(&host.with("ETHEREUM_SLOT_DURATION", 12), &[Diagnosis::SlotDuration]).await;
     let other_circuits = answering(l1, "eth_getStorageAt", json!(B256::with_last_byte(1))).await;
-    patient.finds(&host.with("ETHEREUM_HOSTS", other_circuits), &[Ailment::RollupIncompatible]).await.says("vk tree root");
+    patient
+        .expect_diagnoses(&host.with("ETHEREUM_HOSTS", other_circuits), &[Diagnosis::RollupIncompatible])
+        .await
+        .assert_contains("vk tree root");
 }
 
-pub(super) async fn blobs(patient @ Patient { l1, host, cluster, .. }: &Patient) {
+pub(super) async fn blobs(patient @ DoctorFixture { l1, host, cluster, .. }: &DoctorFixture) {
     // // The development L1 has no beacon chain, so serve mock beacon responses.
     let beacon = async |is_syncing: bool, chain_id: &str| {
         let documents = json!({
@@ -84,31 +90,31 @@ pub(super) async fn blobs(patient @ Patient { l1, host, cluster, .. }: &Patient)
     let beacons = [beacon(false, "31337").await, beacon(true, "31337").await, beacon(false, "7").await, cluster.url(1, UNUSED)];
     let ill = host.with("L1_CONSENSUS_HOST_URLS", beacons.join(",")).with("ETHEREUM_HOSTS", without(l1, "trace").await);
     let expected = [
-        Ailment::BeaconSyncing,
-        Ailment::BeaconWrongChain,
-        Ailment::BeaconUnreachable,
-        Ailment::BlobSourceLacks,
-        Ailment::L1NoTraces,
-        Ailment::L1TracesMissing,
+        Diagnosis::BeaconSyncing,
+        Diagnosis::BeaconWrongChain,
+        Diagnosis::BeaconUnreachable,
+        Diagnosis::BlobSourceLacks,
+        Diagnosis::L1NoTraces,
+        Diagnosis::L1TracesMissing,
     ];
-    patient.finds(&ill, &expected).await.says(&format!("{} is synced", beacons[0]));
+    patient.expect_diagnoses(&ill, &expected).await.assert_contains(&format!("{} is synced", beacons[0]));
     let bare = host.with("BLOB_FILE_STORE_URLS", cluster.url(1, UNUSED)).with("ETHEREUM_HOSTS", without(l1, "anvil_").await);
-    patient.finds(&bare, &[Ailment::BlobsMissing]).await;
+    patient.expect_diagnoses(&bare, &[Diagnosis::BlobsMissing]).await;
 }
 
-pub(super) async fn stake(patient @ Patient { l1, withdrawer, .. }: &Patient) {
+pub(super) async fn stake(patient @ DoctorFixture { l1, withdrawer, .. }: &DoctorFixture) {
     let host = &patient.host.with("KEY_STORE_DIRECTORY", "new").with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
-    let send = async |words: &str| host.done(&format!("sequencer {words} --key-file withdrawer.key --yes")).await;
-    let made = host.done(&format!("keys new --fee-recipient {RECIPIENT} --out new --count 3 --staker-output")).await;
+    let send = async |words: &str| host.run_json(&format!("sequencer {words} --key-file withdrawer.key --yes")).await;
+    let made = host.run_json(&format!("keys new --fee-recipient {RECIPIENT} --out new --count 3 --staker-output")).await;
     let [slashed, zombie, leaver] = [0, 1, 2].map(|index| address(&made["attesters"][index]["address"]));
-    patient.finds(host, &[Ailment::Unregistered, Ailment::FundsLow, Ailment::FundsGone]).await;
-    host.run("doctor --node").await.says("note  stake").says("registration and funds are not examined");
-    patient.provoked.borrow_mut().insert(Ailment::StakeUntold);
+    patient.expect_diagnoses(host, &[Diagnosis::Unregistered, Diagnosis::FundsLow, Diagnosis::FundsGone]).await;
+    host.run("doctor --node").await.assert_contains("note  stake").assert_contains("registration and funds are not examined");
+    patient.provoked.borrow_mut().insert(Diagnosis::StakeUntold);
     send(&format!("register --withdrawer {withdrawer} --stay")).await;
-    patient.finds(host, &[Ailment::Queued]).await;
+    patient.expect_diagnoses(host, &[Diagnosis::Queued]).await;
     send("flush").await;
     l1.slash(slashed, whole(1)).await.unwrap();
     l1.slash(zombie, whole(10)).await.unwrap();
     send(&format!("exit {leaver}")).await;
-    patient.finds(host, &[Ailment::Slashed, Ailment::Zombie, Ailment::Exiting]).await;
+    patient.expect_diagnoses(host, &[Diagnosis::Slashed, Diagnosis::Zombie, Diagnosis::Exiting]).await;
 }

@@ -4,31 +4,33 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_doctor::{Ailment, DiskNeeds, Settings};
+use ollin_doctor::{Diagnosis, DiskRequirements, DoctorSettings};
 use ollin_protocol::units::ReplicaId;
 use serde_json::json;
 
-use super::patient::Patient;
+use super::fixture::DoctorFixture;
 use crate::cluster::UNUSED;
 
-pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &Patient) {
+pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
     let unfilled = host.with("P2P_IP", "[your external IP address]");
-    patient.finds(&unfilled, &[Ailment::Setting]).await.ended(2).says("P2P_IP");
-    unfilled.run("doctor").await.says("FAIL  settings").says("-> correct it").hides("\u{1b}");
-    patient.finds(&host.with("DATA_DIRECTORY", "admin.key/data"), &[Ailment::DiskUnwritable]).await;
-    patient.finds(&host.with("DATA_DIRECTORY", &host.variables["OLLIN_ANCHOR_DIRECTORY"]), &[Ailment::DiskVolatile]).await;
+    patient.expect_diagnoses(&unfilled, &[Diagnosis::Setting]).await.assert_exit(2).assert_contains("P2P_IP");
+    unfilled.run("doctor").await.assert_contains("FAIL  settings").assert_contains("-> correct it").assert_omits("\u{1b}");
+    patient.expect_diagnoses(&host.with("DATA_DIRECTORY", "admin.key/data"), &[Diagnosis::DiskUnwritable]).await;
+    patient
+        .expect_diagnoses(&host.with("DATA_DIRECTORY", &host.variables["OLLIN_ANCHOR_DIRECTORY"]), &[Diagnosis::DiskVolatile])
+        .await;
     let unread = host.with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_SECRET_FILE", "no-secrets");
-    patient.finds(&unread, &[Ailment::PortsRefused]).await.says("no-secrets");
+    patient.expect_diagnoses(&unread, &[Diagnosis::PortsRefused]).await.assert_contains("no-secrets");
 
     // // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
-    let modest = DiskNeeds { sync: Duration::MAX, ample_bytes: 0, least_bytes: 0 };
+    let modest = DiskRequirements { max_sync_time: Duration::MAX, recommended_free_bytes: 0, min_free_bytes: 0 };
     let nowhere = format!("{}:{UNUSED}", cluster.ip(1)).parse().unwrap();
     for (disk, ailment) in [
-        (DiskNeeds { sync: Duration::ZERO, ..modest }, Ailment::DiskSlow),
-        (DiskNeeds { ample_bytes: u64::MAX, ..modest }, Ailment::DiskLow),
-        (DiskNeeds { least_bytes: u64::MAX, ..modest }, Ailment::DiskFull),
+        (DiskRequirements { max_sync_time: Duration::ZERO, ..modest }, Diagnosis::DiskSlow),
+        (DiskRequirements { recommended_free_bytes: u64::MAX, ..modest }, Diagnosis::DiskLow),
+        (DiskRequirements { min_free_bytes: u64::MAX, ..modest }, Diagnosis::DiskFull),
     ] {
-        let settings = Settings {
+        let settings = DoctorSettings {
             replica: ReplicaId::new(1),
             data_directory: host.path("data"),
             disk,
@@ -54,32 +56,37 @@ pub(super) async fn settings_and_disk(patient @ Patient { host, cluster, .. }: &
     }
 }
 
-pub(super) async fn keystore(patient: &Patient) {
+pub(super) async fn keystore(patient: &DoctorFixture) {
     let host = &patient.host.with("KEY_STORE_DIRECTORY", "other.json");
-    patient.finds(host, &[Ailment::KeystoreUnreadable]).await;
+    patient.expect_diagnoses(host, &[Diagnosis::KeystoreUnreadable]).await;
     host.write("other.json", "{\"schemaVersion\": 1,");
-    patient.finds(host, &[Ailment::KeystoreInvalid]).await.says("not JSON");
+    patient.expect_diagnoses(host, &[Diagnosis::KeystoreInvalid]).await.assert_contains("not JSON");
     let remote = json!({"address": Address::repeat_byte(1), "remoteSignerUrl": patient.cluster.url(1, UNUSED)});
     let validator = json!({"attester": remote, "publisher": B256::repeat_byte(1), "feeRecipient": B256::ZERO});
     host.write("other.json", json!({"schemaVersion": 1, "validators": [validator]}));
     host.chmod("other.json", 0o644);
-    patient.finds(host, &[Ailment::KeystoreExposed, Ailment::FeesLost, Ailment::SignerSilent]).await;
+    patient.expect_diagnoses(host, &[Diagnosis::KeystoreExposed, Diagnosis::FeesLost, Diagnosis::SignerSilent]).await;
 }
 
-pub(super) async fn certificates(patient @ Patient { host, .. }: &Patient) {
+pub(super) async fn certificates(patient @ DoctorFixture { host, .. }: &DoctorFixture) {
     let from = |folder: &str| host.with("OLLIN_CLUSTER_DIRECTORY", folder);
     patient
-        .finds(&from("cluster"), &[Ailment::ClusterFiles, Ailment::ClusterKeyExposed])
+        .expect_diagnoses(&from("cluster"), &[Diagnosis::ClusterFiles, Diagnosis::ClusterKeyExposed])
         .await
-        .says("ca-key.pem is on this host");
-    patient.finds(&host.with("OLLIN_REPLICA_ID", 9), &[Ailment::NotListed]).await;
-    patient.finds(&from("cluster/replica-2").with("OLLIN_REPLICA_ID", 2), &[Ailment::PortTaken]).await;
-    patient.finds(&from("cluster/replica-2"), &[Ailment::CertificateForeign]).await;
+        .assert_contains("ca-key.pem is on this host");
+    patient.expect_diagnoses(&host.with("OLLIN_REPLICA_ID", 9), &[Diagnosis::NotListed]).await;
+    patient.expect_diagnoses(&from("cluster/replica-2").with("OLLIN_REPLICA_ID", 2), &[Diagnosis::PortTaken]).await;
+    patient.expect_diagnoses(&from("cluster/replica-2"), &[Diagnosis::CertificateForeign]).await;
     let foreign = from("foreign/replica-1");
     host.write("foreign/replica-1/key.pem", host.read("foreign/replica-2/key.pem"));
-    patient.finds(&foreign, &[Ailment::CertificateInvalid, Ailment::PeerForeign]).await.says("key.pem does not fit");
+    patient
+        .expect_diagnoses(&foreign, &[Diagnosis::CertificateInvalid, Diagnosis::PeerForeign])
+        .await
+        .assert_contains("key.pem does not fit");
     host.write("foreign/replica-1/ca.pem", host.read("cluster/ca.pem"));
     host.chmod("foreign/replica-1/key.pem", 0o644);
-    let found = patient.finds(&foreign, &[Ailment::CertificateInvalid, Ailment::ClusterKeyExposed, Ailment::PeerForeign]).await;
-    found.says("not valid under ca.pem").says("not the one in cluster.json");
+    let found = patient
+        .expect_diagnoses(&foreign, &[Diagnosis::CertificateInvalid, Diagnosis::ClusterKeyExposed, Diagnosis::PeerForeign])
+        .await;
+    found.assert_contains("not valid under ca.pem").assert_contains("not the one in cluster.json");
 }

@@ -2,17 +2,17 @@
 
 mod chain;
 mod files;
+mod fixture;
 mod p2p;
-mod patient;
 mod replicas;
 
-use ollin_doctor::Ailment;
+use ollin_doctor::Diagnosis;
 
-use patient::Patient;
+use fixture::DoctorFixture;
 
 #[tokio::test]
 async fn every_ailment_is_provoked_and_has_its_cure() {
-    let patient = Patient::new().await;
+    let patient = DoctorFixture::new().await;
     let running = replicas::before_the_first_checkpoint(&patient).await;
     files::settings_and_disk(&patient).await;
     files::keystore(&patient).await;
@@ -21,5 +21,5 @@ async fn every_ailment_is_provoked_and_has_its_cure() {
     tokio::join!(chain::endpoints(&patient), chain::clock(&patient), chain::rollup(&patient));
     replicas::at_work(&patient, running).await;
     tokio::join!(chain::blobs(&patient), chain::stake(&patient));
-    assert_eq!(Vec::from_iter(patient.provoked.take()), Ailment::ALL);
+    assert_eq!(Vec::from_iter(patient.provoked.take()), Diagnosis::ALL);
 }

@@ -3,24 +3,27 @@
 use std::net::{SocketAddrV4, TcpListener, UdpSocket};
 
 use alloy_primitives::Address;
-use ollin_doctor::Ailment;
+use ollin_doctor::Diagnosis;
 use ollin_p2p::PeerKey;
 use ollin_protocol::gossip::ProtocolVersion;
 use serde_json::json;
 
-use super::patient::Patient;
+use super::fixture::DoctorFixture;
 use crate::cluster::UNUSED;
 use crate::relay;
 
 const P2P_PORT: u16 = 21_400;
 
 /// Causes each p2p problem that the doctor can diagnose. Replica 1 must be running without p2p.
-pub(super) async fn key_ports_and_peers(patient @ Patient { host, cluster, .. }: &Patient) {
+pub(super) async fn key_ports_and_peers(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
     let address = |id| SocketAddrV4::new(cluster.ip(id).parse().unwrap(), P2P_PORT);
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED)).with("P2P_ENABLED", true);
     let host = host.with("P2P_LISTEN_ADDR", cluster.ip(1)).with("P2P_PORT", P2P_PORT);
-    let found = patient.finds(&host, &[Ailment::P2pNotServed, Ailment::NobodyToDial]).await;
-    found.says("P2P_ENABLED is off").says(&format!("UDP {} is free", address(1))).hides("peer_key_unusable");
+    let found = patient.expect_diagnoses(&host, &[Diagnosis::P2pNotServed, Diagnosis::NobodyToDial]).await;
+    found
+        .assert_contains("P2P_ENABLED is off")
+        .assert_contains(&format!("UDP {} is free", address(1)))
+        .assert_omits("peer_key_unusable");
     assert!(!host.path("data-1/p2p-private-key").exists(), "the doctor makes no peer key");
 
     let _sockets = (TcpListener::bind(address(1)).unwrap(), UdpSocket::bind(address(1)).unwrap());
@@ -29,14 +32,20 @@ pub(super) async fn key_ports_and_peers(patient @ Patient { host, cluster, .. }:
     host.write("damaged.key", damaged);
     let stopped =
         host.with("AZTEC_PORT", UNUSED).with("PEER_ID_PRIVATE_KEY_PATH", "damaged.key").with("P2P_TRUSTED_PEERS", record);
-    let found = patient.finds(&stopped, &[Ailment::PeerKeyUnusable, Ailment::P2pPortTaken, Ailment::ListedPeerUnreachable]).await;
-    found.says(&format!("UDP {} is in use", address(1))).says(&key.peer_id().to_string()).hides(damaged).hides("nobody_to_dial");
+    let found = patient
+        .expect_diagnoses(&stopped, &[Diagnosis::PeerKeyUnusable, Diagnosis::P2pPortTaken, Diagnosis::ListedPeerUnreachable])
+        .await;
+    found
+        .assert_contains(&format!("UDP {} is in use", address(1)))
+        .assert_contains(&key.peer_id().to_string())
+        .assert_omits(damaged)
+        .assert_omits("nobody_to_dial");
 
     // // The sockets bound above and this mock status simulate a replica that has joined the network.
     let warning = json!({"code": "no_peers", "message": "the replica's own words"});
     let status = json!({"replica": {"id": 1}, "p2p": {"in_use": true, "peers": 0}, "warnings": [warning]});
     let port = relay::documents(json!({"/cluster/status": status})).await;
     let alone = host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_BROADCAST_PORT", UNUSED);
-    let found = patient.finds(&alone, &[Ailment::NoPeers, Ailment::P2pPortUntold]).await;
-    found.says(&format!("TCP {} is served", address(1))).hides("the replica's own words");
+    let found = patient.expect_diagnoses(&alone, &[Diagnosis::NoPeers, Diagnosis::P2pPortUntold]).await;
+    found.assert_contains(&format!("TCP {} is served", address(1))).assert_omits("the replica's own words");
 }

@@ -1,50 +1,62 @@
 //! Tests the doctor on a cluster that starts, works, and then loses its replicas. This also covers the section "Port forwarding
 //! not working" of Aztec's operator guide.
 
-use ollin_doctor::Ailment;
+use ollin_doctor::Diagnosis;
 use serde_json::{Value, json};
 use tokio::process::Child;
 
-use super::patient::Patient;
+use super::fixture::DoctorFixture;
 use crate::cluster::{ADMIN, PUBLIC, UNUSED, start};
 use crate::host::until;
 use crate::relay;
 
 const START: &str = "start --node --archiver --sequencer --network local";
 
-pub(super) async fn before_the_first_checkpoint(patient @ Patient { host, cluster, .. }: &Patient) -> [Child; 3] {
-    patient.finds(host, &[Ailment::NotRunning, Ailment::PeerUnreachable, Ailment::BlobsUntried]).await;
+pub(super) async fn before_the_first_checkpoint(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) -> [Child; 3] {
+    patient.expect_diagnoses(host, &[Diagnosis::NotRunning, Diagnosis::PeerUnreachable, Diagnosis::BlobsUntried]).await;
     assert!(!host.path("data-1").exists(), "the doctor leaves nothing behind");
     let first = start(host, START);
-    let expected = [Ailment::NotCreated, Ailment::InboundUntold, Ailment::OutsideUntold];
-    patient.finds(&host.with("P2P_IP", cluster.ip(9)), &expected).await;
+    let expected = [Diagnosis::NotCreated, Diagnosis::InboundUntold, Diagnosis::OutsideUntold];
+    patient.expect_diagnoses(&host.with("P2P_IP", cluster.ip(9)), &expected).await;
     [first, start(&cluster.host(2), START), start(&cluster.host(3), START)]
 }
 
-pub(super) async fn at_work(patient @ Patient { host, cluster, .. }: &Patient, [_first, second, mut third]: [Child; 3]) {
+pub(super) async fn at_work(
+    patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture,
+    [_first, second, mut third]: [Child; 3],
+) {
     let create = format!("cluster create --admin-url {} --api-key-file admin.key", cluster.url(1, ADMIN));
     until(&create, async || host.run(&create).await, |ran| ran.exit == 0 || ran.err.contains("(exists)")).await;
     versions(patient).await;
     let look = async || host.run("sequencer status --epochs 0 --json").await;
     until("two checkpoints", look, |ran| ran.json()["checkpointed"].as_u64() >= Some(2)).await;
     let well = until("a green report", async || host.run("doctor").await, |ran| ran.exit == 0).await;
-    well.says("has those of checkpoint").says("have come in").says("leads to this replica").says("answers with its certificate");
+    well.assert_contains("has those of checkpoint")
+        .assert_contains("have come in")
+        .assert_contains("leads to this replica")
+        .assert_contains("answers with its certificate");
 
     third.kill().await.unwrap();
     let (host_3, elsewhere) = (cluster.host(3), format!("{}:{}", cluster.ip(3), UNUSED - 1));
     let unforwarded = host_3.with("OLLIN_CLUSTER_LISTEN", elsewhere).with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
     let third = start(&unforwarded.with("ETHEREUM_HOSTS", cluster.url(3, UNUSED)), START);
-    patient.finds(&unforwarded, &[Ailment::NoInbound, Ailment::Hindered, Ailment::NotSynced]).await.says("l1_missing");
+    patient
+        .expect_diagnoses(&unforwarded, &[Diagnosis::NoInbound, Diagnosis::Hindered, Diagnosis::NotSynced])
+        .await
+        .assert_contains("l1_missing");
     let drain = format!("cluster drain --replica 1 --admin-url {} --api-key-file admin.key", cluster.url(1, ADMIN));
     until(&drain, async || host.run(&drain).await, |ran| ran.exit == 0).await;
     drop((second, third));
     let host = &host.with("ETHEREUM_HOSTS", patient.without_checkpoints().await);
-    patient.finds(host, &[Ailment::NoQuorum, Ailment::MemberSilent, Ailment::ReplicaWarns]).await.says("drained");
+    patient
+        .expect_diagnoses(host, &[Diagnosis::NoQuorum, Diagnosis::MemberSilent, Diagnosis::ReplicaWarns])
+        .await
+        .assert_contains("drained");
 }
 
 /// Tests the doctor's check of the members' versions. The test has only one build, so it serves the replica's real status again
 /// with the versions changed.
-async fn versions(patient @ Patient { host, cluster, .. }: &Patient) {
+async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
     let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));
     let members_at = async |version: &Value| {
@@ -53,7 +65,10 @@ async fn versions(patient @ Patient { host, cluster, .. }: &Patient) {
         let port = relay::documents(json!({"/cluster/status": status})).await;
         host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_IP", "127.0.0.1")
     };
-    patient.finds(&members_at(&json!("0.0.1")).await, &[Ailment::VersionsDiffer]).await.says("replica 2 0.0.1");
-    patient.finds(&members_at(&Value::Null).await, &[Ailment::VersionsUntold]).await;
-    members_at(&status["version"]).await.run("doctor").await.says("ok    versions");
+    patient
+        .expect_diagnoses(&members_at(&json!("0.0.1")).await, &[Diagnosis::VersionsDiffer])
+        .await
+        .assert_contains("replica 2 0.0.1");
+    patient.expect_diagnoses(&members_at(&Value::Null).await, &[Diagnosis::VersionsUntold]).await;
+    members_at(&status["version"]).await.run("doctor").await.assert_contains("ok    versions");
 }

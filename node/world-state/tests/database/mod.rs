@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::units::BlockNumber;
-use ollin_world_state::{Closed, WorldState, column_families, table_options};
+use ollin_world_state::{ClosedBlock, WorldState, column_families, table_options};
 use rocksdb::{ColumnFamilyDescriptor, DB, IteratorMode, Options, WriteBatch};
 
 /// The names of the world state's column families on disk.
@@ -47,7 +47,7 @@ impl Database {
         &self.open.as_ref().unwrap().1
     }
 
-    pub fn commit(&self, blocks: &[Arc<Closed>]) {
+    pub fn commit(&self, blocks: &[Arc<ClosedBlock>]) {
         let mut batch = WriteBatch::default();
         self.state().commit(blocks, &mut batch).unwrap();
         self.write(batch, blocks.last().unwrap().number());

@@ -2,30 +2,30 @@
 //! responding, and later reports a time in the future.
 
 use anyhow::Result;
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::json;
 
-use super::stage::{Stage, done, lists, verdict};
+use super::fixture::{AdoptionFixture, contains_object, ollin_ok, sign_with_retry};
 use crate::clock::now_ms;
-use crate::drop_in::{Cluster, Duty, Kind, attester};
-use crate::l1_proxy::{L1Proxy, Mode};
+use crate::drop_in::{DropInCluster, TestDuty, TestDutyKind, attester};
+use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 
 /// The number of seconds by which the clock of the old node, which signed before the cluster took over, is ahead.
 const AHEAD_S: u64 = 5;
 const SILENT_SLOTS: u64 = 10;
 
-pub(super) async fn play(stage: &mut Stage<'_>) -> Result<()> {
+pub(super) async fn run_scenario(stage: &mut AdoptionFixture<'_>) -> Result<()> {
     let (keys, endpoint) = ([3, 4].map(attester), L1Proxy::start(stage.l1.url()).await?);
     let mut cluster = stage.lay_out("clock", &keys).await?;
     for replica in &mut cluster.replicas {
-        replica.set("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
+        replica.set_env("ETHEREUM_HOSTS", format!("http://127.0.0.1:{}", endpoint.port()));
     }
     cluster.start().await?;
-    done(&cluster, "cluster upgrade").await?;
+    ollin_ok(&cluster, "cluster upgrade").await?;
     after_a_fast_node(stage, &cluster, &keys[0], "cluster create").await?;
     after_a_fast_node(stage, &cluster, &keys[1], "attester add").await?;
-    cluster.serving().await?;
+    cluster.wait_until_serving().await?;
     silence(stage, &cluster, &endpoint, &keys[0]).await
 }
 
@@ -33,14 +33,20 @@ pub(super) async fn play(stage: &mut Stage<'_>) -> Result<()> {
 ///
 /// The test assumes a node without high availability (HA) that signs one slot ahead, as families 5 and 6 do, and has just been
 /// stopped. `command` binds its attester to the cluster immediately afterwards.
-async fn after_a_fast_node(stage: &mut Stage<'_>, cluster: &Cluster, key: &Account, command: &str) -> Result<()> {
+async fn after_a_fast_node(
+    stage: &mut AdoptionFixture<'_>,
+    cluster: &DropInCluster,
+    key: &DevAccount,
+    command: &str,
+) -> Result<()> {
     let clock = stage.site.clock;
     // Wait for the start of a slot. At that moment, the fast clock and the correct clock put the next L1 block in different
     // slots.
-    stage.site.reach(clock.slot_now() + 1).await?;
+    stage.site.wait_for_slot(clock.slot_now() + 1).await?;
     let slot = clock.slot_at(now_ms() / 1000 + AHEAD_S + clock.ethereum_slot_duration).unwrap_or_default() + 1;
-    done(cluster, &format!("{command} --drop-in {} --family 5/6 --accept unheard", key.address)).await?;
-    let verdict = verdict(&mut stage.node(cluster, Family::V5)?, &Duty::new(key, slot, Kind::Block(0))).await?;
+    ollin_ok(cluster, &format!("{command} --drop-in {} --family 5/6 --accept unheard", key.address)).await?;
+    let verdict =
+        sign_with_retry(&mut stage.node(cluster, Family::V5)?, &TestDuty::new(key, slot, TestDutyKind::Block(0))).await?;
     stage.outcome.check(
         format!("after `{command}` the slot of an old node that was {AHEAD_S} s ahead is refused: {verdict:?}"),
         verdict.refusal().is_some(),
@@ -48,31 +54,34 @@ async fn after_a_fast_node(stage: &mut Stage<'_>, cluster: &Cluster, key: &Accou
     Ok(())
 }
 
-async fn silence(stage: &mut Stage<'_>, cluster: &Cluster, endpoint: &L1Proxy, key: &Account) -> Result<()> {
+async fn silence(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster, endpoint: &L1Proxy, key: &DevAccount) -> Result<()> {
     let mut node = stage.node(cluster, Family::V5)?;
-    let first = stage.signed(&mut node, key, Kind::Block(0)).await?.slot;
-    endpoint.set(Mode::Down);
+    let first = stage.sign_next_duty(&mut node, key, TestDutyKind::Block(0)).await?.slot;
+    endpoint.set(L1ProxyMode::Down);
     let mut last = first;
     for _ in 0..SILENT_SLOTS {
-        last = stage.signed(&mut node, key, Kind::Block(0)).await?.slot;
+        last = stage.sign_next_duty(&mut node, key, TestDutyKind::Block(0)).await?.slot;
     }
-    let [_, successor, _] = Cluster::order(cluster.leader().await?);
-    done(cluster, &format!("cluster transfer --to {successor}")).await?;
-    stage.signed(&mut node, key, Kind::Bundle).await?;
-    let status =
-        cluster.shows(1, "the silent endpoint", |status| lists(&status["warnings"], &json!({"code": "l1_endpoint"}))).await?;
+    let [_, successor, _] = DropInCluster::ids_starting_with(cluster.leader().await?);
+    ollin_ok(cluster, &format!("cluster transfer --to {successor}")).await?;
+    stage.sign_next_duty(&mut node, key, TestDutyKind::Bundle).await?;
+    let status = cluster
+        .wait_for_status(1, "the silent endpoint", |status| contains_object(&status["warnings"], &json!({"code": "l1_endpoint"})))
+        .await?;
     let was_silent = status["l1"]["clock_skew_s"].as_u64() >= Some((SILENT_SLOTS - 2) * stage.site.clock.slot_duration);
     stage.outcome.check(format!("with L1 silent the node signs in {SILENT_SLOTS} slots, and under another leader"), was_silent);
-    stage.outcome.goal("it leaves out no slot", last == first + SILENT_SLOTS);
+    stage.outcome.optional_check("it leaves out no slot", last == first + SILENT_SLOTS);
 
-    endpoint.set(Mode::Future);
+    endpoint.set(L1ProxyMode::FutureTimestamps);
     for id in 1..=3 {
-        cluster.shows(id, "closed ports", |status| lists(&status["warnings"], &json!({"code": "ports_closed"}))).await?;
+        cluster
+            .wait_for_status(id, "closed ports", |status| contains_object(&status["warnings"], &json!({"code": "ports_closed"})))
+            .await?;
     }
-    let is_stopped = node.sign(&Duty::new(key, stage.site.clock.slot_now(), Kind::Attestation)).await.is_err();
+    let is_stopped = node.sign(&TestDuty::new(key, stage.site.clock.slot_now(), TestDutyKind::Attestation)).await.is_err();
     stage.outcome.check("a head more than a slot ahead closes the ports, and stops claims on an open connection", is_stopped);
-    endpoint.set(Mode::Honest);
-    stage.signed(&mut node, key, Kind::Attestation).await?;
+    endpoint.set(L1ProxyMode::Honest);
+    stage.sign_next_duty(&mut node, key, TestDutyKind::Attestation).await?;
     stage.outcome.check("once clock and L1 agree again, the node signs", true);
     Ok(())
 }

@@ -5,7 +5,7 @@ use alloy::primitives::{Address, Bytes, U256, hex, keccak256};
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::stage::Stage;
+use super::fixture::AdoptionFixture;
 use crate::rpc::Rpc;
 
 /// The size in bytes of the EVM code for one getter.
@@ -16,7 +16,7 @@ const GETTER_BYTES: usize = 56;
 pub(super) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)]) -> Result<()> {
     let mut code = String::from("0x");
     for (count, (signature, word)) in (1..).zip(getters) {
-        let (selector, next) = (hex::encode(call(signature, &[])), count * GETTER_BYTES - 1);
+        let (selector, next) = (hex::encode(calldata(signature, &[])), count * GETTER_BYTES - 1);
         // Jump to the next getter unless the selector matches:
         // PUSH0 CALLDATALOAD PUSH1 224 SHR PUSH4 selector EQ ISZERO PUSH2 next JUMPI
         code += &format!("5f3560e01c63{selector}141561{next:04x}57");
@@ -29,17 +29,17 @@ pub(super) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)])
 }
 
 /// Installs a stub rollup with only four getters at `address`. Its slots are as long as those of the test's real rollup.
-pub(super) async fn deploy_rollup(stage: &Stage<'_>, address: Address, genesis_time: u64) -> Result<()> {
+pub(super) async fn deploy_rollup(stage: &AdoptionFixture<'_>, address: Address, genesis_time: u64) -> Result<()> {
     let getters = [
         ("getVersion()", 6),
         ("getGenesisTime()", genesis_time),
-        ("getSlotDuration()", stage.site.facts().slot_duration),
+        ("getSlotDuration()", stage.site.l1_info().slot_duration),
         ("getEpochDuration()", 32),
     ];
     deploy(&stage.l1, address, &getters.map(|(signature, number)| (signature, U256::from(number)))).await
 }
 
 /// Returns the calldata for the function with this `signature`: its selector, followed by `arguments`.
-pub(super) fn call(signature: &str, arguments: &[u8]) -> Bytes {
+pub(super) fn calldata(signature: &str, arguments: &[u8]) -> Bytes {
     [&keccak256(signature)[..4], arguments].concat().into()
 }

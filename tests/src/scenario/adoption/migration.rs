@@ -3,30 +3,30 @@
 
 use alloy::primitives::Address;
 use anyhow::{Context, Result, ensure};
-use ollin_dev_l1::Account;
+use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
 use super::contract::deploy_rollup;
-use super::stage::{SEPOLIA, Stage, done, lists, ollin, verdict};
+use super::fixture::{AdoptionFixture, SEPOLIA, contains_object, ollin, ollin_ok, sign_with_retry};
 use crate::child::run;
-use crate::drop_in::{Client, Cluster, Duty, HOST_NAME, Kind, PATIENCE, Verdict, attester};
+use crate::drop_in::{DropInCluster, HOST_NAME, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::world::command;
 
 /// Migrates a node of family 4.x (database schema 1) on the rollup of release 4.1.2. Returns the new cluster, which signs for
 /// test attester 1.
-pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
+pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
     let mut cluster = stage.lay_out("four", &[]).await?;
     cluster.start().await?;
-    stage.postgres.demand_tls(&cluster.directory.join("cluster/replica-1")).await?;
+    stage.postgres.require_tls(&cluster.directory.join("cluster/replica-1")).await?;
     let (mut old, native_import) = stage.old_node("four", Family::V4).await?;
     let (mut later, later_import) = stage.old_node("later", Family::V5).await?;
-    stage.signed(&mut old, &attester(1), Kind::Attestation).await?;
-    stage.signed(&mut later, &attester(1), Kind::Attestation).await?;
+    stage.sign_next_duty(&mut old, &attester(1), TestDutyKind::Attestation).await?;
+    stage.sign_next_duty(&mut later, &attester(1), TestDutyKind::Attestation).await?;
     let import = format!("{native_import} --drop-in");
-    stage.refuses(&cluster, &import, "rules", "an import before `cluster upgrade`").await?;
-    done(&cluster, "cluster upgrade").await?;
-    let at_work = stage.site.facts().validators[0].address;
+    stage.check_refused(&cluster, &import, "rules", "an import before `cluster upgrade`").await?;
+    ollin_ok(&cluster, "cluster upgrade").await?;
+    let at_work = stage.site.l1_info().validators[0].address;
     for (line, code, what) in [
         (native_import, "native", "an import without --drop-in"),
         (import.replace(&SEPOLIA.to_string(), "1"), "import", "an import for another chain"),
@@ -40,10 +40,10 @@ pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
             "the operator's word against a checkpoint on L1",
         ),
     ] {
-        stage.refuses(&cluster, &line, code, what).await?;
+        stage.check_refused(&cluster, &line, code, what).await?;
     }
     let (behind, import_behind) = stage.old_node("behind", Family::V4).await?;
-    let (validator, line) = (&stage.site.facts().validators[0], format!("{import_behind} --drop-in"));
+    let (validator, line) = (&stage.site.l1_info().validators[0], format!("{import_behind} --drop-in"));
     stays_unlocked(stage, &cluster, (behind, validator), (&line, "at_work")).await?;
     let stranger = ollin(&cluster, &import.replace("four/cluster", "own/cluster")).await?;
     stage.outcome.check(
@@ -51,90 +51,99 @@ pub(super) async fn of_4(stage: &mut Stage<'_>) -> Result<Cluster> {
         stranger.code == Some(1) && stranger.text.contains("certificate"),
     );
     let unwritable = ollin(&cluster, &format!("{import} --out {}", cluster.directory.join("secrets").display())).await?;
-    let signs_on = old.sign(&Duty::new(&attester(1), stage.site.clock.slot_now(), Kind::Checkpoint)).await? == Verdict::Signed;
+    let signs_on = old.sign(&TestDuty::new(&attester(1), stage.site.clock.slot_now(), TestDutyKind::Checkpoint)).await?
+        == SigningOutcome::Signed;
     stage
         .outcome
         .check("after these refusals, and an --out that exists, the old node signs on", unwritable.code == Some(1) && signs_on);
-    let status = moves(stage, &mut cluster, old, &import).await?;
+    let status = migrate_node(stage, &mut cluster, old, &import).await?;
     stage.outcome.check("on a rollup of 4.1.2 foreign signatures are looked for", status["looks_for_foreign"] == true);
     Ok(cluster)
 }
 
 /// Migrates a node of families 5 and 6 (database schema 2), on a rollup whose checkpoints Ollin cannot read.
-pub(super) async fn of_5(stage: &mut Stage<'_>) -> Result<()> {
+pub(super) async fn migrate_family_5(stage: &mut AdoptionFixture<'_>) -> Result<()> {
     let mut cluster = stage.lay_out("five", &[]).await?;
     renew_certificates(&cluster).await?;
-    cluster.replica_mut(3).set("ROLLUP_VERSION", stage.site.facts().rollup_version.to_string());
+    cluster.replica_mut(3).set_env("ROLLUP_VERSION", stage.site.l1_info().rollup_version.to_string());
     cluster.start().await?;
-    done(&cluster, "cluster upgrade").await?;
+    ollin_ok(&cluster, "cluster upgrade").await?;
     let (mut old, import) = stage.old_node("five", Family::V5).await?;
-    stage.signed(&mut old, &attester(1), Kind::Attestation).await?;
+    stage.sign_next_duty(&mut old, &attester(1), TestDutyKind::Attestation).await?;
     let import = import.replace("verify-full", "no-verify") + " --drop-in";
-    stage.refuses(&cluster, &import, "family", "an import without --family, on a rollup of an unknown release,").await?;
+    stage.check_refused(&cluster, &import, "family", "an import without --family, on a rollup of an unknown release,").await?;
     let create = format!("cluster create --drop-in {} --family 5/6", attester(1).address);
-    stage.refuses(&cluster, &create, "unheard", "a creation without import or word, where checkpoints cannot be read,").await?;
-    let status = moves(stage, &mut cluster, old, &format!("{import} --family 5/6")).await?;
+    stage
+        .check_refused(&cluster, &create, "unheard", "a creation without import or word, where checkpoints cannot be read,")
+        .await?;
+    let status = migrate_node(stage, &mut cluster, old, &format!("{import} --family 5/6")).await?;
     stage.outcome.check("there the status says that foreign signatures are not looked for", status["looks_for_foreign"] == false);
-    cluster.shows(3, "the bound rollup", |status| status["official_nodes"]["looks_for_foreign"] == false).await?;
+    cluster.wait_for_status(3, "the bound rollup", |status| status["official_nodes"]["looks_for_foreign"] == false).await?;
     stage.outcome.check("a replica whose ROLLUP_VERSION names another rollup goes by the binding", true);
-    cluster.shows(1, "a watermark", |status| status["watermark"].is_u64()).await?;
+    cluster.wait_for_status(1, "a watermark", |status| status["watermark"].is_u64()).await?;
     stage.outcome.check("the watermark rises without a publisher", true);
     Ok(())
 }
 
 /// Imports a duty table whose last row is from the first slots of a rollup that is two days old. The import must be refused
 /// unless the operator adds `--accept unheard`.
-pub(super) async fn of_long_ago(stage: &mut Stage<'_>) -> Result<()> {
+pub(super) async fn migrate_stale_table(stage: &mut AdoptionFixture<'_>) -> Result<()> {
     stage.rollup.address = Address::repeat_byte(0x88);
-    deploy_rollup(stage, stage.rollup.address, stage.site.facts().genesis_time - 2 * 86_400).await?;
+    deploy_rollup(stage, stage.rollup.address, stage.site.l1_info().genesis_time - 2 * 86_400).await?;
     let mut cluster = stage.lay_out_for("long-ago", stage.rollup.address).await?;
     cluster.start().await?;
-    done(&cluster, "cluster upgrade").await?;
+    ollin_ok(&cluster, "cluster upgrade").await?;
     let (old, import) = stage.old_node("long_ago", Family::V5).await?;
     let import = import.replace("verify-full", "no-verify") + " --drop-in --family 5/6";
     stays_unlocked(stage, &cluster, (old, &attester(1)), (&import, "unheard")).await?;
-    done(&cluster, &format!("{import} --accept unheard")).await?;
-    done(&cluster, "cluster create --accept unheard").await.map(drop)
+    ollin_ok(&cluster, &format!("{import} --accept unheard")).await?;
+    ollin_ok(&cluster, "cluster create --accept unheard").await.map(drop)
 }
 
 /// Checks that a refused import does not lock the PostgreSQL table, so that the node `old` can still sign.
 ///
 /// The table ends in slot 1. `cluster create` would refuse such a table with the error `code`, so the import must already do so.
 async fn stays_unlocked(
-    stage: &mut Stage<'_>,
-    cluster: &Cluster,
-    (mut old, key): (Client, &Account),
+    stage: &mut AdoptionFixture<'_>,
+    cluster: &DropInCluster,
+    (mut old, key): (SignerClient, &DevAccount),
     (import, code): (&str, &str),
 ) -> Result<()> {
-    old.sign(&Duty::new(key, 1, Kind::Attestation)).await?;
-    stage.refuses(cluster, import, code, "an import of a table that `create` would refuse").await?;
-    let verdict = old.sign(&Duty::new(key, 1, Kind::Checkpoint)).await;
-    stage.outcome.check(format!("its node signs on: {verdict:?}"), matches!(verdict, Ok(Verdict::Signed)));
+    old.sign(&TestDuty::new(key, 1, TestDutyKind::Attestation)).await?;
+    stage.check_refused(cluster, import, code, "an import of a table that `create` would refuse").await?;
+    let verdict = old.sign(&TestDuty::new(key, 1, TestDutyKind::Checkpoint)).await;
+    stage.outcome.check(format!("its node signs on: {verdict:?}"), matches!(verdict, Ok(SigningOutcome::Signed)));
     Ok(())
 }
 
 /// Deletes the certificates of the database and signer ports, and issues new ones with `ollin cluster certificates --ports`. This
 /// imitates a cluster that was set up without those certificates.
-async fn renew_certificates(cluster: &Cluster) -> Result<()> {
+async fn renew_certificates(cluster: &DropInCluster) -> Result<()> {
     let out = cluster.directory.join("cluster").display().to_string();
     for id in 1..=3 {
         ["cert", "key"].iter().try_for_each(|file| std::fs::remove_file(format!("{out}/replica-{id}/ports-{file}.pem")))?;
     }
     let words = ["cluster", "certificates", "--out", &out, "--ports", "--port-name", HOST_NAME].map(String::from);
-    let (status, output) = run(command("cluster certificates", &words, cluster.directory.join("ports.log"))?, PATIENCE).await?;
+    let (status, output) =
+        run(command("cluster certificates", &words, cluster.directory.join("ports.log"))?, STEP_TIMEOUT).await?;
     ensure!(status.success(), "{output}");
     Ok(())
 }
 
 /// Imports the table of the node `old` and creates the cluster. Checks that a node with the new database URL can sign, and that
 /// `old` no longer can. Returns the `official_nodes` section of the cluster's status.
-async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, import: &str) -> Result<Value> {
+async fn migrate_node(
+    stage: &mut AdoptionFixture<'_>,
+    cluster: &mut DropInCluster,
+    mut old: SignerClient,
+    import: &str,
+) -> Result<Value> {
     let (family, key) = (old.family, attester(1));
-    let last = stage.signed(&mut old, &key, Kind::Block(0)).await?;
-    let imported = done(cluster, import).await?;
+    let last = stage.sign_next_duty(&mut old, &key, TestDutyKind::Block(0)).await?;
+    let imported = ollin_ok(cluster, import).await?;
     let is_whole = imported["attesters"] == json!([key.address]) && imported["stop_line"] == last.slot;
     stage.outcome.check(format!("{family}: the import, over TLS, binds the table's attester up to its last slot"), is_whole);
-    let created = done(cluster, "cluster create").await?;
+    let created = ollin_ok(cluster, "cluster create").await?;
     let access = cluster.access("node-1", &[1]);
     let url = format!(
         "postgresql://NAME:SECRET@{}:{}/{}?sslmode=verify-full&query_timeout=4000",
@@ -144,46 +153,48 @@ async fn moves(stage: &mut Stage<'_>, cluster: &mut Cluster, mut old: Client, im
         format!("{family}: `create` opens it and prints the URL"),
         created["database_url"] == url && created["family"] == family.to_string(),
     );
-    cluster.serving().await?;
+    cluster.wait_until_serving().await?;
     let mut new = stage.node(cluster, family)?;
-    let is_protected = verdict(&mut new, &last.rival()).await? == Verdict::OtherData;
+    let is_protected = sign_with_retry(&mut new, &last.conflicting()).await? == SigningOutcome::OtherData;
     stage.outcome.check(format!("{family}: the old table's last block is bound under its root"), is_protected);
-    let first = stage.signed(&mut new, &key, Kind::Bundle).await?;
-    let is_out = old.sign(&first.rival()).await.is_err_and(|error| error.to_string().contains("permission denied"));
+    let first = stage.sign_next_duty(&mut new, &key, TestDutyKind::Bundle).await?;
+    let is_out = old.sign(&first.conflicting()).await.is_err_and(|error| error.to_string().contains("permission denied"));
     let is_above = Some(first.slot) > created["floor"].as_u64();
     stage.outcome.check(
         format!("{family}: the node with the new URL signs above the floor, the one with the old URL nothing"),
         is_out && is_above,
     );
-    let is_content =
-        |status: &Value| !["signer", "ports_closed"].iter().any(|code| lists(&status["warnings"], &json!({"code": code})));
-    Ok(cluster.shows(1, "no want of keys or ports", |status| status.is_object() && is_content(status)).await?["official_nodes"]
+    let is_content = |status: &Value| {
+        !["signer", "ports_closed"].iter().any(|code| contains_object(&status["warnings"], &json!({"code": code})))
+    };
+    Ok(cluster.wait_for_status(1, "no want of keys or ports", |status| status.is_object() && is_content(status)).await?["official_nodes"]
         .take())
 }
 
 /// Adds a second attester to the running cluster. Until then, that attester signs through a separate PostgreSQL database.
-pub(super) async fn add(stage: &mut Stage<'_>, cluster: &Cluster) -> Result<()> {
+pub(super) async fn add_second_attester(stage: &mut AdoptionFixture<'_>, cluster: &DropInCluster) -> Result<()> {
     let (key, clock) = (attester(2), stage.site.clock);
-    let mut new = Client::new(cluster.access("node-1", &[1]), Family::V4, stage.rollup)?;
-    verdict(&mut new, &Duty::new(&key, clock.slot_now(), Kind::Attestation)).await?;
-    let status =
-        cluster.shows(1, "the refusal", |status| lists(&status["warnings"], &json!({"code": "official_refused"}))).await?;
-    let is_named = lists(&status["official_nodes"]["nodes"], &json!({"node": "node-1"}))
+    let mut new = SignerClient::new(cluster.access("node-1", &[1]), Family::V4, stage.rollup)?;
+    sign_with_retry(&mut new, &TestDuty::new(&key, clock.slot_now(), TestDutyKind::Attestation)).await?;
+    let status = cluster
+        .wait_for_status(1, "the refusal", |status| contains_object(&status["warnings"], &json!({"code": "official_refused"})))
+        .await?;
+    let is_named = contains_object(&status["official_nodes"]["nodes"], &json!({"node": "node-1"}))
         && status["warnings"].to_string().contains("attester add");
     stage.outcome.check("the status names a node that asks for an unbound attester, and the remedy", is_named);
 
     let (mut old, import) = stage.old_node("other", Family::V4).await?;
     // This slot is above the floor that the cluster would derive from its clock alone.
-    let last = Duty::new(&key, clock.slot_now() + 4, Kind::Block(0));
+    let last = TestDuty::new(&key, clock.slot_now() + 4, TestDutyKind::Block(0));
     old.sign(&last).await?;
     let add = format!("attester add {} --drop-in", key.address);
-    stage.refuses(cluster, &add, "unheard", "adding a key that signs by another database").await?;
+    stage.check_refused(cluster, &add, "unheard", "adding a key that signs by another database").await?;
     let [file, of_mainnet] = ["other.json", "mainnet.json"].map(|name| cluster.directory.join(name).display().to_string());
-    done(cluster, &format!("{import} --drop-in --out {file}")).await?;
-    done(cluster, &format!("{} --out {of_mainnet}", import.replace(&SEPOLIA.to_string(), "1"))).await?;
-    stage.refuses(cluster, &format!("{add} --after {of_mainnet}"), "file", "the stop line of another chain").await?;
-    let floor = done(cluster, &format!("{add} --after {file}")).await?["slot"].as_u64().context("no floor")?;
-    let first = stage.signed(&mut new, &key, Kind::Block(0)).await?;
+    ollin_ok(cluster, &format!("{import} --drop-in --out {file}")).await?;
+    ollin_ok(cluster, &format!("{} --out {of_mainnet}", import.replace(&SEPOLIA.to_string(), "1"))).await?;
+    stage.check_refused(cluster, &format!("{add} --after {of_mainnet}"), "file", "the stop line of another chain").await?;
+    let floor = ollin_ok(cluster, &format!("{add} --after {file}")).await?["slot"].as_u64().context("no floor")?;
+    let first = stage.sign_next_duty(&mut new, &key, TestDutyKind::Block(0)).await?;
     stage
         .outcome
         .check("with --after nothing is signed at or below the file's stop line", floor >= last.slot && first.slot > floor);

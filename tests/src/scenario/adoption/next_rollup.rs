@@ -5,38 +5,42 @@ use anyhow::Result;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
-use super::contract::{call, deploy, deploy_rollup};
-use super::stage::{Stage, lists};
+use super::contract::{calldata, deploy, deploy_rollup};
+use super::fixture::{AdoptionFixture, contains_object};
 use crate::child::run;
-use crate::drop_in::{Client, Cluster, Kind, PATIENCE, Rollup, attester};
+use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, TypedDataContracts, attester};
 use crate::wait::until;
 
-const NEXT: Address = Address::repeat_byte(0x66);
+const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry that lists only the new rollup.
 const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 
 /// Makes the new rollup canonical, and checks that `cluster` still signs for test attester 1 on the previous rollup. Afterwards
 /// `stage.rollup` refers to the new rollup.
-pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Cluster) -> Result<()> {
-    let second = created_before(stage).await?;
+pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
+    let second = create_next_cluster(stage).await?;
     register(stage).await?;
-    let mut node = Client::new(second.access("node-1", &[1]), Family::V5, Rollup { address: NEXT, ..stage.rollup })?;
-    stage.signed(&mut node, &attester(1), Kind::Attestation).await?;
+    let mut node = SignerClient::new(
+        second.access("node-1", &[1]),
+        Family::V5,
+        TypedDataContracts { address: NEXT_ROLLUP, ..stage.rollup },
+    )?;
+    stage.sign_next_duty(&mut node, &attester(1), TestDutyKind::Attestation).await?;
     stage.outcome.check("a cluster that was created, and restarted, before its rollup became canonical signs for it", true);
     drop(second);
 
     cluster.restart(2).await?;
-    let status = cluster.shows(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
-    let mut node = Client::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
-    stage.signed(&mut node, &attester(1), Kind::Attestation).await?;
+    let status = cluster.wait_for_status(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+    let mut node = SignerClient::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
+    stage.sign_next_duty(&mut node, &attester(1), TestDutyKind::Attestation).await?;
     // Ollin can read the checkpoints of the previous rollup only, so this flag shows which rollup the replica follows.
     let reads_bound = status["official_nodes"]["looks_for_foreign"] == true;
     stage.outcome.check("restarted under the next canonical rollup, a replica reads the bound one, and serves", reads_bound);
 
-    let mut doctor = cluster.replica(2).recipe("doctor.log");
+    let mut doctor = cluster.replica(2).process_spec("doctor.log");
     doctor.arguments = ["doctor", "--node", "--json"].map(Into::into).into();
-    let report: Value = serde_json::from_str(&run(doctor, PATIENCE).await?.1)?;
-    let has = |fields| lists(&report["checks"], &fields);
+    let report: Value = serde_json::from_str(&run(doctor, STEP_TIMEOUT).await?.1)?;
+    let has = |fields| contains_object(&report["checks"], &fields);
     let is_well =
         ["settings", "keystore", "certificates"].iter().all(|subject| has(json!({"subject": subject, "verdict": "ok"})));
     let is_spared = !["blobs", "funds", "registration"].iter().any(|subject| has(json!({"subject": subject})));
@@ -45,22 +49,22 @@ pub(super) async fn becomes_canonical(stage: &mut Stage<'_>, cluster: &mut Clust
         is_well && is_spared && !has(json!({"subject": "rollup", "verdict": "fail"})),
     );
 
-    let next = NEXT.into_word().into();
+    let next = NEXT_ROLLUP.into_word().into();
     deploy(&stage.l1, OTHER_REGISTRY, &[("getCanonicalRollup()", next), ("getRollup(uint256)", next)]).await?;
     cluster.replica_mut(2).kill()?;
-    cluster.replica_mut(2).set("REGISTRY_CONTRACT_ADDRESS", OTHER_REGISTRY.to_string());
+    cluster.replica_mut(2).set_env("REGISTRY_CONTRACT_ADDRESS", OTHER_REGISTRY.to_string());
     let why = format!("bound to rollup {}", stage.rollup.address);
-    stage.does_not_start(cluster.replica(2), &why, "a replica whose L1 leads only to another rollup").await?;
-    stage.rollup.address = NEXT;
+    stage.check_start_fails(cluster.replica(2), &why, "a replica whose L1 leads only to another rollup").await?;
+    stage.rollup.address = NEXT_ROLLUP;
     Ok(())
 }
 
 /// Deploys the new rollup, and returns a running cluster that is bound to it. No registry lists that rollup yet.
-async fn created_before(stage: &mut Stage<'_>) -> Result<Cluster> {
-    let mut cluster = stage.lay_out_for("next", NEXT).await?;
+async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
+    let mut cluster = stage.lay_out_for("next", NEXT_ROLLUP).await?;
     let what = "a replica whose ROLLUP_CONTRACT_ADDRESS has no contract";
-    stage.does_not_start(cluster.replica(1), "ROLLUP_CONTRACT_ADDRESS", what).await?;
-    deploy_rollup(stage, NEXT, stage.site.facts().genesis_time).await?;
+    stage.check_start_fails(cluster.replica(1), "ROLLUP_CONTRACT_ADDRESS", what).await?;
+    deploy_rollup(stage, NEXT_ROLLUP, stage.site.l1_info().genesis_time).await?;
     cluster.start().await?;
     cluster.create(Family::V5, &[attester(1)]).await?;
     cluster.restart(1).await?;
@@ -68,13 +72,16 @@ async fn created_before(stage: &mut Stage<'_>) -> Result<Cluster> {
 }
 
 /// Adds the new rollup to the real registry by impersonating the registry's owner. This makes the rollup canonical.
-async fn register(Stage { l1, site, .. }: &Stage<'_>) -> Result<()> {
-    let facts = site.facts();
+async fn register(AdoptionFixture { l1, site, .. }: &AdoptionFixture<'_>) -> Result<()> {
+    let facts = site.l1_info();
     let ask = async |getter| {
-        l1.call("eth_call", json!([{"to": facts.registry, "data": call(getter, &[])}, "latest"])).await.map(Address::from_word)
+        l1.call("eth_call", json!([{"to": facts.registry, "data": calldata(getter, &[])}, "latest"]))
+            .await
+            .map(Address::from_word)
     };
     let owner = ask("owner()").await?;
-    let add = json!({"from": owner, "to": facts.registry, "data": call("addRollup(address)", NEXT.into_word().as_slice())});
+    let add =
+        json!({"from": owner, "to": facts.registry, "data": calldata("addRollup(address)", NEXT_ROLLUP.into_word().as_slice())});
     for (method, parameters) in [
         ("anvil_setBalance", json!([owner, U256::from(u64::MAX)])),
         ("anvil_impersonateAccount", json!([owner])),
@@ -82,8 +89,8 @@ async fn register(Stage { l1, site, .. }: &Stage<'_>) -> Result<()> {
     ] {
         l1.call::<Value>(method, parameters).await?;
     }
-    until("the next rollup", PATIENCE, || async {
-        ask("getCanonicalRollup()").await.ok().filter(|canonical| *canonical == NEXT)
+    until("the next rollup", STEP_TIMEOUT, || async {
+        ask("getCanonicalRollup()").await.ok().filter(|canonical| *canonical == NEXT_ROLLUP)
     })
     .await?;
     Ok(())

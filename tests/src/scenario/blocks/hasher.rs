@@ -5,7 +5,7 @@ use ollin_avm::Opcode;
 use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
 
-use crate::replica::Replica;
+use crate::replica::ReplicaProcess;
 use crate::workload::made::{self, returning};
 use crate::world::World;
 use crate::{contract, traffic};
@@ -19,11 +19,11 @@ pub(super) fn publication(world: &World) -> Result<(Tx, Fr)> {
 }
 
 pub(super) fn call(world: &World, address: Fr) -> Tx {
-    traffic::made_public(world, &[], &[made::call(address, &[])])
+    traffic::build_public_tx(world, &[], &[made::call(address, &[])])
 }
 
 /// Returns the longest time, in milliseconds, that `replica` took to execute and hash a block, according to its log file.
-pub(super) fn slowest_block_ms(replica: &Replica) -> Result<u64> {
+pub(super) fn slowest_block_ms(replica: &ReplicaProcess) -> Result<u64> {
     let log = std::fs::read_to_string(replica.log_path())?;
     let took = |line: &str| line.split_once("took_ms=")?.1.split_whitespace().next()?.parse().ok();
     log.lines().filter(|line| line.contains("block executed")).filter_map(took).max().context("no block was executed")

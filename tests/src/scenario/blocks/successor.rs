@@ -13,36 +13,36 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::{Value, json};
 
-use super::{INITIALIZATION_MS, MINED, SUB_SLOT_MS, coinbase, header};
+use super::{INITIALIZATION_MS, MINED_STATUSES, SUB_SLOT_MS, coinbase, header};
 use crate::clock::now_ms;
-use crate::failpoint::Point;
-use crate::report::Outcome;
-use crate::scenario::strike::{TAKEOVER, between_slots, bring_to, kill_there};
-use crate::scenario::{Request, SETTLED, failover};
-use crate::traffic::{self, everywhere};
+use crate::failpoint::Failpoint;
+use crate::report::ScenarioOutcome;
+use crate::scenario::leader_kill::{FAILOVER_TIMEOUT, hold_leader_at, kill_held_leader, wait_between_slots};
+use crate::scenario::{SETTLE_TIMEOUT, ScenarioOptions, failover};
+use crate::traffic::{self, wait_for_receipts};
 use crate::wait::until;
 use crate::world::World;
 
 /// The maximum number of transactions in a block.
-pub(super) const PER_BLOCK: usize = 2;
+pub(super) const MAX_TXS_PER_BLOCK: usize = 2;
 const SUB_SLOTS: usize = 4;
 const TRIES: usize = 5;
 /// The maximum time for a follower to report a claimed block as `proposed`.
-const SHOWN: Duration = Duration::from_secs(2);
+const PROPOSED_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A place at which the leader is paused: the failpoint `point` in the block with this `index`.
 ///
 /// Enough transactions are sent to fill `blocks` blocks. If `index` equals `blocks`, the leader has built them all and is closing
 /// the checkpoint.
 #[derive(Clone, Copy, Debug)]
-struct Stop {
-    point: Point,
+struct PausePoint {
+    point: Failpoint,
     index: usize,
     blocks: usize,
 }
 
 /// A leader that is paused at a failpoint, with the slot it is building and the transactions sent for it.
-struct Held {
+struct PausedLeader {
     leader: u64,
     slot: u64,
     sent: Vec<TxHash>,
@@ -50,42 +50,42 @@ struct Held {
     shown: BTreeSet<String>,
 }
 
-impl Stop {
+impl PausePoint {
     /// Returns every place at which the test pauses the leader.
     ///
     /// These are all failpoints of every block, where a block's last failpoint comes just before the next block. Two more cover a
     /// checkpoint that is closed without a final block of its own.
     fn all() -> Vec<Self> {
-        let of_block = |index| Point::OF_BLOCK.map(|point| Self { point, index, blocks: SUB_SLOTS });
-        let closing = [Point::BlockRehearsed, Point::ClaimCommitted].map(|point| Self { point, index: 2, blocks: 2 });
+        let of_block = |index| Failpoint::BLOCK_POINTS.map(|point| Self { point, index, blocks: SUB_SLOTS });
+        let closing = [Failpoint::BlockRehearsed, Failpoint::ClaimCommitted].map(|point| Self { point, index: 2, blocks: 2 });
         (0..SUB_SLOTS).flat_map(of_block).chain(closing).collect()
     }
 
     /// Returns the number of blocks that the signing log has bound when the leader reaches this failpoint.
     fn claimed(self) -> usize {
-        (self.index + usize::from(self.point.claimed())).min(self.blocks)
+        (self.index + usize::from(self.point.follows_claim())).min(self.blocks)
     }
 
     /// Sends transactions, and waits until the leader is paused at this failpoint and a follower reports the claimed blocks.
     ///
     /// On a busy machine a sub-slot may pass unused, so that the leader misses the failpoint or reaches it in a different state.
     /// The function therefore tries several times. A follower that reports blocks other than the claimed ones fails every try.
-    async fn reach(self, world: &mut World) -> Result<Held> {
+    async fn reach(self, world: &mut World) -> Result<PausedLeader> {
         let (mut sent, mut seen) = (Vec::new(), Vec::new());
         for _ in 0..TRIES {
-            let leader = world.settled(SETTLED).await?;
+            let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
             for hash in &sent {
-                everywhere(world, *hash, &["checkpointed"]).await?;
+                wait_for_receipts(world, *hash, &["checkpointed"]).await?;
             }
-            between_slots(world).await?;
+            wait_between_slots(world).await?;
             let (slot, points) = (world.clock().slot_now() + 1, world.replica(leader)?.failpoints());
             points.clear()?;
-            points.arm_in(self.point, self.index)?;
-            sent.extend(traffic::send_around(world, self.blocks * PER_BLOCK).await?);
-            if points.reached(self.point, world.clock().slots(2)).await.is_ok_and(|hit| hit.slot == slot) {
+            points.arm_for_block(self.point, self.index)?;
+            sent.extend(traffic::send_round_robin(world, self.blocks * MAX_TXS_PER_BLOCK).await?);
+            if points.wait_for_hit(self.point, world.clock().slots(2)).await.is_ok_and(|hit| hit.slot == slot) {
                 let shown = proposed(world, leader, &sent, self.claimed()).await?;
                 if shown.len() == self.claimed() {
-                    return Ok(Held { leader, slot, sent, shown });
+                    return Ok(PausedLeader { leader, slot, sent, shown });
                 }
                 seen.push(shown.len());
             }
@@ -98,18 +98,22 @@ impl Stop {
 
 /// Kills the leader at each failpoint in turn, and checks that the slot lands with the blocks that were already claimed. The
 /// short form uses only three failpoints, chosen by the seed.
-pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
-    let all = Stop::all();
+pub(super) async fn kill_at_failpoints(
+    world: &mut World,
+    request: ScenarioOptions,
+    outcome: &mut ScenarioOutcome,
+) -> Result<Vec<TxHash>> {
+    let all = PausePoint::all();
     let (mut accepted, mut strikes) = (Vec::new(), Vec::new());
     for stop in all.choose_multiple(&mut StdRng::seed_from_u64(request.seed), request.form.pick(3, all.len())) {
-        let Held { leader, slot, sent, shown } = stop.reach(world).await?;
-        let struck = kill_there(world, leader, stop.point, slot).await?;
+        let PausedLeader { leader, slot, sent, shown } = stop.reach(world).await?;
+        let struck = kill_held_leader(world, leader, stop.point, slot).await?;
         let what = format!("killed at {} of block {}", stop.point, stop.index);
         outcome.table.row([vec![format!("{} {}", stop.point, stop.index)], struck.row().split_off(1)].concat());
         outcome.check(format!("{what}: slot {slot} has landed"), struck.landed.is_some());
         let mut headers = Vec::new();
         for hash in &sent {
-            let receipt = everywhere(world, *hash, &["checkpointed"]).await?;
+            let receipt = wait_for_receipts(world, *hash, &["checkpointed"]).await?;
             headers.push((receipt["blockHash"].to_string(), header(world, &receipt).await?));
         }
         headers.retain(|(_, globals)| globals["slotNumber"] == json!(Fr::from_u64(slot)));
@@ -124,55 +128,55 @@ pub(super) async fn of_kills(world: &mut World, request: Request, outcome: &mut 
             format!("{what}: all have the first one's coinbase, fees and timestamp"),
             !headers.is_empty() && headers.iter().all(is_first),
         );
-        outcome.goal(format!("{what}: the successor has signed all {} blocks", stop.blocks), {
+        outcome.optional_check(format!("{what}: the successor has signed all {} blocks", stop.blocks), {
             (hashes.len(), signed_blocks(world, struck.new_leader, slot)?) == (stop.blocks, stop.blocks)
         });
         accepted.extend(sent);
         strikes.push(struck);
     }
-    failover::times_of(&strikes, outcome);
+    failover::record_failover_times(&strikes, outcome);
     Ok(accepted)
 }
 
 /// Tests that a slot without transactions lands even if the successor takes over late. The leader is paused before its first
 /// claim, which comes in the last sub-slot, and is killed only after that sub-slot has ended.
-pub(super) async fn of_idle_slot(world: &mut World, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(SETTLED).await?;
-    let slot = bring_to(world, leader, Point::BeforeFirstClaim).await?;
+pub(super) async fn kill_in_idle_slot(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let slot = hold_leader_at(world, leader, Failpoint::BeforeFirstClaim).await?;
     let late_ms = world.clock().build_start_ms(slot) + INITIALIZATION_MS + SUB_SLOTS as u64 * SUB_SLOT_MS;
     until("the end of the last sub-slot", world.clock().slots(1), || async { (now_ms() >= late_ms).then_some(()) }).await?;
-    let struck = kill_there(world, leader, Point::BeforeFirstClaim, slot).await?;
-    outcome.goal("an idle slot whose leader is lost behind the last sub-slot lands", struck.landed.is_some());
+    let struck = kill_held_leader(world, leader, Failpoint::BeforeFirstClaim, slot).await?;
+    outcome.optional_check("an idle slot whose leader is lost behind the last sub-slot lands", struck.landed.is_some());
     Ok(())
 }
 
 /// Tests a hand-over between two blocks of a checkpoint. The hand-over need not wait for the end of the slot, and the successor
 /// builds the remaining blocks.
-pub(super) async fn of_transfer(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
-    let stop = Stop { point: Point::BlockSigned, index: 0, blocks: SUB_SLOTS };
-    let Held { leader, slot, sent, .. } = stop.reach(world).await?;
+pub(super) async fn transfer_between_blocks(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
+    let stop = PausePoint { point: Failpoint::BlockSigned, index: 0, blocks: SUB_SLOTS };
+    let PausedLeader { leader, slot, sent, .. } = stop.reach(world).await?;
     world.replica(leader)?.failpoints().release(stop.point)?;
     let successor = leader % 3 + 1;
-    let (code, said) = world.cluster_command(leader, &["transfer", "--to", &successor.to_string()], TAKEOVER).await?;
-    let has_landed = world.landed_or_over(slot).await?.is_some();
+    let (code, said) = world.cluster_command(leader, &["transfer", "--to", &successor.to_string()], FAILOVER_TIMEOUT).await?;
+    let has_landed = world.wait_for_slot_result(slot).await?.is_some();
     outcome.check(format!("a transfer behind the first block keeps the slot: {said}"), code == 0 && has_landed);
     let signed = (signed_blocks(world, leader, slot)?, signed_blocks(world, successor, slot)?);
-    outcome.goal(format!("the successor builds the later blocks: {signed:?} were signed"), signed == (1, SUB_SLOTS));
+    outcome.optional_check(format!("the successor builds the later blocks: {signed:?} were signed"), signed == (1, SUB_SLOTS));
     Ok(sent)
 }
 
 /// Tests the loss of the only replica that has the transaction bodies of the claimed second block. The checkpoint should still
 /// land with only its first block, which is empty and needs no bodies.
-pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> Result<Vec<TxHash>> {
-    let leader = world.settled(SETTLED).await?;
-    between_slots(world).await?;
+pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    wait_between_slots(world).await?;
     let (points, patience) = (world.replica(leader)?.failpoints().clone(), world.clock().slots(2));
-    points.arm_in(Point::BlockSigned, 0)?;
-    let slot = points.reached(Point::BlockSigned, patience).await?.slot;
-    let sent = traffic::send_around(world, 1).await?;
-    points.arm_in(Point::ClaimCommitted, 1)?;
-    points.release(Point::BlockSigned)?;
-    points.reached(Point::ClaimCommitted, patience).await?;
+    points.arm_for_block(Failpoint::BlockSigned, 0)?;
+    let slot = points.wait_for_hit(Failpoint::BlockSigned, patience).await?.slot;
+    let sent = traffic::send_round_robin(world, 1).await?;
+    points.arm_for_block(Failpoint::ClaimCommitted, 1)?;
+    points.release(Failpoint::BlockSigned)?;
+    points.wait_for_hit(Failpoint::ClaimCommitted, patience).await?;
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
     for id in (1..=3).filter(|id| *id != leader) {
         for store in ["pool", "archiver"] {
@@ -180,27 +184,28 @@ pub(super) async fn without_bodies(world: &mut World, outcome: &mut Outcome) -> 
         }
         world.replica_mut(id)?.start()?;
     }
-    world.landed_or_over(slot).await?;
-    let is_shortened = traffic::on_l1(world, slot).await?.get(&slot).is_some_and(Vec::is_empty);
-    outcome.goal("a checkpoint ends before a claimed block whose bodies nobody has, and lands", is_shortened);
+    world.wait_for_slot_result(slot).await?;
+    let is_shortened = traffic::transactions_on_l1(world, slot).await?.get(&slot).is_some_and(Vec::is_empty);
+    outcome.optional_check("a checkpoint ends before a claimed block whose bodies nobody has, and lands", is_shortened);
     world.restart(leader).await?;
-    everywhere(world, sent[0], &["checkpointed"]).await.context("once the replica that has it is back")?;
+    wait_for_receipts(world, sent[0], &["checkpointed"]).await.context("once the replica that has it is back")?;
     Ok(sent)
 }
 
 /// Returns the hashes of the blocks that a follower's receipts report as `proposed`. Waits until there are `count` of them, or
 /// until a short timeout.
 async fn proposed(world: &World, leader: u64, sent: &[TxHash], count: usize) -> Result<BTreeSet<String>> {
-    let follower = world.replica(leader % 3 + 1)?.public().patient();
+    let follower = world.replica(leader % 3 + 1)?.public().with_long_timeout();
     let look = || async {
         let mut hashes = BTreeSet::new();
         for hash in sent {
             let receipt: Value = follower.call("node_getTxReceipt", json!([hash])).await?;
-            hashes.extend((receipt["status"] == MINED[0]).then(|| receipt["blockHash"].to_string()));
+            hashes.extend((receipt["status"] == MINED_STATUSES[0]).then(|| receipt["blockHash"].to_string()));
         }
         Ok(hashes)
     };
-    match until("proposed blocks", SHOWN, || async { look().await.ok().filter(|hashes| hashes.len() >= count) }).await {
+    match until("proposed blocks", PROPOSED_TIMEOUT, || async { look().await.ok().filter(|hashes| hashes.len() >= count) }).await
+    {
         Ok(hashes) => Ok(hashes),
         Err(_) => look().await,
     }

@@ -7,27 +7,29 @@ use anyhow::Result;
 use nix::sys::signal::Signal::{SIGCONT, SIGSTOP, SIGTERM};
 use serde_json::json;
 
-use super::Setup;
-use crate::drop_in::wire::{Connection, Format, request};
-use crate::drop_in::{Client, Cluster, Companion, Kind, PATIENCE, Verdict, statement, token};
+use super::CompanionScenario;
+use crate::drop_in::wire::{ParameterFormat, PgTestClient, request};
+use crate::drop_in::{
+    CompanionProcess, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDutyKind, new_lock_token, statement,
+};
 use crate::wait::until;
 
 /// The time within which a replica should exit after SIGTERM. A replica that mistook a companion's connections for a node's would
 /// wait 11 s for them to close, and exceed this limit.
-const PROMPT_STOP: Duration = Duration::from_secs(8);
+const MAX_STOP_TIME: Duration = Duration::from_secs(8);
 
 /// The fault that is injected into the companion's preferred replica.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+enum PreferredReplicaFault {
     Kill,
     Freeze,
     Stop,
 }
 
-pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
-    for fault in [Fault::Kill, Fault::Freeze, Fault::Stop] {
+pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {
+    for fault in [PreferredReplicaFault::Kill, PreferredReplicaFault::Freeze, PreferredReplicaFault::Stop] {
         for (place, role) in ["leader", "follower"].into_iter().enumerate() {
-            let victim = Cluster::order(setup.cluster.serving().await?)[place];
+            let victim = DropInCluster::ids_starting_with(setup.cluster.wait_until_serving().await?)[place];
             fails_after_the_insert(setup, victim, fault, role).await?;
         }
     }
@@ -39,43 +41,50 @@ pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
 
 /// Injects `fault` into the replica `victim` after a node has inserted a duty, and checks that the duty is still signed. Like an
 /// official node, the test sends the signing request and the update only once.
-async fn fails_after_the_insert(setup: &mut Setup<'_>, victim: u64, fault: Fault, role: &str) -> Result<()> {
+async fn fails_after_the_insert(
+    setup: &mut CompanionScenario<'_>,
+    victim: u64,
+    fault: PreferredReplicaFault,
+    role: &str,
+) -> Result<()> {
     let (_companion, mut node) = setup.node_at(victim).await?;
     setup.signs(&mut node, "a duty before the fault").await;
-    let (duty, token) = (setup.duty(Kind::Block(0)), token());
+    let (duty, token) = (setup.duty(TestDutyKind::Block(0)), new_lock_token());
     node.insert(&duty, &token).await?;
     let started = Instant::now();
     match fault {
-        Fault::Kill => setup.cluster.replica_mut(victim).kill()?,
-        Fault::Freeze => setup.cluster.signal(victim, SIGSTOP)?,
-        Fault::Stop => {
+        PreferredReplicaFault::Kill => setup.cluster.replica_mut(victim).kill()?,
+        PreferredReplicaFault::Freeze => setup.cluster.signal(victim, SIGSTOP)?,
+        PreferredReplicaFault::Stop => {
             setup.cluster.signal(victim, SIGTERM)?;
             let replica = setup.cluster.replica_mut(victim);
-            until("the replica's end", PATIENCE, || std::future::ready(replica.exit_code())).await?;
+            until("the replica's end", STEP_TIMEOUT, || std::future::ready(replica.exit_code())).await?;
             let took = started.elapsed();
-            setup.outcome.goal(format!("a {role} with a companion's connections stops in {took:.1?}"), took < PROMPT_STOP);
+            setup
+                .outcome
+                .optional_check(format!("a {role} with a companion's connections stops in {took:.1?}"), took < MAX_STOP_TIME);
         }
     }
     let verdict = node.finish(&duty, &token).await;
     let what = format!("{fault:?} of the {role} after an insert: {verdict:?} in {:.2?}", started.elapsed());
-    setup.outcome.check(what, matches!(verdict, Ok(Verdict::Signed)));
-    if let Fault::Freeze = fault {
+    setup.outcome.check(what, matches!(verdict, Ok(SigningOutcome::Signed)));
+    if let PreferredReplicaFault::Freeze = fault {
         setup.cluster.signal(victim, SIGCONT)?;
     }
     setup.cluster.start().await
 }
 
-async fn drained(setup: &mut Setup<'_>) -> Result<()> {
-    let [_, follower, _] = Cluster::order(setup.cluster.serving().await?);
+async fn drained(setup: &mut CompanionScenario<'_>) -> Result<()> {
+    let [_, follower, _] = DropInCluster::ids_starting_with(setup.cluster.wait_until_serving().await?);
     // Restart the follower to reset its refusal counters, which are checked below.
     setup.cluster.restart(follower).await?;
     let (companion, mut node) = setup.node_at(follower).await?;
-    setup.cluster.ollin(follower, &["cluster", "drain"]).await?.done()?;
-    setup.cluster.shows(follower, "closed ports", |status| status["official_nodes"]["ports_open"] == false).await?;
-    let row = node.insert(&setup.duty(Kind::Block(0)), &token()).await?;
+    setup.cluster.ollin(follower, &["cluster", "drain"]).await?.ensure_success()?;
+    setup.cluster.wait_for_status(follower, "closed ports", |status| status["official_nodes"]["ports_open"] == false).await?;
+    let row = node.insert(&setup.duty(TestDutyKind::Block(0)), &new_lock_token()).await?;
     let has_moved = companion.preferred().await? != setup.cluster.host(follower);
     setup.outcome.check("a drained replica is left at the first insert", row["is_new"] == "t" && has_moved);
-    let is_told = companion.shows("the drain", |status| status["replicas"][0]["serves"] == false).await;
+    let is_told = companion.wait_for_status("the drain", |status| status["replicas"][0]["serves"] == false).await;
     setup.outcome.check("and the companion's status says that it does not serve", is_told.is_ok());
     let refusals = setup.cluster.status(follower).await["official_nodes"]["refusals"].take();
     let of_drain = refusals.as_array().into_iter().flatten().filter(|refusal| refusal["last"].to_string().contains("draining"));
@@ -84,19 +93,19 @@ async fn drained(setup: &mut Setup<'_>) -> Result<()> {
     setup.cluster.restart(follower).await
 }
 
-async fn companion_stops(setup: &mut Setup<'_>) -> Result<()> {
+async fn companion_stops(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (mut companion, mut node) = setup.node_at(1).await?;
-    let (duty, token) = (setup.duty(Kind::Block(0)), token());
+    let (duty, token) = (setup.duty(TestDutyKind::Block(0)), new_lock_token());
     node.insert(&duty, &token).await?;
     let signature = node.signature(&duty).await?;
     companion.child.signal(SIGTERM)?;
-    until("the companion's closed ports", PATIENCE, || async { companion.get("/status").await.err() }).await?;
+    until("the companion's closed ports", STEP_TIMEOUT, || async { companion.get("/status").await.err() }).await?;
     let tag = node.update(&duty, &signature, &token).await;
     setup
         .outcome
         .check(format!("a companion that stops serves its open connections: {tag:?}"), tag.is_ok_and(|tag| tag == "UPDATE 1"));
     drop(node);
-    let status = companion.child.end(PATIENCE).await?;
+    let status = companion.child.wait_for_exit(STEP_TIMEOUT).await?;
     setup.outcome.check(
         format!("and ends when the node has closed them: {status}"),
         status.success() && !companion.child.tail(5).contains("severed"),
@@ -104,27 +113,27 @@ async fn companion_stops(setup: &mut Setup<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn companion_dies(setup: &mut Setup<'_>) -> Result<()> {
+async fn companion_dies(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (mut companion, mut node) = setup.node_at(1).await?;
-    let other = Companion::start(&setup.cluster.access("node-2", &[2, 3, 1]), &setup.next_directory()).await?;
-    let (duty, token) = (setup.duty(Kind::Attestation), token());
+    let other = CompanionProcess::start(&setup.cluster.access("node-2", &[2, 3, 1]), &setup.next_directory()).await?;
+    let (duty, token) = (setup.duty(TestDutyKind::Attestation), new_lock_token());
     node.insert(&duty, &token).await?;
     companion.child.kill()?;
     let verdicts = (node.finish(&duty, &token).await.ok(), setup.node(&other)?.sign(&duty).await?);
     setup
         .outcome
-        .check(format!("a companion dies, and the other node attests: {verdicts:?}"), verdicts == (None, Verdict::Signed));
+        .check(format!("a companion dies, and the other node attests: {verdicts:?}"), verdicts == (None, SigningOutcome::Signed));
     Ok(())
 }
 
-async fn no_quorum(setup: &mut Setup<'_>) -> Result<()> {
+async fn no_quorum(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (companion, node) = setup.node_at(1).await?;
-    let (duty, mut connection) = (setup.duty(Kind::Bundle), Connection::open(&companion.access).await?);
+    let (duty, mut connection) = (setup.duty(TestDutyKind::Bundle), PgTestClient::open(&companion.access).await?);
     [2, 3].into_iter().try_for_each(|id| setup.cluster.signal(id, SIGSTOP))?;
-    let parameters: Vec<String> = node.columns(&duty, &token()).into_iter().map(|(_, value)| value).collect();
-    let (insert, started) = (request(statement::insert(node.family), &parameters, Format::Text), Instant::now());
+    let parameters: Vec<String> = node.columns(&duty, &new_lock_token()).into_iter().map(|(_, value)| value).collect();
+    let (insert, started) = (request(statement::insert(node.family), &parameters, ParameterFormat::Text), Instant::now());
     connection.send(&insert).await?;
-    let (row, signature) = tokio::join!(connection.answer(), node.signature(&duty));
+    let (row, signature) = tokio::join!(connection.read_result(), node.signature(&duty));
     let waited = started.elapsed();
     let hosts = [1, 2, 3].map(|id| setup.cluster.host(id).to_string());
     let words = |code: &'static str| [code, &hosts[0], &hosts[1], &hosts[2], "no answer"];
@@ -133,9 +142,9 @@ async fn no_quorum(setup: &mut Setup<'_>) -> Result<()> {
     setup.outcome.check(format!("both have waited for {waited:.1?}"), waited >= Duration::from_secs(10));
 
     [2, 3].into_iter().try_for_each(|id| setup.cluster.signal(id, SIGCONT))?;
-    companion.shows("a replica that serves", |status| status["serves"] == true).await?;
+    companion.wait_for_status("a replica that serves", |status| status["serves"] == true).await?;
     setup.outcome.check("the node's connection has stayed open", connection.query(statement::VERSION, &[]).await.is_ok());
-    let accounts = Client::new(companion.access.clone(), node.family, node.rollup)?.call("eth_accounts", json!([])).await;
+    let accounts = SignerClient::new(companion.access.clone(), node.family, node.rollup)?.call("eth_accounts", json!([])).await;
     setup.outcome.check("and its signer answers again", accounts.is_ok());
     Ok(())
 }

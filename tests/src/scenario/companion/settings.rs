@@ -6,30 +6,30 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::Setup;
-use crate::drop_in::wire::Connection;
-use crate::drop_in::{Access, Client, Cluster, Companion, PATIENCE, statement};
+use super::CompanionScenario;
+use crate::drop_in::wire::PgTestClient;
+use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, statement};
 use crate::wait::until;
 
 /// The time within which a companion should report a wrong setting to its node. A replica rejects a wrong password after one
 /// second. A companion that kept trying for its full 10 s would exceed this limit.
-const AT_ONCE: Duration = Duration::from_secs(5);
+const MAX_REFUSAL_TIME: Duration = Duration::from_secs(5);
 
-pub(super) async fn play(setup: &mut Setup<'_>) -> Result<()> {
+pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {
     refused_starts(setup).await?;
     no_replica_accepts(setup).await?;
     one_replica_does_not_fit(setup).await?;
     new_secret(setup).await
 }
 
-fn launch(setup: &mut Setup<'_>, replicas: &Access, changes: &[(&str, &str)]) -> Result<Companion> {
+fn launch(setup: &mut CompanionScenario<'_>, replicas: &NodeAccess, changes: &[(&str, &str)]) -> Result<CompanionProcess> {
     let directory = setup.next_directory();
-    let mut settings = Companion::prepare(replicas, &directory)?;
+    let mut settings = CompanionProcess::prepare(replicas, &directory)?;
     settings.extend(changes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
-    Companion::launch(replicas, &directory, settings)
+    CompanionProcess::launch(replicas, &directory, settings)
 }
 
-async fn refused_starts(setup: &mut Setup<'_>) -> Result<()> {
+async fn refused_starts(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (access, taken) = (setup.cluster.access("node-1", &[1, 2, 3]), TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?);
     let (all_secrets, port) =
         (setup.cluster.directory.join("secrets").display().to_string(), taken.local_addr()?.port().to_string());
@@ -43,15 +43,15 @@ async fn refused_starts(setup: &mut Setup<'_>) -> Result<()> {
         (&[("OLLIN_DATABASE_PORT", &port)], "change OLLIN_DATABASE_PORT"),
     ] {
         let mut companion = launch(setup, &access, changes)?;
-        let (status, said) = (companion.child.end(PATIENCE).await?, companion.child.tail(3).replace('\n', " "));
+        let (status, said) = (companion.child.wait_for_exit(STEP_TIMEOUT).await?, companion.child.tail(3).replace('\n', " "));
         setup.outcome.check(format!("no start: {said}"), status.code() == Some(1) && said.contains(expected));
     }
     Ok(())
 }
 
-async fn no_replica_accepts(setup: &mut Setup<'_>) -> Result<()> {
+async fn no_replica_accepts(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let right = setup.cluster.access("node-1", &[1, 2, 3]);
-    let other_authority = Cluster::lay_out(setup.site, "other", &[]).await?.access("node-1", &[1]).authority;
+    let other_authority = DropInCluster::prepare(setup.site, "other", &[]).await?.access("node-1", &[1]).authority;
     let own_port = crate::port::free(1)?[0].to_string();
     let itself = [
         ("OLLIN_REPLICA_HOSTS", "127.0.0.1"),
@@ -60,18 +60,18 @@ async fn no_replica_accepts(setup: &mut Setup<'_>) -> Result<()> {
         ("OLLIN_REPLICA_DATABASE_PORT", &own_port),
     ];
     for (what, access, changes, words) in [
-        ("a secret that the replicas lack", Access { secret: "x".repeat(32), ..right.clone() }, &[][..], "28P01"),
-        ("another database", Access { database: "ollin-00000000".into(), ..right.clone() }, &[], "OLLIN_DATABASE_NAME"),
-        ("another authority", Access { authority: other_authority, ..right.clone() }, &[], "OLLIN_PORTS_AUTHORITY"),
+        ("a secret that the replicas lack", NodeAccess { secret: "x".repeat(32), ..right.clone() }, &[][..], "28P01"),
+        ("another database", NodeAccess { database: "ollin-00000000".into(), ..right.clone() }, &[], "OLLIN_DATABASE_NAME"),
+        ("another authority", NodeAccess { authority: other_authority, ..right.clone() }, &[], "OLLIN_PORTS_AUTHORITY"),
         ("no authority", right.clone(), &[("OLLIN_PORTS_AUTHORITY", "")], "demands TLS"),
         ("its own port as a replica's", right.clone(), &itself, "this is a companion"),
     ] {
         let companion = launch(setup, &access, changes)?;
         let names_error = |status: &Value| status["replicas"][0]["last_error"]["message"].to_string().contains(words);
-        companion.shows(words, names_error).await?;
+        companion.wait_for_status(words, names_error).await?;
         let (mut node, started) = (setup.node(&companion)?, Instant::now());
         setup.refused(what, &node.query(statement::VERSION, &[]).await, &["08001", words]);
-        setup.outcome.goal(format!("{what} is told at once"), started.elapsed() < AT_ONCE);
+        setup.outcome.optional_check(format!("{what} is told at once"), started.elapsed() < MAX_REFUSAL_TIME);
         // The companion must refuse this call itself. If only the database name is wrong, the replicas' signer ports would accept
         // it.
         setup.refused(&format!("{what}, at the signer"), &node.call("eth_accounts", json!([])).await, &["-32002", words]);
@@ -82,7 +82,7 @@ async fn no_replica_accepts(setup: &mut Setup<'_>) -> Result<()> {
 }
 
 /// Checks that a node can still sign when replica 1 lacks the node's secret and replica 2 lacks the attesters' keys.
-async fn one_replica_does_not_fit(setup: &mut Setup<'_>) -> Result<()> {
+async fn one_replica_does_not_fit(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let directory = setup.cluster.directory.clone();
     std::fs::write(directory.join("fewer-secrets"), format!("node-2 {}\n", "y".repeat(32)))?;
     std::fs::write(directory.join("fewer-keys.json"), crate::drop_in::keystore(&[crate::drop_in::attester(99)]).to_string())?;
@@ -91,7 +91,7 @@ async fn one_replica_does_not_fit(setup: &mut Setup<'_>) -> Result<()> {
         (2, "KEY_STORE_DIRECTORY", "fewer-keys.json", "keystore.json"),
     ];
     for (id, name, wrong, _) in changes {
-        setup.cluster.replica_mut(id).set(name, directory.join(wrong).display().to_string());
+        setup.cluster.replica_mut(id).set_env(name, directory.join(wrong).display().to_string());
         setup.cluster.restart(id).await?;
     }
     let companion = launch(setup, &setup.cluster.access("node-1", &[1, 2, 3]), &[])?;
@@ -99,20 +99,20 @@ async fn one_replica_does_not_fit(setup: &mut Setup<'_>) -> Result<()> {
         let error = |index: usize| status["replicas"][index]["last_error"]["message"].to_string();
         error(0).contains("28P01") && error(1).contains("holds no key") && status["preferred"] == status["replicas"][2]["host"]
     };
-    companion.shows("the faults of two replicas, before any request", tells_both).await?;
+    companion.wait_for_status("the faults of two replicas, before any request", tells_both).await?;
     let accounts = setup.node(&companion)?.call("eth_accounts", json!([])).await?;
     setup.outcome.check("a node starts with all its accounts", accounts.as_array().map(Vec::len) == Some(setup.attesters.len()));
     setup.signs(&mut setup.node(&companion)?, "one replica lacks the secret, and one the key").await;
     for (id, name, _, right) in changes {
-        setup.cluster.replica_mut(id).set(name, directory.join(right).display().to_string());
+        setup.cluster.replica_mut(id).set_env(name, directory.join(right).display().to_string());
         setup.cluster.restart(id).await?;
     }
     Ok(())
 }
 
-async fn new_secret(setup: &mut Setup<'_>) -> Result<()> {
+async fn new_secret(setup: &mut CompanionScenario<'_>) -> Result<()> {
     let (companion, mut old_node) = setup.node_at(1).await?;
-    let access = Access { user: "node-1b".into(), secret: "n".repeat(32), ..companion.access.clone() };
+    let access = NodeAccess { user: "node-1b".into(), secret: "n".repeat(32), ..companion.access.clone() };
     let (line, files) = (
         format!("{} {}\n", access.user, access.secret),
         [setup.cluster.directory.join("secrets"), companion.directory.join("secret")],
@@ -120,13 +120,13 @@ async fn new_secret(setup: &mut Setup<'_>) -> Result<()> {
     for file in &files {
         std::fs::write(file, std::fs::read_to_string(file)? + &line)?;
     }
-    let is_taken = || async { Connection::open(&access).await.ok()?.query(statement::VERSION, &[]).await.ok() };
-    until("the new secret at the companion and a replica", PATIENCE, is_taken).await?;
-    let mut new_node = Client::new(access.clone(), old_node.family, old_node.rollup)?;
+    let is_taken = || async { PgTestClient::open(&access).await.ok()?.query(statement::VERSION, &[]).await.ok() };
+    until("the new secret at the companion and a replica", STEP_TIMEOUT, is_taken).await?;
+    let mut new_node = SignerClient::new(access.clone(), old_node.family, old_node.rollup)?;
     setup.signs(&mut old_node, "the old secret, while two are in the file").await;
     setup.signs(&mut new_node, "the new secret").await;
     std::fs::write(&files[1], &line)?;
-    until("the old secret's end", PATIENCE, || async { Connection::open(&companion.access).await.err() }).await?;
+    until("the old secret's end", STEP_TIMEOUT, || async { PgTestClient::open(&companion.access).await.err() }).await?;
     setup.refused("a kept connection after its secret's removal", &old_node.query(statement::VERSION, &[]).await, &["28P01"]);
     Ok(())
 }

@@ -35,7 +35,7 @@ const CHECK_BLOB_SLOT: &str = "0x4";
 
 /// The 32-byte field of a proposal that is overwritten with an invalid value. The rollup contract validates all other fields.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Word {
+pub(super) enum CorruptedField {
     Archive(B256),
     ParentArchive,
     BlockHeadersHash(B256),
@@ -45,25 +45,25 @@ pub(super) enum Word {
 
 /// The path by which the `propose` call reaches the rollup contract.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Route {
+pub(super) enum ProposalRoute {
     Direct,
     /// A helper contract assembles the calldata and calls the rollup, so the call is visible only in a trace of the transaction.
     Assembled,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hostile {
-    pub(super) word: Word,
-    pub(super) route: Route,
+pub(super) struct HostileProposal {
+    pub(super) word: CorruptedField,
+    pub(super) route: ProposalRoute,
     /// The private key of a second committee member that also attests the proposal, if any.
     pub(super) further_key: Option<B256>,
 }
 
-impl Hostile {
+impl HostileProposal {
     /// Sends the proposal to L1 in `slot`, which must have begun and have `key` as its proposer. Returns the checkpoint number
     /// that the rollup assigned.
     pub(super) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
-        let (l1, rollup) = (Rpc::new(world.facts().rpc_url.as_str())?.patient(), world.facts().rollup);
+        let (l1, rollup) = (Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout(), world.l1_info().rollup);
         l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
         l1.call::<Value>("anvil_setBalance", json!([HOSTILE_PUBLISHER, U256::from(u128::MAX)])).await?;
         l1.call::<Value>("anvil_impersonateAccount", json!([HOSTILE_PUBLISHER])).await?;
@@ -72,8 +72,8 @@ impl Hostile {
         let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
         let calldata = self.encode(&self.sign(unsigned, &committee, key)?);
         let (to, calldata): (Address, Bytes) = match self.route {
-            Route::Direct => (rollup, calldata.into()),
-            Route::Assembled => (world.l1().install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
+            ProposalRoute::Direct => (rollup, calldata.into()),
+            ProposalRoute::Assembled => (world.l1().install_inverter().await?, calldata.into_iter().map(|byte| !byte).collect()),
         };
         let request = json!([{"from": HOSTILE_PUBLISHER, "to": to, "data": calldata, "gas": quantity(3_000_000)}]);
         let hash: B256 = l1.call("eth_sendTransaction", request).await?;
@@ -107,11 +107,11 @@ impl Hostile {
     /// the function selector.
     fn encode(self, call: &ProposeCall) -> Vec<u8> {
         let (place, word) = match self.word {
-            Word::Archive(word) => (0, word),
-            Word::ParentArchive => (0, call.args.header.last_archive_root.to_word()),
-            Word::BlockHeadersHash(word) => (3, word),
-            Word::OutHash(word) => (6, word),
-            Word::FeeRecipient(word) => (10, word),
+            CorruptedField::Archive(word) => (0, word),
+            CorruptedField::ParentArchive => (0, call.args.header.last_archive_root.to_word()),
+            CorruptedField::BlockHeadersHash(word) => (3, word),
+            CorruptedField::OutHash(word) => (6, word),
+            CorruptedField::FeeRecipient(word) => (10, word),
         };
         let mut calldata = call.encode();
         calldata[4 + 32 * place..][..32].copy_from_slice(word.as_slice());
@@ -121,12 +121,12 @@ impl Hostile {
 
 /// Returns an unsigned `propose` call with the values that the rollup contract requires for `slot`.
 async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<ProposeCall> {
-    let (rollup, timestamp) = (world.facts().rollup, world.clock().slot_start(slot));
+    let (rollup, timestamp) = (world.l1_info().rollup, world.clock().slot_start(slot));
     let fee_per_l2_gas = read(l1, rollup, getManaMinFeeAtCall { timestamp: U256::from(timestamp), inFeeAsset: true }).await?;
     let header = CheckpointHeader {
         last_archive_root: read(l1, rollup, archiveCall {}).await?.try_into()?,
-        blobs_hash: blobs_hash(&[BlobCommitment::OF_ZEROS.versioned_hash()]),
-        in_hash: read(l1, world.facts().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
+        blobs_hash: blobs_hash(&[BlobCommitment::ZERO_BLOB.versioned_hash()]),
+        in_hash: read(l1, world.l1_info().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
         slot: Slot::new(slot),
         timestamp,
         coinbase: HOSTILE_PUBLISHER,
@@ -138,7 +138,7 @@ async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<Pro
         attestations: CommitteeAttestations::default(),
         signers: Vec::new(),
         signature: RawSignature::default(),
-        blob_input: encode_blob_input(&[BlobCommitment::OF_ZEROS])?,
+        blob_input: encode_blob_input(&[BlobCommitment::ZERO_BLOB])?,
     })
 }
 

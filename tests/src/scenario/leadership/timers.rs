@@ -7,42 +7,42 @@ use anyhow::{Context, Result};
 
 use super::{others, status};
 use crate::child::run;
-use crate::failpoint::Point;
+use crate::failpoint::Failpoint;
 use crate::port;
-use crate::proxy::Proxy;
-use crate::report::Outcome;
-use crate::scenario::SETTLED;
+use crate::proxy::TcpProxy;
+use crate::report::ScenarioOutcome;
+use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
 /// The one-way network delay to the distant replica. With a heartbeat of 100 ms, a round trip may take at most 67 ms, which twice
 /// this delay exceeds.
-const FAR: Duration = Duration::from_millis(45);
+const ONE_WAY_DELAY: Duration = Duration::from_millis(45);
 /// The duration of one sync on the slow disk, in milliseconds. An election timeout of 300 ms must cover two syncs, so the limit
 /// is 150 ms.
 const SYNC_MS: u64 = 160;
 /// The timeout for a replica on a slow disk to refuse to start. The replica first measures the disk for several seconds.
-const REFUSED: Duration = Duration::from_secs(60);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
-    let mut outcome = Outcome::new("timers", &["what", "said"]);
-    let leader = world.settled(SETTLED).await?;
+pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("timers", &["what", "said"]);
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [far, near] = others(world, leader)?;
     // Move the `far` replica to another port, and put a proxy that can add latency at its advertised address.
     let (advertised, behind) = (world.replica(far)?.ports().cluster, port::free(1)?[0]);
     world.kill(far)?;
-    let proxy = Proxy::start_at(advertised, format!("127.0.0.1:{behind}")).await?;
-    world.replica_mut(far)?.set("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
+    let proxy = TcpProxy::start_at(advertised, format!("127.0.0.1:{behind}")).await?;
+    world.replica_mut(far)?.set_env("OLLIN_CLUSTER_LISTEN", format!("127.0.0.1:{behind}"));
     world.restart(far).await?;
     let fits = status(world, leader).await?.leadership.timers.misfits;
-    outcome.goal(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
+    outcome.optional_check(format!("timers fit replicas on one host (misfits: {fits:?})"), fits.is_empty());
 
-    proxy.delay(FAR);
+    proxy.delay(ONE_WAY_DELAY);
     let warned = || async {
         let status = status(world, near).await.ok()?;
         status.warnings.into_iter().find(|warning| warning.code == "timers").map(|warning| warning.message)
     };
-    let warned = until("a warning about timers", SETTLED, warned).await;
+    let warned = until("a warning about timers", SETTLE_TIMEOUT, warned).await;
     let said = warned.as_ref().map_or_else(ToString::to_string, Clone::clone);
     outcome.table.row(["a replica that runs".to_owned(), said.clone()]);
     outcome
@@ -59,17 +59,17 @@ pub(in crate::scenario) async fn play(world: &mut World) -> Result<Outcome> {
     world.restart(near).await?;
     world.kill(far)?;
     drop(proxy);
-    world.replica_mut(far)?.unset("OLLIN_CLUSTER_LISTEN");
+    world.replica_mut(far)?.unset_env("OLLIN_CLUSTER_LISTEN");
     world.restart(far).await?;
     Ok(outcome)
 }
 
 /// Checks that replica `id` refuses to start when its disk syncs are too slow for the election timeout. The network has no added
 /// latency here.
-async fn slow_disk(world: &World, outcome: &mut Outcome, id: u64) -> Result<()> {
+async fn slow_disk(world: &World, outcome: &mut ScenarioOutcome, id: u64) -> Result<()> {
     let replica = world.replica(id)?;
-    replica.failpoints().slow(Point::LogSync, SYNC_MS)?;
-    let ran = run(replica.recipe("slow-disk"), REFUSED).await;
+    replica.failpoints().delay(Failpoint::LogSync, SYNC_MS)?;
+    let ran = run(replica.process_spec("slow-disk"), REFUSAL_TIMEOUT).await;
     replica.failpoints().clear()?;
     let (ended, output) = ran?;
     let line = output.lines().find(|line| line.contains("timers do not fit")).unwrap_or("nothing").to_owned();

@@ -7,23 +7,23 @@ use anyhow::Result;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::{cluster, comes_to_lead, others, stands_by, status};
+use super::{becomes_leader, becomes_standby, cluster, others, status};
 use crate::clock::now_ms;
-use crate::report::{Outcome, median};
-use crate::scenario::SETTLED;
+use crate::report::{ScenarioOutcome, median};
+use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
 /// Runs `count` leadership transfers at random times chosen by the seed. Each command is sent to a follower.
-pub(in crate::scenario) async fn play(world: &mut World, seed: u64, count: usize) -> Result<Outcome> {
-    let mut outcome = Outcome::new("transfer", &["slot", "from", "to", "ms", "answer"]);
+pub(in crate::scenario) async fn run_scenario(world: &mut World, seed: u64, count: usize) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("transfer", &["slot", "from", "to", "ms", "answer"]);
     outcome.figure("seed", seed.to_string());
     let mut random = StdRng::seed_from_u64(seed);
     refusals(world, &mut outcome).await?;
     let first = world.clock().slot_now();
     let mut took = Vec::new();
     for _ in 0..count {
-        let leader = world.settled(SETTLED).await?;
+        let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
         let [asked, to] = others(world, leader)?;
         let instant = now_ms() + random.random_range(0..world.clock().slot_duration * 1000);
         let patience = Duration::from_secs(world.clock().slot_duration + 5);
@@ -32,7 +32,7 @@ pub(in crate::scenario) async fn play(world: &mut World, seed: u64, count: usize
         let started = Instant::now();
         let (exit, said) = cluster(world, asked, &["transfer", "--to", &to.to_string()]).await?;
         took.push(u64::try_from(started.elapsed().as_millis())?);
-        let leads = comes_to_lead(world, to).await && stands_by(world, leader).await;
+        let leads = becomes_leader(world, to).await && becomes_standby(world, leader).await;
         outcome.table.row([
             slot.to_string(),
             leader.to_string(),
@@ -44,7 +44,7 @@ pub(in crate::scenario) async fn play(world: &mut World, seed: u64, count: usize
             .check(format!("replica {to} leads after `transfer --to {to}`, asked of replica {asked}"), exit == Some(0) && leads);
     }
     let last = world.clock().slot_now() + 1;
-    world.slot_over(last).await?;
+    world.wait_for_slot_end(last).await?;
     let landed = world.chain().landed().await?;
     let lost: Vec<u64> = (first..=last).filter(|slot| !landed.contains_key(slot)).collect();
     outcome.figure("transfer, with the wait for its moment", format!("median {} ms of {count}", median(&took).unwrap_or(0)));
@@ -52,8 +52,8 @@ pub(in crate::scenario) async fn play(world: &mut World, seed: u64, count: usize
     Ok(outcome)
 }
 
-async fn refusals(world: &mut World, outcome: &mut Outcome) -> Result<()> {
-    let leader = world.settled(SETTLED).await?;
+async fn refusals(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [asked, dead] = others(world, leader)?;
     let (exit, said) = cluster(world, asked, &["transfer", "--to", "9"]).await?;
     outcome.check(format!("nobody is called 9: exit {exit:?}, {}", said), exit == Some(3) && said.contains("unknown_replica"));
@@ -65,10 +65,10 @@ async fn refusals(world: &mut World, outcome: &mut Outcome) -> Result<()> {
         let replicas = status(world, leader).await.ok()?.leadership.replicas;
         replicas.iter().find(|one| one.id.get() == dead)?.age_ms.filter(|age| *age > 3_000).map(|_| ())
     };
-    until("a silent replica", SETTLED, silent).await?;
+    until("a silent replica", SETTLE_TIMEOUT, silent).await?;
     let (exit, said) = cluster(world, asked, &["transfer", "--to", &dead.to_string()]).await?;
     outcome.check(format!("a dead replica is refused: exit {exit:?}, {}", said), exit == Some(3) && said.contains("unreachable"));
     let same = status(world, leader).await?.term == term;
-    outcome.goal("no refusal moved leadership", same);
+    outcome.optional_check("no refusal moved leadership", same);
     world.restart(dead).await
 }

@@ -1,9 +1,9 @@
 //! The cases of the `official-signer` scenario. Each is a list of steps that runs against both PostgreSQL and Ollin.
 
-use self::Payload::{Attestation, Block, Bundle, Checkpoint, OtherAttestation, OtherBlock, OtherCheckpoint, Stale};
-use self::Step::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
-use self::Variant::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
-use super::server::Harm::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
+use self::NodeDeviation::{DefaultIdleTimeout, KeysOnNode, NoHa, NoRetention, OtherRollup, SharedId, TwoAttesters};
+use self::SignerPayload::{Attestation, Block, Bundle, Checkpoint, OtherAttestation, OtherBlock, OtherCheckpoint, Stale};
+use self::SignerStep::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
+use super::server::BackendFault::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
 
 /// The index of the node that connects to our leader first.
 const A: usize = 0;
@@ -12,14 +12,14 @@ const B: usize = 1;
 
 /// One step of a test case. If a step uses a node that has not been started, that node starts with the settings from the manual.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Step {
+pub(super) enum SignerStep {
     /// The node starts, or restarts, with these deviations from the manual's settings.
-    Start(usize, &'static [Variant]),
-    Sign(usize, Payload),
+    Start(usize, &'static [NodeDeviation]),
+    Sign(usize, SignerPayload),
     /// The node signs the payload, but its signature is never sent or used.
-    Unsent(usize, Payload),
+    Unsent(usize, SignerPayload),
     /// The node inserts the duty's row, and then stalls before it calls its signer.
-    Begin(usize, Payload),
+    Begin(usize, SignerPayload),
     Finish(usize),
     /// The node's next signing suffers the named fault, which is one of `faults` in the test script `classes.mjs`.
     Fault(usize, &'static str),
@@ -30,11 +30,11 @@ pub(super) enum Step {
     /// One node signs all of a proposer's duties at once.
     WholeSlot,
     Migrate(&'static str),
-    Harm(super::server::Harm),
+    Harm(super::server::BackendFault),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Payload {
+pub(super) enum SignerPayload {
     Attestation,
     OtherAttestation,
     Block,
@@ -48,7 +48,7 @@ pub(super) enum Payload {
 
 /// A deviation of a node's configuration from the settings in the manual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Variant {
+pub(super) enum NodeDeviation {
     KeysOnNode,
     NoHa,
     SharedId,
@@ -60,7 +60,7 @@ pub(super) enum Variant {
 
 /// The cases that compare the responses of PostgreSQL and Ollin. Each has a name, its steps, the expected responses from
 /// PostgreSQL, and those from Ollin if they are meant to differ.
-pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
+pub(super) const SIDE_BY_SIDE: &[(&str, &[SignerStep], &str, Option<&str>)] = &[
     ("sign, and again", &[Sign(A, Block), Sign(A, Block), Sign(B, Block)], "signs, 2 x already signed", None),
     ("other data", &[Sign(B, Block), Sign(A, OtherBlock)], "signs, other data", None),
     ("ten nodes, one hash", &[Race(1)], "9 x already signed, signs", None),
@@ -97,11 +97,11 @@ pub(super) const SIDE_BY_SIDE: &[(&str, &[Step], &str, Option<&str>)] = &[
     ("migrations down and up", &[Migrate("down"), Migrate("up")], "2 x 1 applied", Some("error, 0 applied")),
 ];
 
-const KEYS_A: Step = Start(A, &[KeysOnNode]);
-const KEYS_B: Step = Start(B, &[KeysOnNode]);
+const KEYS_A: SignerStep = Start(A, &[KeysOnNode]);
+const KEYS_B: SignerStep = Start(B, &[KeysOnNode]);
 
 /// The steps for each row of the manual's table "Two nodes want different blocks". The expected results are read from that table.
-pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
+pub(super) const DIFFERENT_BLOCKS: &[(&str, &[SignerStep])] = &[
     (
         "failover while a node signs (PostgreSQL: to a standby that lags)",
         &[KEYS_A, KEYS_B, Harm(Backup), Begin(A, Block), Harm(FailOver), Finish(A), Sign(B, OtherBlock)],
@@ -131,7 +131,7 @@ pub(super) const DIFFERENT_BLOCKS: &[(&str, &[Step])] = &[
 ];
 
 /// The steps for each row of the manual's table "A duty is at stake". The expected results are read from that table.
-pub(super) const AT_STAKE: &[(&str, &[Step])] = &[
+pub(super) const AT_STAKE: &[(&str, &[SignerStep])] = &[
     ("a node dies before it signs an attestation", &[Begin(A, Attestation), Sign(B, Attestation)]),
     ("the same node restarts and tries again", &[Begin(A, Attestation), Start(A, &[]), Sign(A, Attestation)]),
     ("the answer to an insert is lost", &[Fault(B, "answerLost"), Sign(B, Attestation)]),

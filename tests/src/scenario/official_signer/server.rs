@@ -5,8 +5,8 @@ use nix::sys::signal::Signal::{SIGCONT, SIGINT, SIGSTOP};
 use serde_json::Value;
 
 use crate::backup;
-use crate::drop_in::{Access, Cluster};
-use crate::postgres::Postgres;
+use crate::drop_in::{DropInCluster, NodeAccess};
+use crate::postgres::PostgresServer;
 
 const DATABASE: &str = "duties";
 /// The path of the signing log within a replica's directory. Backups are restored into it in place, like a disk snapshot, because
@@ -14,7 +14,7 @@ const DATABASE: &str = "duties";
 const LOG: &str = "data/consensus";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Side {
+pub(super) enum BackendUnderTest {
     Postgres,
     /// The nodes connect to the replicas directly.
     Ollin,
@@ -22,13 +22,13 @@ pub(super) enum Side {
     Companion,
 }
 
-impl Side {
+impl BackendUnderTest {
     pub(super) const ALL: [Self; 3] = [Self::Postgres, Self::Ollin, Self::Companion];
 }
 
 /// A fault or operation that a test case applies to the server, which is PostgreSQL's primary or Ollin's leader.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Harm {
+pub(super) enum BackendFault {
     /// A backup of all data is taken. For PostgreSQL the copy acts as a standby that receives no later writes.
     Backup,
     /// The primary or leader dies, and another server takes its place.
@@ -49,45 +49,48 @@ pub(super) enum Harm {
 }
 
 pub(super) struct Servers {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: DropInCluster,
     /// The id of the replica that was the leader when the current case began.
     pub(super) leader: u64,
-    primary: Postgres,
-    standby: Option<Postgres>,
-    second_primary: Option<Postgres>,
+    primary: PostgresServer,
+    standby: Option<PostgresServer>,
+    second_primary: Option<PostgresServer>,
 }
 
 impl Servers {
-    pub(super) async fn beside(cluster: Cluster) -> Result<Self> {
-        let primary = Postgres::start().await?;
+    pub(super) async fn beside(cluster: DropInCluster) -> Result<Self> {
+        let primary = PostgresServer::start().await?;
         primary.create_database(DATABASE).await?;
         Ok(Self { leader: cluster.leader().await?, cluster, primary, standby: None, second_primary: None })
     }
 
     /// Returns the connection settings with which the node of this index reaches the Ollin cluster. Each node lists a different
     /// replica first.
-    pub(super) fn ollin(&self, node: usize) -> Access {
-        self.cluster.access(&format!("node-{}", node + 1), &Cluster::order(Cluster::order(self.leader)[node]))
+    pub(super) fn ollin(&self, node: usize) -> NodeAccess {
+        self.cluster.access(
+            &format!("node-{}", node + 1),
+            &DropInCluster::ids_starting_with(DropInCluster::ids_starting_with(self.leader)[node]),
+        )
     }
 
-    pub(super) fn postgres(&self, node: usize) -> Access {
+    pub(super) fn postgres(&self, node: usize) -> NodeAccess {
         self.second_primary.as_ref().filter(|_| node > 0).unwrap_or(&self.primary).access(DATABASE)
     }
 
-    pub(super) async fn harm(&mut self, side: Side, harm: Harm) -> Result<()> {
+    pub(super) async fn inject_fault(&mut self, side: BackendUnderTest, harm: BackendFault) -> Result<()> {
         match side {
-            Side::Postgres => self.harm_postgres(harm).await,
-            Side::Ollin | Side::Companion => self.harm_ollin(harm).await,
+            BackendUnderTest::Postgres => self.harm_postgres(harm).await,
+            BackendUnderTest::Ollin | BackendUnderTest::Companion => self.harm_ollin(harm).await,
         }
     }
 
     /// Returns the last slot that the cluster has closed, if any.
     pub(super) async fn closed(&self) -> Result<Option<u64>> {
-        Ok(self.cluster.shows(self.leader, "its status", Value::is_object).await?["closed"].as_u64())
+        Ok(self.cluster.wait_for_status(self.leader, "its status", Value::is_object).await?["closed"].as_u64())
     }
 
     /// Undoes all injected faults, and waits until PostgreSQL and all replicas are serving again.
-    pub(super) async fn mend(&mut self) -> Result<()> {
+    pub(super) async fn undo_faults(&mut self) -> Result<()> {
         (self.standby, self.second_primary) = (None, None);
         if self.primary.signal(SIGCONT).is_err() {
             self.primary.serve().await?;
@@ -96,36 +99,38 @@ impl Servers {
             child.signal(SIGCONT)?;
         }
         self.cluster.start().await?;
-        self.leader = self.cluster.serving().await?;
+        self.leader = self.cluster.wait_until_serving().await?;
         Ok(())
     }
 
-    async fn harm_postgres(&mut self, harm: Harm) -> Result<()> {
+    async fn harm_postgres(&mut self, harm: BackendFault) -> Result<()> {
         match harm {
-            Harm::Backup => self.standby = Some(self.primary.copy().await?),
-            Harm::FailOver | Harm::Restore => self.primary.replace_by(self.standby.take().context("no backup")?).await?,
-            Harm::PowerCut => {
+            BackendFault::Backup => self.standby = Some(self.primary.copy().await?),
+            BackendFault::FailOver | BackendFault::Restore => {
+                self.primary.replace_by(self.standby.take().context("no backup")?).await?
+            }
+            BackendFault::PowerCut => {
                 self.primary.stop();
                 self.primary.serve().await?;
             }
-            Harm::Crash => self.primary.stop(),
-            Harm::Revive => self.primary.serve().await?,
-            Harm::Restart => {
+            BackendFault::Crash => self.primary.stop(),
+            BackendFault::Revive => self.primary.serve().await?,
+            BackendFault::Restart => {
                 // SIGINT requests PostgreSQL's fast shutdown, which is the mode that Debian's service uses.
-                self.primary.end_by(SIGINT);
+                self.primary.stop_with(SIGINT);
                 self.primary.serve().await?;
             }
-            Harm::Freeze => self.primary.signal(SIGSTOP)?,
-            Harm::Split => self.second_primary = Some(self.primary.copy().await?),
-            Harm::WakeAlone => {}
+            BackendFault::Freeze => self.primary.signal(SIGSTOP)?,
+            BackendFault::Split => self.second_primary = Some(self.primary.copy().await?),
+            BackendFault::WakeAlone => {}
         }
         Ok(())
     }
 
-    async fn harm_ollin(&mut self, harm: Harm) -> Result<()> {
-        let (cluster, [leader, followers @ ..]) = (&mut self.cluster, Cluster::order(self.leader));
+    async fn harm_ollin(&mut self, harm: BackendFault) -> Result<()> {
+        let (cluster, [leader, followers @ ..]) = (&mut self.cluster, DropInCluster::ids_starting_with(self.leader));
         match harm {
-            Harm::Backup => {
+            BackendFault::Backup => {
                 for replica in &cluster.replicas {
                     cluster.signal(replica.id(), SIGSTOP)?;
                     std::fs::create_dir_all(replica.directory().join("backup"))?;
@@ -133,25 +138,25 @@ impl Servers {
                     cluster.signal(replica.id(), SIGCONT)?;
                 }
             }
-            Harm::Restore => {
+            BackendFault::Restore => {
                 for id in 1..=3 {
                     cluster.power_off(id)?;
                     let directory = cluster.replica(id).directory();
                     backup::restore(&directory.join("backup"), &directory.join(LOG))?;
                 }
-                self.mend().await?;
+                self.undo_faults().await?;
             }
-            Harm::PowerCut => {
+            BackendFault::PowerCut => {
                 let before = self.closed().await?;
                 (1..=3).try_for_each(|id| self.cluster.power_off(id))?;
-                self.mend().await?;
-                self.cluster.shows(self.leader, "a closing", |status| status["closed"].as_u64() > before).await?;
+                self.undo_faults().await?;
+                self.cluster.wait_for_status(self.leader, "a closing", |status| status["closed"].as_u64() > before).await?;
             }
-            Harm::FailOver | Harm::Crash => cluster.replica_mut(leader).kill()?,
-            Harm::Revive => cluster.start().await?,
-            Harm::Restart => cluster.restart(leader).await?,
-            Harm::Freeze | Harm::Split => cluster.signal(leader, SIGSTOP)?,
-            Harm::WakeAlone => {
+            BackendFault::FailOver | BackendFault::Crash => cluster.replica_mut(leader).kill()?,
+            BackendFault::Revive => cluster.start().await?,
+            BackendFault::Restart => cluster.restart(leader).await?,
+            BackendFault::Freeze | BackendFault::Split => cluster.signal(leader, SIGSTOP)?,
+            BackendFault::WakeAlone => {
                 followers.into_iter().try_for_each(|id| cluster.signal(id, SIGSTOP))?;
                 cluster.signal(leader, SIGCONT)?;
             }

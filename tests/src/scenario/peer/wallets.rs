@@ -11,7 +11,7 @@ use ollin_protocol::tx::TxHash;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::peering::Side;
+use crate::peering::KeyOwner;
 use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until_every;
@@ -19,20 +19,20 @@ use crate::world::World;
 
 /// The timeout for a sent transaction to appear in a block. A transaction can be lost if it was sent to a replica that was then
 /// killed.
-const PATIENCE: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(200);
+const INCLUSION_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A handle to the background task that sends transactions. Dropping it stops the task.
 pub(super) struct Wallets {
     _tasks: JoinSet<()>,
-    sent: Arc<Mutex<Vec<Sent>>>,
+    sent: Arc<Mutex<Vec<IncludedTransaction>>>,
 }
 
 /// A transaction that a replica has reported in a block.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sent {
+pub(super) struct IncludedTransaction {
     pub(super) hash: TxHash,
-    pub(super) to: Side,
+    pub(super) to: KeyOwner,
     /// True if the first receipt that named a block had the status `proposed`, meaning that the block was not on L1 yet.
     pub(super) was_proposed: bool,
 }
@@ -40,14 +40,16 @@ pub(super) struct Sent {
 impl Wallets {
     pub(super) fn start(world: &World, official: Rpc) -> Self {
         let replicas: Vec<Rpc> = world.replicas().iter().map(|replica| replica.public().clone()).collect();
-        let (mut tasks, sent, version) = (JoinSet::new(), Arc::new(Mutex::new(Vec::new())), world.facts().rollup_version);
+        let (mut tasks, sent, version) = (JoinSet::new(), Arc::new(Mutex::new(Vec::new())), world.l1_info().rollup_version);
         let record = Arc::clone(&sent);
         tasks.spawn(async move {
-            let turns = replicas.iter().flat_map(|replica| [(Side::Ollin, replica), (Side::Official, &official)]);
+            let turns = replicas.iter().flat_map(|replica| [(KeyOwner::Ollin, replica), (KeyOwner::Official, &official)]);
             for (to, node) in turns.collect::<Vec<_>>().into_iter().cycle() {
                 let Ok(hash) = traffic::send(node, &test_transaction(version, rand::random())).await else { continue };
-                if let Ok(status) = until_every(POLL, "a block", PATIENCE, || status_in_block(&replicas, hash)).await {
-                    record.lock().unwrap_or_else(PoisonError::into_inner).push(Sent {
+                if let Ok(status) =
+                    until_every(POLL_INTERVAL, "a block", INCLUSION_TIMEOUT, || status_in_block(&replicas, hash)).await
+                {
+                    record.lock().unwrap_or_else(PoisonError::into_inner).push(IncludedTransaction {
                         hash,
                         to,
                         was_proposed: status == "proposed",
@@ -58,7 +60,7 @@ impl Wallets {
         Self { _tasks: tasks, sent }
     }
 
-    pub(super) fn stop(self) -> Vec<Sent> {
+    pub(super) fn stop(self) -> Vec<IncludedTransaction> {
         self.sent.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -7,10 +7,12 @@ use anyhow::{Context, Result};
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
-use super::probe::Probe;
-use crate::drop_in::{CallError, Duty, Kind, Verdict, attester, digest, signer_of, statement, token};
+use super::probe::PortProbe;
+use crate::drop_in::{
+    SignerRpcError, SigningOutcome, TestDuty, TestDutyKind, attester, digest, new_lock_token, signer_of, statement,
+};
 
-pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
+pub(super) async fn run_scenario(probe: &mut PortProbe<'_>) -> Result<()> {
     accounts(probe).await?;
     duties(probe).await?;
     without_a_claim(probe).await?;
@@ -18,7 +20,7 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
     malformed(probe).await
 }
 
-async fn accounts(probe: &mut Probe<'_>) -> Result<()> {
+async fn accounts(probe: &mut PortProbe<'_>) -> Result<()> {
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []});
     let answer: Value = probe.node.post(call.to_string()).await?.json().await?;
     let expected = BTreeSet::from([0, 1, 4].map(|number| format!("{:#x}", attester(number).address)));
@@ -27,29 +29,29 @@ async fn accounts(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn duties(probe: &mut Probe<'_>) -> Result<()> {
-    let first = probe.duty(0, Kind::Block(0));
-    for kind in Kind::OF_A_SLOT {
-        let duty = Duty::new(&first.attester, first.slot, kind);
-        denied(probe, &format!("{kind:?} before its insert"), &probe.node.signature(&duty).await);
+async fn duties(probe: &mut PortProbe<'_>) -> Result<()> {
+    let first = probe.duty(0, TestDutyKind::Block(0));
+    for kind in TestDutyKind::PROPOSER_DUTIES {
+        let duty = TestDuty::new(&first.attester, first.slot, kind);
+        check_denied(probe, &format!("{kind:?} before its insert"), &probe.node.signature(&duty).await);
         let verdict = probe.node.sign(&duty).await?;
         let is_repeated = probe.node.signature(&duty).await? == probe.node.own_signature(&duty)?;
         probe.check(
             format!("{kind:?} after it: {verdict:?}, and the same bytes again"),
-            verdict == Verdict::Signed && is_repeated,
+            verdict == SigningOutcome::Signed && is_repeated,
         );
-        denied(probe, &format!("another {kind:?} of a node without HA"), &probe.node.signature(&duty.rival()).await);
+        check_denied(probe, &format!("another {kind:?} of a node without HA"), &probe.node.signature(&duty.conflicting()).await);
     }
-    let keyless = probe.duty(3, Kind::Attestation);
-    probe.node.insist(&keyless, &token()).await?;
-    denied(probe, "an attester whose key is elsewhere", &probe.node.signature(&keyless).await);
+    let keyless = probe.duty(3, TestDutyKind::Attestation);
+    probe.node.insert_with_retries(&keyless, &new_lock_token()).await?;
+    check_denied(probe, "an attester whose key is elsewhere", &probe.node.signature(&keyless).await);
     Ok(())
 }
 
 /// Checks the two signatures that nodes of 5 and 6 get without a claim: a bare hash and a `SignedTxs` message. For 4.x both must
 /// be refused, because there they cannot be distinguished from a duty.
-async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
-    let block = probe.duty(0, Kind::Block(0)).rival();
+async fn without_a_claim(probe: &mut PortProbe<'_>) -> Result<()> {
+    let block = probe.duty(0, TestDutyKind::Block(0)).conflicting();
     let (address, hash) = (block.attester.address, block.hash(probe.node.family, &probe.site.rollup));
     let transactions = probe.site.rollup.typed_hash("SignedTxs", B256::repeat_byte(7));
     for (what, method, asked, root) in [
@@ -58,7 +60,7 @@ async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
     ] {
         let answer = probe.node.call(method, json!([address, asked])).await;
         if probe.node.family == Family::V4 {
-            denied(probe, what, &answer);
+            check_denied(probe, what, &answer);
         } else {
             let signer = answer?.as_str().and_then(|signature| signer_of(signature, root));
             probe.check(
@@ -67,20 +69,21 @@ async fn without_a_claim(probe: &mut Probe<'_>) -> Result<()> {
             );
         }
         let unbound = probe.node.call(method, json!([attester(2).address, asked])).await;
-        denied(probe, &format!("{what} for a key that is not bound"), &unbound);
+        check_denied(probe, &format!("{what} for a key that is not bound"), &unbound);
     }
     Ok(())
 }
 
 /// Checks that the signer port rejects EIP-712 typed data that does not match the claimed duty. Each digest is claimed first (a
 /// node can claim any hash), so only the validation of the typed data can cause the refusal.
-async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
+async fn forged_typed_data(probe: &mut PortProbe<'_>) -> Result<()> {
     let (family, rollup, elsewhere) = (probe.node.family, probe.site.rollup, json!(Address::repeat_byte(0x22)));
-    let first = probe.duty(1, Kind::Block(0));
+    let first = probe.duty(1, TestDutyKind::Block(0));
     // Claim block 0 first, because later blocks are granted only to its holder. This node may hold it already.
-    probe.node.insist(&first, &token()).await?;
-    let of_slot = |kind| Duty::new(&first.attester, first.slot, kind);
-    let [vote, signal, attestation] = [Kind::SlashingVote, Kind::GovernanceVote, Kind::Attestation].map(of_slot);
+    probe.node.insert_with_retries(&first, &new_lock_token()).await?;
+    let of_slot = |kind| TestDuty::new(&first.attester, first.slot, kind);
+    let [vote, signal, attestation] =
+        [TestDutyKind::SlashingVote, TestDutyKind::GovernanceVote, TestDutyKind::Attestation].map(of_slot);
     let changed = |typed: Option<Value>, part: &str, field: &str, value: &Value| {
         typed.context("no typed data").map(|mut typed| {
             typed[part][field] = value.clone();
@@ -91,12 +94,16 @@ async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
     let message = json!({"attester": vote.attester.address, "deadline": "1"});
     let exit = rollup.typed(("Aztec Rollup", rollup.address), "AttesterExit(address attester,uint256 deadline)", message);
     for (what, typed, duty) in [
-        ("AttesterExit", exit, &of_slot(Kind::Block(1))),
-        ("a block of another chain", changed(Some(block.clone()), "domain", "chainId", &json!(1))?, &of_slot(Kind::Block(2))),
+        ("AttesterExit", exit, &of_slot(TestDutyKind::Block(1))),
+        (
+            "a block of another chain",
+            changed(Some(block.clone()), "domain", "chainId", &json!(1))?,
+            &of_slot(TestDutyKind::Block(2)),
+        ),
         (
             "a block of another rollup",
             changed(Some(block.clone()), "domain", "verifyingContract", &elsewhere)?,
-            &of_slot(Kind::Block(3)),
+            &of_slot(TestDutyKind::Block(3)),
         ),
         ("a block that is claimed as an attestation", block, &attestation),
         (
@@ -110,17 +117,17 @@ async fn forged_typed_data(probe: &mut Probe<'_>) -> Result<()> {
             &signal,
         ),
     ] {
-        let columns = probe.node.columns(duty, &token()).into_iter();
+        let columns = probe.node.columns(duty, &new_lock_token()).into_iter();
         let parameters: Vec<_> =
             columns.map(|(name, value)| if name == "message_hash" { digest(&typed).to_string() } else { value }).collect();
         let rows = probe.node.query(statement::insert(family), &parameters).await?.rows;
         probe.check(format!("{what}: its digest is bound"), rows.iter().any(|row| row["is_new"] == "t"));
-        denied(probe, what, &probe.node.call("eth_signTypedData", json!([duty.attester.address, typed.to_string()])).await);
+        check_denied(probe, what, &probe.node.call("eth_signTypedData", json!([duty.attester.address, typed.to_string()])).await);
     }
     Ok(())
 }
 
-async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
+async fn malformed(probe: &mut PortProbe<'_>) -> Result<()> {
     let address = attester(0).address;
     for (what, method, parameters) in [
         ("a transaction", "eth_signTransaction", json!([{"from": address, "to": address, "value": "0x1"}])),
@@ -129,10 +136,10 @@ async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
         ("an unknown attester", "eth_sign", json!([attester(9).address, B256::ZERO])),
         ("typed data that is none", "eth_signTypedData", json!([address, "{}"])),
     ] {
-        denied(probe, what, &probe.node.call(method, parameters).await);
+        check_denied(probe, what, &probe.node.call(method, parameters).await);
     }
     let answer = probe.node.call("personal_sign", json!([])).await;
-    probe.refused("another method", &answer, &["-32601"]);
+    probe.check_refused("another method", &answer, &["-32601"]);
     let large = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_accounts", "params": []}).to_string() + &" ".repeat(64 << 10);
     for (what, body) in [("not JSON", "hello"), ("no method", r#"{"jsonrpc":"2.0","id":1}"#), ("a body over 64 KiB", &large)] {
         let response = probe.node.post(body.to_owned()).await?;
@@ -146,8 +153,8 @@ async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
 }
 
 /// Checks that `answer` is a JSON-RPC error with HTTP 200.
-fn denied<T: std::fmt::Debug>(probe: &mut Probe<'_>, what: &str, answer: &Result<T>) {
-    let refusal = CallError::of(answer);
+fn check_denied<T: std::fmt::Debug>(probe: &mut PortProbe<'_>, what: &str, answer: &Result<T>) {
+    let refusal = SignerRpcError::of(answer);
     probe
         .check(format!("{what}: {:.200}", refusal.map_or_else(|| format!("{answer:?}"), ToString::to_string)), refusal.is_some());
 }

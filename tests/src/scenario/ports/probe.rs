@@ -3,33 +3,38 @@
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use crate::drop_in::{Access, Client, Cluster, Duty, Kind, Site, attester};
-use crate::report::Outcome;
+use crate::drop_in::{DropInCluster, NodeAccess, SignerClient, TestChain, TestDuty, TestDutyKind, attester};
+use crate::report::ScenarioOutcome;
 
-/// The id of the replica to which a `Probe` sends its requests.
-pub(super) const ASKED: u64 = 2;
+/// The id of the replica to which a `PortProbe` sends its requests.
+pub(super) const PROBED_REPLICA: u64 = 2;
 
-pub(super) struct Probe<'a> {
-    pub(super) site: &'a Site,
-    pub(super) cluster: &'a Cluster,
-    pub(super) access: Access,
-    pub(super) node: Client,
-    outcome: &'a mut Outcome,
+pub(super) struct PortProbe<'a> {
+    pub(super) site: &'a TestChain,
+    pub(super) cluster: &'a DropInCluster,
+    pub(super) access: NodeAccess,
+    pub(super) node: SignerClient,
+    outcome: &'a mut ScenarioOutcome,
 }
 
-impl<'a> Probe<'a> {
-    pub(super) fn new(site: &'a Site, cluster: &'a Cluster, family: Family, outcome: &'a mut Outcome) -> Result<Self> {
-        let access = cluster.access("node-1", &[ASKED]);
-        Ok(Self { site, cluster, node: Client::new(access.clone(), family, site.rollup)?, access, outcome })
+impl<'a> PortProbe<'a> {
+    pub(super) fn new(
+        site: &'a TestChain,
+        cluster: &'a DropInCluster,
+        family: Family,
+        outcome: &'a mut ScenarioOutcome,
+    ) -> Result<Self> {
+        let access = cluster.access("node-1", &[PROBED_REPLICA]);
+        Ok(Self { site, cluster, node: SignerClient::new(access.clone(), family, site.rollup)?, access, outcome })
     }
 
-    /// Returns a new client of the `ASKED` replica that identifies itself as `client_name`.
-    pub(super) fn client(&self, client_name: &'static str) -> Result<Client> {
-        Client::new(Access { client_name, ..self.access.clone() }, self.node.family, self.site.rollup)
+    /// Returns a new client of the `PROBED_REPLICA` replica that identifies itself as `client_name`.
+    pub(super) fn client(&self, client_name: &'static str) -> Result<SignerClient> {
+        SignerClient::new(NodeAccess { client_name, ..self.access.clone() }, self.node.family, self.site.rollup)
     }
 
-    /// Returns a new client that identifies itself to the `ASKED` replica as a companion.
-    pub(super) fn companion(&self) -> Result<Client> {
+    /// Returns a new client that identifies itself to the `PROBED_REPLICA` replica as a companion.
+    pub(super) fn companion(&self) -> Result<SignerClient> {
         self.client("ollin-companion")
     }
 
@@ -39,8 +44,8 @@ impl<'a> Probe<'a> {
     }
 
     /// Returns a duty of test attester `number` in the slot that a node of this family would be building now.
-    pub(super) fn duty(&self, number: usize, kind: Kind) -> Duty {
-        Duty::new(&attester(number), self.site.clock.slot_now() + self.slots_ahead(), kind)
+    pub(super) fn duty(&self, number: usize, kind: TestDutyKind) -> TestDuty {
+        TestDuty::new(&attester(number), self.site.clock.slot_now() + self.slots_ahead(), kind)
     }
 
     pub(super) fn check(&mut self, what: impl std::fmt::Display, holds: bool) {
@@ -48,7 +53,7 @@ impl<'a> Probe<'a> {
     }
 
     /// Checks that `result` is an error whose message contains all of `words`.
-    pub(super) fn refused<T>(&mut self, what: &str, result: &Result<T>, words: &[&str]) {
+    pub(super) fn check_refused<T>(&mut self, what: &str, result: &Result<T>, words: &[&str]) {
         let said = result.as_ref().map_or_else(|fault| format!("{fault:#}"), |_| "taken".to_owned());
         self.check(format!("{what}: {said:.200}"), result.is_err() && words.iter().all(|word| said.contains(word)));
     }

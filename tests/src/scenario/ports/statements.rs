@@ -4,14 +4,14 @@ use alloy::primitives::Address;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 
-use super::probe::{ASKED, Probe};
+use super::probe::{PROBED_REPLICA, PortProbe};
 use super::tools::psql;
-use crate::drop_in::page::Section;
-use crate::drop_in::wire::{Connection, Format, request};
-use crate::drop_in::{Client, Duty, Kind, Verdict, statement, token};
-use crate::postgres::Postgres;
+use crate::drop_in::manual::ManualSection;
+use crate::drop_in::wire::{ParameterFormat, PgTestClient, request};
+use crate::drop_in::{SignerClient, SigningOutcome, TestDuty, TestDutyKind, new_lock_token, statement};
+use crate::postgres::PostgresServer;
 
-pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
+pub(super) async fn run_scenario(probe: &mut PortProbe<'_>) -> Result<()> {
     probe.node.start().await?;
     refusals(probe).await?;
     unknown(probe).await?;
@@ -21,8 +21,8 @@ pub(super) async fn play(probe: &mut Probe<'_>) -> Result<()> {
 
 /// Runs the SQL queries from the manual through `psql` and checks their output. Duties of every kind must have been signed
 /// before.
-pub(super) async fn by_psql(probe: &mut Probe<'_>) -> Result<()> {
-    let [queries] = Section::read("Look at the duties")?.blocks("sql")?;
+pub(super) async fn check_manual_queries(probe: &mut PortProbe<'_>) -> Result<()> {
+    let [queries] = ManualSection::read("Look at the duties")?.blocks("sql")?;
     let expected = ["1\n", "f\n", "|node-1|signed|2", "CHECKPOINT_PROPOSAL|node-1|1|1\n"];
     let queries: Vec<&str> = queries.trim().split_inclusive(';').map(str::trim).collect();
     probe.check("every query of the manual has an expected answer", queries.len() == expected.len());
@@ -34,31 +34,41 @@ pub(super) async fn by_psql(probe: &mut Probe<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn refusals(probe: &mut Probe<'_>) -> Result<()> {
-    let bundle = probe.duty(1, Kind::Bundle);
+async fn refusals(probe: &mut PortProbe<'_>) -> Result<()> {
+    let bundle = probe.duty(1, TestDutyKind::Bundle);
     let first = probe.node.sign(&bundle).await?;
-    probe.check(format!("a slot above the floor: {first:?}"), first == Verdict::Signed);
-    leaves(probe, "a slot long over", &Duty::new(&bundle.attester, 3, Kind::Attestation), "is over").await?;
-    leaves(probe, "an attester that is not bound", &probe.duty(2, Kind::Attestation), "bound").await?;
+    probe.check(format!("a slot above the floor: {first:?}"), first == SigningOutcome::Signed);
+    check_final_refusal(probe, "a slot long over", &TestDuty::new(&bundle.attester, 3, TestDutyKind::Attestation), "is over")
+        .await?;
+    check_final_refusal(probe, "an attester that is not bound", &probe.duty(2, TestDutyKind::Attestation), "bound").await?;
     let remedy = |status: &serde_json::Value| status["official_nodes"]["refusals"].to_string().contains("ollin attester add");
-    probe.check("the status tells of it, with the remedy", probe.cluster.shows(ASKED, "the refusal", remedy).await.is_ok());
-    let early = Duty { slot: bundle.slot + 50, ..bundle.rival() };
-    let answer = probe.node.insert(&early, &token()).await;
-    probe.refused("a slot beyond the horizon", &answer, &["55000", &early.slot.to_string()]);
-    probe.site.reach(bundle.slot + 1 - probe.slots_ahead()).await?;
-    leaves(probe, "a bundle with the same hash in the next slot", &Duty { slot: bundle.slot + 1, ..bundle }, "hash").await
+    probe.check(
+        "the status tells of it, with the remedy",
+        probe.cluster.wait_for_status(PROBED_REPLICA, "the refusal", remedy).await.is_ok(),
+    );
+    let early = TestDuty { slot: bundle.slot + 50, ..bundle.conflicting() };
+    let answer = probe.node.insert(&early, &new_lock_token()).await;
+    probe.check_refused("a slot beyond the horizon", &answer, &["55000", &early.slot.to_string()]);
+    probe.site.wait_for_slot(bundle.slot + 1 - probe.slots_ahead()).await?;
+    check_final_refusal(
+        probe,
+        "a bundle with the same hash in the next slot",
+        &TestDuty { slot: bundle.slot + 1, ..bundle },
+        "hash",
+    )
+    .await
 }
 
 /// Checks that `duty` is refused permanently, with a reason that contains `word`. Such a refusal is returned as a row instead of
 /// an SQL error, so that the node skips the duty.
-pub(super) async fn leaves(probe: &mut Probe<'_>, what: &str, duty: &Duty, word: &str) -> Result<()> {
+pub(super) async fn check_final_refusal(probe: &mut PortProbe<'_>, what: &str, duty: &TestDuty, word: &str) -> Result<()> {
     let verdict = probe.node.sign(duty).await?;
     probe.check(format!("{what}: {verdict:?}"), verdict.refusal().is_some_and(|reason| reason.contains(word)));
     Ok(())
 }
 
-async fn unknown(probe: &mut Probe<'_>) -> Result<()> {
-    let (family, mut connection) = (probe.node.family, Connection::open(&probe.access).await?);
+async fn unknown(probe: &mut PortProbe<'_>) -> Result<()> {
+    let (family, mut connection) = (probe.node.family, PgTestClient::open(&probe.access).await?);
     let (other, migrations) = if family == Family::V4 { (Family::V5, 1) } else { (Family::V4, 2) };
     let schema_3 = statement::insert(Family::V5)
         .replacen("started_at )", "started_at, expires_at )", 1)
@@ -69,21 +79,21 @@ async fn unknown(probe: &mut Probe<'_>) -> Result<()> {
         ("the insert of a schema 3", &schema_3, 11),
     ] {
         let answer = connection.query(text, &vec!["0".to_owned(); count]).await;
-        probe.refused(what, &answer, &["0A000", &format!("{text:.79}"), "ollin duties list"]);
+        probe.check_refused(what, &answer, &["0A000", &format!("{text:.79}"), "ollin duties list"]);
     }
-    probe.refused("a migration's transaction", &connection.query("BEGIN;", &[]).await, &["25006"]);
+    probe.check_refused("a migration's transaction", &connection.query("BEGIN;", &[]).await, &["25006"]);
     let answer = connection.query(statement::DELETE_OTHER_ROLLUPS, &[Address::repeat_byte(0x22).to_string()]).await;
-    probe.refused("the start of another rollup's node", &answer, &["42501"]);
+    probe.check_refused("the start of another rollup's node", &answer, &["42501"]);
     let rows = connection.query(statement::MIGRATIONS, &[]).await?.rows;
     let names = &["1_initial-schema", "2_add-checkpoint-number"][..migrations];
     probe.check("the connection stays, and all migrations are applied", rows.iter().map(|row| &row["name"]).eq(names));
     Ok(())
 }
 
-async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
-    let (insert, mut connection) = (statement::insert(probe.node.family), Connection::open(&probe.access).await?);
-    let duty = probe.duty(1, Kind::Block(0));
-    let columns = probe.node.columns(&duty, &token());
+async fn malformed(probe: &mut PortProbe<'_>) -> Result<()> {
+    let (insert, mut connection) = (statement::insert(probe.node.family), PgTestClient::open(&probe.access).await?);
+    let duty = probe.duty(1, TestDutyKind::Block(0));
+    let columns = probe.node.columns(&duty, &new_lock_token());
     let with = |column: &str, value: &str| -> Vec<String> {
         columns.iter().map(|(name, good)| if *name == column { value } else { good }.to_owned()).collect()
     };
@@ -100,33 +110,33 @@ async fn malformed(probe: &mut Probe<'_>) -> Result<()> {
         ("lock_token", ""),
         ("lock_token", &"a".repeat(65)),
     ] {
-        probe.refused(
+        probe.check_refused(
             &format!("{column} '{value:.20}'"),
             &connection.query(insert, &with(column, value)).await,
             &["22023", column],
         );
     }
     let answer = connection.query(insert, &with("duty_type", "ATTESTATION")).await;
-    probe.refused("an attestation with an index", &answer, &["22023", "block_index_within_checkpoint"]);
+    probe.check_refused("an attestation with an index", &answer, &["22023", "block_index_within_checkpoint"]);
     let answer = connection.query(insert, &with("rollup_address", &Address::repeat_byte(0x22).to_string())).await;
-    probe.refused("an insert for another rollup", &answer, &["42501"]);
+    probe.check_refused("an insert for another rollup", &answer, &["42501"]);
     let good = with("node_id", "node-1");
-    probe.refused("a parameter too few", &connection.query(insert, &good[1..]).await, &["22023"]);
-    connection.send(&request(insert, &good, Format::Binary)).await?;
-    probe.refused("binary parameters", &connection.answer().await, &["22023"]);
-    let verdict = probe.node.sign(&duty.rival()).await?;
-    probe.check(format!("none of them has claimed the duty: {verdict:?}"), verdict == Verdict::Signed);
+    probe.check_refused("a parameter too few", &connection.query(insert, &good[1..]).await, &["22023"]);
+    connection.send(&request(insert, &good, ParameterFormat::Binary)).await?;
+    probe.check_refused("binary parameters", &connection.read_result().await, &["22023"]);
+    let verdict = probe.node.sign(&duty.conflicting()).await?;
+    probe.check(format!("none of them has claimed the duty: {verdict:?}"), verdict == SigningOutcome::Signed);
     Ok(())
 }
 
 /// Checks that an insert returns the same columns, types and values as a real PostgreSQL server. The column types matter because
 /// they determine how the node's JavaScript client parses the row.
-async fn rows_as_postgres(probe: &mut Probe<'_>) -> Result<()> {
-    let (family, postgres) = (probe.node.family, Postgres::start().await?);
+async fn rows_as_postgres(probe: &mut PortProbe<'_>) -> Result<()> {
+    let (family, postgres) = (probe.node.family, PostgresServer::start().await?);
     let access = postgres.create_database("duties").await?;
-    let mut peer = Client::new(access, family, probe.site.rollup)?;
+    let mut peer = SignerClient::new(access, family, probe.site.rollup)?;
     peer.query(&statement::schema(family), &[]).await?;
-    let columns = probe.node.columns(&probe.duty(3, Kind::Block(0)), &token());
+    let columns = probe.node.columns(&probe.duty(3, TestDutyKind::Block(0)), &new_lock_token());
     let parameters: Vec<String> = columns.into_iter().map(|(_, value)| value).collect();
     let mut answers = Vec::new();
     for client in [&mut peer, &mut probe.node] {

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use super::{duty, execute, hold, open, record, word};
+use crate::checksummed;
 use crate::command::Command;
-use crate::holder::{Hold, Token};
-use crate::sealed;
-use crate::state::{Family, State};
+use crate::holder::{HoldRequest, HolderToken};
+use crate::state::{Family, ReplicatedState};
 
 const SLOT: u64 = 9;
 /// The tokens of the model's three claims (SQL inserts). Each node makes one claim, and one more follows a crash, a failure or a
@@ -19,14 +19,14 @@ const TOKENS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone)]
 struct World {
-    state: State,
+    state: ReplicatedState,
     inserts: Vec<Insert>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Insert {
     hash: u8,
-    replaces: Option<Token>,
+    replaces: Option<HolderToken>,
     progress: Progress,
 }
 
@@ -57,7 +57,7 @@ impl World {
     fn deliveries(&self, number: usize) -> Vec<Self> {
         let Insert { hash, replaces, progress } = self.inserts[number].clone();
         let mut unanswered = self.clone();
-        let is_granted = unanswered.state.hold(&Hold { replaces, ..hold(SLOT, hash, TOKENS[number]) }, 0).is_ok();
+        let is_granted = unanswered.state.hold(&HoldRequest { replaces, ..hold(SLOT, hash, TOKENS[number]) }, 0).is_ok();
         let applied = |command| vec![self.after(|world| drop(execute(&mut world.state, command)))];
         let mut next = match progress {
             Progress::Asked if is_granted => [Progress::Signed, Progress::Failed]
@@ -82,7 +82,7 @@ impl World {
         assert!(told.map(|insert| insert.hash).collect::<BTreeSet<_>>().len() <= 1, "two hashes were signed");
         let (state, duty) = (&mut self.state, duty(SLOT));
         let hash = state.guard.bound(&duty).map_or(1, |bound| bound.root.get()[0]);
-        let rescue = Hold { replaces: state.holders.token(&duty).cloned(), ..hold(SLOT, hash, "z") };
+        let rescue = HoldRequest { replaces: state.holders.token(&duty).cloned(), ..hold(SLOT, hash, "z") };
         assert_ne!(state.hold(&rescue, 0).is_ok(), state.signatures.of(&duty).is_some(), "a duty is signed or can be taken over");
     }
 }
@@ -91,8 +91,8 @@ impl World {
 fn whatever_is_lost_or_repeated_one_hash_is_signed_and_no_duty_is_stuck() {
     let (mut seen, mut open) = (BTreeSet::new(), vec![World { state: open(Family::V5), inserts: Vec::new() }]);
     while let Some(world) = open.pop() {
-        let State { holders, signatures, guard, .. } = &world.state;
-        if seen.insert((world.inserts.clone(), sealed::to_bytes(&(holders, signatures, guard.encode())))) {
+        let ReplicatedState { holders, signatures, guard, .. } = &world.state;
+        if seen.insert((world.inserts.clone(), checksummed::to_bytes(&(holders, signatures, guard.encode())))) {
             open.extend(world.successors());
             world.check();
         }

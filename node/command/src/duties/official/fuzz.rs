@@ -11,21 +11,21 @@ fn a_table_binds_what_a_signature_proves_and_nothing_else() {
     let hash = B256::repeat_byte(3);
     let rows = [
         signed("ATTESTATION", 9, hash, eip191(hash)),
-        Row { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, eip191(hash)) },
+        OfficialDutyRow { block_index: 2, ..signed("BLOCK_PROPOSAL", 9, hash, eip191(hash)) },
         signed("SLASHING_VOTE", 8, hash, SigningRoot::new(hash)),
-        Row { signature: None, ..signed("GOVERNANCE_VOTE", 12, hash, SigningRoot::new(hash)) },
+        OfficialDutyRow { signature: None, ..signed("GOVERNANCE_VOTE", 12, hash, SigningRoot::new(hash)) },
     ];
-    let line = |row: &Row| {
-        let Row { validator_address, slot, block_index, duty_type, message_hash, signature } = row;
+    let line = |row: &OfficialDutyRow| {
+        let OfficialDutyRow { validator_address, slot, block_index, duty_type, message_hash, signature } = row;
         format!("{validator_address} {slot} {block_index} {duty_type} {message_hash} {}\n", signature.as_deref().unwrap_or("-"))
     };
     let seeds = rows.iter().map(line).chain([rows.iter().map(line).collect()]).map(String::into_bytes);
     let words = ["CHECKPOINT_PROPOSAL", "ATTESTATIONS_AND_SIGNERS", " -1 ", " 9223372036854775807 ", "0x"];
-    Fuzz::new("official-table").seeds(seeds).words(&words).longest(4096).run(|bytes| {
+    Fuzz::new("official-table").seeds(seeds).dictionary(&words).max_input_bytes(4096).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let row = |line: &str| {
             let mut columns = line.split(' ');
-            Some(Row {
+            Some(OfficialDutyRow {
                 validator_address: columns.next()?.to_owned(),
                 slot: columns.next()?.parse().ok()?,
                 block_index: columns.next()?.parse().ok()?,
@@ -34,10 +34,10 @@ fn a_table_binds_what_a_signature_proves_and_nothing_else() {
                 signature: columns.next().filter(|text| *text != "-").map(str::to_owned),
             })
         };
-        let read: Vec<Row> = text.lines().filter_map(row).collect();
+        let read: Vec<OfficialDutyRow> = text.lines().filter_map(row).collect();
         let lines = read.iter().map(|row| (row.validator_address.clone(), row.slot)).collect();
-        let table = Table { rollup: Address::repeat_byte(0xcc), lines, rows: read };
-        let Ok((file, unproven)) = table.interchange(31337) else { return };
+        let table = OfficialDutyTable { rollup: Address::repeat_byte(0xcc), stop_lines: lines, rows: read };
+        let Ok((file, unproven)) = table.to_interchange(31337) else { return };
         assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
         assert_eq!(file.duties().len() + unproven, table.rows.len());
         // The fuzzer does not have the private key, so only the roots signed in the seed rows may be bound.

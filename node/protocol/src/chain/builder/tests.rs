@@ -30,7 +30,7 @@ fn empty(state: &ChainState) -> BlockContent {
 
 /// Returns the trees after `transactions` more transactions. The roots are arbitrary, because the builder does not verify them.
 fn after(state: &PartialState, transactions: u32) -> PartialState {
-    let grown = |tree: Snapshot| Snapshot {
+    let grown = |tree: TreeSnapshot| TreeSnapshot {
         root: Fr::from_u64(u64::from(transactions)),
         next_available_leaf_index: tree.next_available_leaf_index + 64 * transactions,
     };
@@ -62,36 +62,36 @@ fn one_message_too_many_and_a_full_epoch_are_refused_before_the_first_block() {
     let state = ChainState::genesis();
     let crowded = CheckpointInputs { messages: vec![Fr::ZERO; 1025], ..inputs(&state, 1) };
     let refusal = CheckpointBuilder::begin(&state, crowded).unwrap_err();
-    assert!(matches!(refusal, ChainError::Tree(TreeError::Full { count: 1025, .. })));
+    assert!(matches!(refusal, CheckpointBuildError::Tree(TreeError::Full { count: 1025, .. })));
     let late = CheckpointInputs { previous_out_hashes: vec![Fr::ZERO; 32], ..inputs(&state, 1) };
     let refusal = CheckpointBuilder::begin(&state, late).unwrap_err();
-    assert!(matches!(refusal, ChainError::Leaves(TooManyLeaves { count: 33, limit: 32 })));
+    assert!(matches!(refusal, CheckpointBuildError::Leaves(TooManyLeaves { count: 33, limit: 32 })));
 }
 
 #[test]
 fn a_slot_without_a_wire_form_is_refused() {
     let state = ChainState::genesis();
     let far = CheckpointInputs { slot: Slot::new(1 << 32), ..inputs(&state, 1) };
-    assert!(matches!(build_checkpoint(&state, far, &[empty(&state)]), Err(ChainError::Header(_))));
+    assert!(matches!(build_checkpoint(&state, far, &[empty(&state)]), Err(CheckpointBuildError::Header(_))));
 }
 
 #[test]
 fn the_order_of_checkpoints_and_blocks_is_kept() {
     let state = ChainState::genesis();
     let refusal = CheckpointBuilder::begin(&state, inputs(&state, 2)).unwrap_err();
-    assert!(matches!(refusal, ChainError::Order { checkpoints: 0, .. }));
+    assert!(matches!(refusal, CheckpointBuildError::Order { checkpoints: 0, .. }));
     let skipped = CheckpointInputs { first_block: BlockNumber::new(2), ..inputs(&state, 1) };
-    assert!(matches!(CheckpointBuilder::begin(&state, skipped), Err(ChainError::Order { blocks: 0, .. })));
+    assert!(matches!(CheckpointBuilder::begin(&state, skipped), Err(CheckpointBuildError::Order { blocks: 0, .. })));
 }
 
 #[test]
 fn only_the_first_block_may_be_empty_and_there_must_be_one() {
     let state = ChainState::genesis();
     let mut builder = CheckpointBuilder::begin(&state, inputs(&state, 1)).unwrap();
-    assert!(matches!(builder.clone().finish(), Err(ChainError::NoBlock)));
+    assert!(matches!(builder.clone().finish(), Err(CheckpointBuildError::NoBlock)));
     builder.add(&empty(&state)).unwrap();
     let refusal = builder.add(&empty(&state)).unwrap_err();
-    assert!(matches!(refusal, ChainError::EmptyBlock { block } if block == BlockNumber::new(2)));
+    assert!(matches!(refusal, CheckpointBuildError::EmptyBlock { block } if block == BlockNumber::new(2)));
     builder.add(&block_of(state.partial(), 10)).unwrap();
     assert_eq!(builder.finish().unwrap().blocks().map(|block| block.num_txs).collect::<Vec<_>>(), [0, 1]);
 }
@@ -127,7 +127,7 @@ fn mana_is_limited_over_all_blocks() {
     assert_eq!(built.header.total_mana_used, Fr::from_u64(1_000));
     let blocks = [first, BlockContent { mana: 401, ..second }];
     let refusal = build_checkpoint(&state, inputs(&state, 1), &blocks).unwrap_err();
-    assert!(matches!(refusal, ChainError::Mana { mana: 1_001, limit: 1_000, .. }));
+    assert!(matches!(refusal, CheckpointBuildError::Mana { mana: 1_001, limit: 1_000, .. }));
     let taken = CheckpointInputs { mana_limit: None, ..inputs(&state, 1) };
     assert!(build_checkpoint(&state, taken, &blocks).is_ok(), "L1 has compared it");
 }
@@ -139,8 +139,8 @@ fn a_block_without_transactions_changes_no_tree_and_costs_nothing() {
     let mut changed = *state.partial();
     changed.public_data.root = Fr::from_u64(1);
     let refused = refusal(BlockContent::empty(changed));
-    assert!(matches!(refused, ChainError::State { tree: "public data tree", .. }), "{refused}");
-    assert!(matches!(refusal(BlockContent { mana: 1, ..empty(&state) }), ChainError::Mana { limit: 0, .. }));
+    assert!(matches!(refused, CheckpointBuildError::State { tree: "public data tree", .. }), "{refused}");
+    assert!(matches!(refusal(BlockContent { mana: 1, ..empty(&state) }), CheckpointBuildError::Mana { limit: 0, .. }));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn the_trees_grow_by_64_leaves_a_transaction() {
     let mut content = block_of(state.partial(), 10);
     content.state.nullifier.next_available_leaf_index += 1;
     let refusal = build_checkpoint(&state, inputs(&state, 1), &[content]).unwrap_err();
-    let ChainError::State { tree: "nullifier tree", found, expected, .. } = refusal else { panic!("{refusal}") };
+    let CheckpointBuildError::State { tree: "nullifier tree", found, expected, .. } = refusal else { panic!("{refusal}") };
     assert_eq!((found.next_available_leaf_index, expected.next_available_leaf_index), (193, 192));
 }
 
@@ -171,7 +171,7 @@ fn six_blobs_are_filled_to_the_last_field() {
     };
     let full = build(0).unwrap();
     assert_eq!((full.blob_fields.len(), full.blobs.len()), (24_576, 6));
-    assert!(matches!(build(1), Err(ChainError::Blob(BlobError::Sponge(_)))));
+    assert!(matches!(build(1), Err(CheckpointBuildError::Blob(BlobCodecError::Sponge(_)))));
 }
 
 #[test]
@@ -184,5 +184,5 @@ fn the_73rd_block_is_refused() {
         content = block_of(&content.state, 10);
     }
     let refusal = builder.add(&content).unwrap_err();
-    assert!(matches!(refusal, ChainError::TooManyBlocks { block } if block == BlockNumber::new(73)));
+    assert!(matches!(refusal, CheckpointBuildError::TooManyBlocks { block } if block == BlockNumber::new(73)));
 }

@@ -1,0 +1,162 @@
+//! Applies each kind of fault to the simulated cluster.
+
+use std::time::Duration;
+
+use ollin_consensus::simulation::{DiskImage, MemoryDisk};
+
+use super::cluster::{ScheduledStep, SimulatedCluster};
+use super::fault::{Power, SimulatedFault};
+use super::host::{DiskReplacement, SimulatedHost};
+use super::trace::{HostId, SimulationEvent};
+
+/// The disk contents with which a machine restarts after a fault.
+enum ReplacementContents {
+    /// The disk is restored to its contents of this long ago.
+    Backup(Duration),
+    Nothing,
+}
+
+impl SimulatedCluster {
+    pub(super) fn inject(&mut self, fault: SimulatedFault) {
+        self.record(SimulationEvent::FaultInjected(fault.clone()));
+        match fault {
+            SimulatedFault::Kill { host, down } => {
+                self.kill(host);
+                self.after(down, ScheduledStep::Start(host));
+            }
+            SimulatedFault::Crash { host, kept, down } => self.crash(host, kept, down),
+            SimulatedFault::PowerCut { kept, down } => {
+                for host in self.ids() {
+                    self.crash(host, kept, down);
+                }
+            }
+            SimulatedFault::Pause { host, down } => self.pause(host, down),
+            SimulatedFault::Cut { outage, down } => {
+                let number = self.next;
+                self.network.cut(number, outage);
+                self.after(down, ScheduledStep::EndOutage(number));
+            }
+            SimulatedFault::Weather { lost_percent, late, down } => {
+                self.network.set_conditions(late, lost_percent);
+                self.after(down, ScheduledStep::RestoreNetwork);
+            }
+            SimulatedFault::SlowDisk { host, sync, down } => {
+                self.set_sync(host, sync);
+                self.after(down, ScheduledStep::RestoreDiskSpeed(host));
+            }
+            SimulatedFault::FailingDisk { host, .. } => self.with_host(host, |host| host.disk.fail("no medium")),
+            SimulatedFault::WrongClock { host, by_ms } => self.with_host(host, |host| host.clock.set_wrong_by(by_ms)),
+            SimulatedFault::RolledBack { host, by, down, power } => {
+                self.restart_with_disk(host, &ReplacementContents::Backup(by), down, power)
+            }
+            SimulatedFault::AllRolledBack { by, down } => {
+                for host in self.ids() {
+                    self.restart_with_disk(host, &ReplacementContents::Backup(by), down, Power::Lost);
+                }
+            }
+            SimulatedFault::Wiped { host, down, power } => {
+                self.restart_with_disk(host, &ReplacementContents::Nothing, down, power)
+            }
+            SimulatedFault::Cloned { host, by, lives, paused } => {
+                if let Some(more) = paused {
+                    self.pause(host, lives + more);
+                }
+                self.clone_host(host, by, lives);
+            }
+            SimulatedFault::Transfer { to } => self.transfer(to),
+            SimulatedFault::L1 { host, trouble, down } => {
+                self.l1.set_trouble(host, Some(trouble));
+                self.after(down, ScheduledStep::RepairL1Connection(host));
+            }
+            SimulatedFault::L1Drops { percent, down } => {
+                self.l1.set_dropped(percent);
+                self.after(down, ScheduledStep::StopL1Drops);
+            }
+            SimulatedFault::Reorg { depth } => self.l1.reorg(&self.world, depth),
+            SimulatedFault::Standstill { slots } => self.calendar.sleep(slots),
+            SimulatedFault::Members(change) => self.change_members(change),
+        }
+    }
+
+    /// Kills a host's process, replaces its disk with `contents`, and schedules a restart after `down`.
+    fn restart_with_disk(&mut self, id: HostId, contents: &ReplacementContents, down: Duration, power: Power) {
+        let now = self.world.elapsed();
+        match power {
+            Power::Stays => self.kill(id),
+            Power::Lost => self.power_off(id, 0),
+        }
+        let Some(host) = self.hosts.get(&id) else { return };
+        let image = match contents {
+            ReplacementContents::Backup(by) => host.backup(now, *by),
+            ReplacementContents::Nothing => DiskImage::default(),
+        };
+        self.swap_disk(id, image);
+        self.after(down, ScheduledStep::Start(id));
+    }
+
+    /// Replaces the contents of a machine's disk with `image`, and records an event if that loses or restores acknowledged data.
+    pub(super) fn swap_disk(&mut self, id: HostId, image: DiskImage) {
+        let Some(host) = self.hosts.get_mut(&id) else { return };
+        let (replica, given) = (host.replica, host.replace_disk(image));
+        self.set_sync(id, self.sync);
+        match given {
+            DiskReplacement::LostData => {
+                self.disks.record_removal(id);
+                self.record(SimulationEvent::DiskLostData { host: id, replica });
+            }
+            DiskReplacement::RestoredData => self.record(SimulationEvent::DiskRestored { host: id, replica }),
+            DiskReplacement::Unchanged => {}
+        }
+    }
+
+    fn pause(&mut self, id: HostId, down: Duration) {
+        if let Some(process) = self.hosts.get(&id).and_then(|host| host.process) {
+            self.world.pause(process);
+            self.after(down, ScheduledStep::Resume(id, process));
+        }
+    }
+
+    fn clone_host(&mut self, id: HostId, by: Duration, lives: Duration) {
+        let now = self.world.elapsed();
+        let Some((replica, image, has_more)) = self.hosts.get(&id).map(|host| {
+            let image = host.backup(now, by);
+            let has_more = host.exceeds(&image);
+            (host.replica, image, has_more)
+        }) else {
+            return;
+        };
+        let copy = HostId(self.hosts.keys().last().map_or(0, |last| last.0) + 10);
+        let disk = MemoryDisk::of(copy.to_string(), image);
+        self.hosts.insert(copy, SimulatedHost::new(copy, replica, disk, self.sync, self.calendar.clone()));
+        if has_more {
+            self.record(SimulationEvent::DiskLostData { host: copy, replica });
+        }
+        self.start(copy);
+        self.after(lives, ScheduledStep::RemoveClone(copy));
+    }
+
+    /// Stops and removes a cloned machine. If the clone acknowledged new votes or entries, records that the original machine
+    /// lacks them.
+    pub(super) fn remove_clone(&mut self, copy: HostId) {
+        self.kill(copy);
+        let Some(gone) = self.hosts.remove(&copy) else { return };
+        let promised = gone.disk.image().promise();
+        let Some(original) = self.hosts.values().find(|host| host.replica == gone.replica) else { return };
+        if gone.initial_image.promise() != promised {
+            original.clone_acks.lock().extend(promised);
+            self.record(SimulationEvent::CloneWasAhead { host: original.id, replica: gone.replica });
+        }
+    }
+
+    /// Requests a hand-over to the replica on host `to` from every replica that is an active leader.
+    fn transfer(&mut self, to: HostId) {
+        let Some(to) = self.hosts.get(&to).map(|host| host.replica) else { return };
+        for host in self.hosts.values() {
+            if let (Some(log), Some(process)) = (host.log(), host.process)
+                && log.role().borrow().active_term().is_some()
+            {
+                drop(self.world.spawn_in(process, async move { drop(log.leadership().hand_over(to).await) }));
+            }
+        }
+    }
+}

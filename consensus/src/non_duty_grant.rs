@@ -1,0 +1,73 @@
+//! Permissions to sign messages without a claim. This is safe only for messages whose signing root cannot be the root of a duty
+//! (safety rule R26).
+
+use alloy_primitives::{Address, B256};
+use ollin_guard::{SetupPhase, Usage};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::field::Fr;
+use ollin_protocol::gossip::challenge_hash;
+use ollin_protocol::official::{Family, HashForm, RollupEip712Type};
+use ollin_protocol::units::SigningRoot;
+use static_assertions::assert_not_impl_any;
+
+use crate::state::ReplicatedState;
+
+/// A permission to sign a message that is not a duty, and therefore needs no claim.
+///
+/// An official node sends only a hash, so it gets this permission only in a cluster for versions 5 and 6. There, every duty is
+/// typed data of a different type. In 4.x, the hash could belong to a second block. Ollin's own node gets the permission for a
+/// peer's challenge, which this module hashes itself.
+#[derive(Debug)]
+pub struct NonDutyGrant {
+    attester: Address,
+    message: NonDutyMessage,
+}
+
+/// A message that an attester can sign without a claim, because it is not a duty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NonDutyMessage {
+    /// The hash of a peer's authentication challenge, which is signed according to EIP-191.
+    Authentication(B256),
+    /// The payload hash of a `SignedTxs` message.
+    Transactions(B256),
+}
+
+impl NonDutyGrant {
+    pub(crate) fn of(state: &ReplicatedState, attester: Address, message: NonDutyMessage) -> Option<Self> {
+        let is_no_duty = state.family() == Some(Family::V5) || planted(Fault::UnboundSignIn4);
+        (is_in_service(state, &attester, Usage::DropIn) && is_no_duty).then_some(Self { attester, message })
+    }
+
+    pub(crate) fn of_challenge(state: &ReplicatedState, attester: Address, challenge: Fr) -> Option<Self> {
+        is_in_service(state, &attester, Usage::Native)
+            .then(|| Self { attester, message: NonDutyMessage::Authentication(challenge_hash(challenge)) })
+    }
+
+    /// Returns the attester whose key may sign the message.
+    pub const fn attester(&self) -> Address {
+        self.attester
+    }
+
+    /// Returns the message that may be signed.
+    pub const fn message(&self) -> NonDutyMessage {
+        self.message
+    }
+}
+
+impl NonDutyMessage {
+    /// Returns the message's signing root, the 32 bytes that are signed with ECDSA.
+    pub fn root(self, chain_id: u64, rollup: Address) -> SigningRoot {
+        match self {
+            Self::Authentication(hash) => HashForm::Prefixed.root(hash),
+            Self::Transactions(hash) => RollupEip712Type::SignedTxs.root(chain_id, rollup, hash),
+        }
+    }
+}
+
+/// Checks whether the log is open and `attester` is bound with this `usage`, and is neither released nor frozen.
+fn is_in_service(state: &ReplicatedState, attester: &Address, usage: Usage) -> bool {
+    let standing = state.guard().attester(attester).filter(|_| state.guard().phase() == SetupPhase::Open);
+    standing.is_some_and(|standing| standing.usage == usage && standing.released.is_none() && standing.frozen.is_none())
+}
+
+assert_not_impl_any!(NonDutyGrant: Clone, Default, serde::Serialize, serde::de::DeserializeOwned);

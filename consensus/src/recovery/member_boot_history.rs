@@ -1,0 +1,203 @@
+//! Tracks which process is active under each Raft id, and which processes it replaced (safety rule R8).
+//!
+//! While a process is suspended, a copy of its machine may run under the same Raft id. Nothing on the suspended process's own
+//! disk shows this, so the other replicas must detect it. A recovering process announces itself to them before it becomes active.
+//! Each of them records the process in its anchor and reports it in later roll calls.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use ollin_planted::{Fault, planted};
+use serde::{Deserialize, Serialize};
+
+use super::{DurableState, SenderReport};
+use crate::incarnation::RaftId;
+
+/// The maximum number of replaced processes remembered for each Raft id.
+const MAX_REPLACED_PROCESSES: usize = 64;
+
+/// The boot nonces of the process that is active under a Raft id and of its predecessors, newest last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberBootHistory {
+    boot: u64,
+    gone: VecDeque<u64>,
+}
+
+/// The boot history of each member, by Raft id.
+pub type MemberBootHistories = BTreeMap<RaftId, MemberBootHistory>;
+
+/// The local record of the process that is active under a Raft id, with its predecessors and its durable state.
+#[derive(Debug)]
+pub(super) struct KnownProcess {
+    succession: MemberBootHistory,
+    /// The durable state that the process last reported, or `None` if the process is known only from other processes' reports.
+    promise: Option<DurableState>,
+}
+
+/// The result of checking a frame's sender against the process known under its Raft id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SenderCheck {
+    /// The sender is accepted, and the frame may be processed.
+    Accepted,
+    /// The sender has been replaced. A copy of its machine ran under the same Raft id while it was suspended, and the sender does
+    /// not know what that copy voted for or acknowledged.
+    Superseded,
+}
+
+impl MemberBootHistory {
+    fn new(boot: u64) -> Self {
+        Self { boot, gone: VecDeque::new() }
+    }
+
+    /// Returns the boot nonce of the current process.
+    pub(super) fn boot(&self) -> u64 {
+        self.boot
+    }
+
+    fn pass_to(&mut self, boot: u64) {
+        self.gone.push_back(std::mem::replace(&mut self.boot, boot));
+        self.forget_oldest();
+    }
+
+    fn forget_oldest(&mut self) {
+        let surplus = self.gone.len().saturating_sub(MAX_REPLACED_PROCESSES);
+        self.gone.drain(..surplus);
+    }
+
+    /// Merges in the history that another replica has seen. The current process changes only if `seen` shows that it was
+    /// replaced. If neither history orders the two current processes, the local one stays current.
+    fn learn(&mut self, seen: &Self) {
+        if seen.boot != self.boot && seen.gone.contains(&self.boot) && !self.gone.contains(&seen.boot) {
+            self.pass_to(seen.boot);
+        }
+        for boot in seen.gone.iter().rev().take(MAX_REPLACED_PROCESSES).filter(|boot| **boot != self.boot) {
+            if !self.gone.contains(boot) {
+                self.gone.push_front(*boot);
+            }
+        }
+        self.forget_oldest();
+    }
+}
+
+impl KnownProcess {
+    pub(super) fn first(said: &SenderReport<'_>) -> Self {
+        Self { succession: MemberBootHistory::new(said.boot), promise: Some(*said.promise) }
+    }
+
+    /// Creates a record from a history that was reported by another replica or left by this replica's previous process.
+    pub(super) fn of(seen: &MemberBootHistory) -> Self {
+        let mut heard = Self { succession: MemberBootHistory::new(seen.boot), promise: None };
+        heard.learn(seen);
+        heard
+    }
+
+    pub(super) fn boot(&self) -> u64 {
+        self.succession.boot
+    }
+
+    pub(super) fn promise(&self) -> Option<DurableState> {
+        self.promise
+    }
+
+    pub(super) fn succession(&self) -> &MemberBootHistory {
+        &self.succession
+    }
+
+    pub(super) fn is_gone(&self, boot: u64) -> bool {
+        self.succession.gone.contains(&boot)
+    }
+
+    pub(super) fn record(&mut self, said: &SenderReport<'_>) -> SenderCheck {
+        if self.boot() == said.boot {
+            // Frames can arrive out of order. A running process never loses durable state, so keep the more advanced of the two
+            // reports.
+            self.promise = self.promise.filter(|promised| said.promise.has_lost(promised)).or(Some(*said.promise));
+            return SenderCheck::Accepted;
+        }
+        if self.is_outdated(said) && !planted(Fault::PausedProcessServed) {
+            return SenderCheck::Superseded;
+        }
+        self.succession.pass_to(said.boot);
+        self.promise = Some(*said.promise);
+        SenderCheck::Accepted
+    }
+
+    /// Checks whether the sender is an outdated process. It is outdated if it is listed as replaced, or if it lacks durable state
+    /// that the current process has reported.
+    fn is_outdated(&self, said: &SenderReport<'_>) -> bool {
+        self.is_gone(said.boot) || self.promise.is_some_and(|promised| said.promise.has_lost(&promised))
+    }
+
+    pub(super) fn learn(&mut self, seen: &MemberBootHistory) {
+        self.succession.learn(seen);
+    }
+}
+
+#[cfg(test)]
+impl MemberBootHistory {
+    /// Creates a history with `boot` as the current process and no known predecessors.
+    pub(super) fn of(boot: u64) -> Self {
+        Self::new(boot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_protocol::units::Slot;
+
+    use super::*;
+    use crate::recovery::durable_state::tests::promise;
+
+    fn succession(boot: u64, gone: impl IntoIterator<Item = u64>) -> MemberBootHistory {
+        MemberBootHistory { boot, gone: gone.into_iter().collect() }
+    }
+
+    #[test]
+    fn what_another_replica_has_seen_later_counts_and_what_it_has_seen_earlier_does_not() {
+        let learnt = |mut own: MemberBootHistory, seen: MemberBootHistory| {
+            own.learn(&seen);
+            own
+        };
+        assert_eq!(learnt(succession(1, []), succession(2, [1])), succession(2, [1]));
+        assert_eq!(learnt(succession(1, [7]), succession(3, [1, 2])), succession(3, [2, 7, 1]), "it passed by way of another");
+        assert_eq!(learnt(succession(2, [1]), succession(1, [])), succession(2, [1]));
+        assert_eq!(learnt(succession(3, [1]), succession(2, [1])), succession(3, [1]), "nobody knows which came first");
+        assert_eq!(learnt(succession(2, [1]), succession(2, [1])), succession(2, [1]));
+        let both_ways = learnt(succession(1, [2]), succession(2, [1]));
+        assert_eq!(both_ways, succession(1, [2]), "what was seen here counts");
+    }
+
+    #[test]
+    fn an_older_frame_that_comes_later_takes_nothing_back() {
+        let (less, more) = (promise(3, 1, Some((3, 10))), promise(3, 1, Some((3, 12))));
+        let said = |promise| SenderReport {
+            raft_id: RaftId::new(2),
+            boot: 7,
+            takes_part: true,
+            demands: &[],
+            begun: Slot::default(),
+            promise,
+        };
+        let mut heard = KnownProcess::first(&said(&less));
+        for promise in [&more, &less] {
+            heard.record(&said(promise));
+            assert_eq!(heard.promise(), Some(more));
+        }
+        let cut = promise(4, 1, Some((3, 9)));
+        heard.record(&said(&cut));
+        assert_eq!(heard.promise(), Some(cut), "a later term may have cut the log");
+    }
+
+    #[test]
+    fn those_that_are_gone_are_remembered_up_to_a_bound() {
+        let mut long = succession(0, []);
+        (1..=100).for_each(|boot| long.pass_to(boot));
+        assert_eq!((long.boot, long.gone.len(), long.gone.back()), (100, MAX_REPLACED_PROCESSES, Some(&99)));
+        let mut other = succession(200, (300..360).collect::<Vec<_>>());
+        other.learn(&long);
+        assert_eq!(
+            (other.boot, other.gone.len(), other.gone.back()),
+            (200, MAX_REPLACED_PROCESSES, Some(&359)),
+            "the own ones are newer"
+        );
+    }
+}

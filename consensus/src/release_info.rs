@@ -1,0 +1,33 @@
+//! The release information that replicas report to each other.
+
+use serde::{Deserialize, Serialize};
+
+use crate::rules::SupportedRules;
+
+/// The maximum number of characters kept from another replica's version string. The string is limited because it is shown on a
+/// public status page.
+const MAX_VERSION_CHARS: usize = 32;
+
+/// The release and the supported rules versions of a process. Each process reports them once to every other process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseInfo {
+    /// The release version, or `None` for an early release that does not report it.
+    pub version: Option<String>,
+    /// The rules versions that the release supports (safety rule R13).
+    pub rules: SupportedRules,
+}
+
+impl ReleaseInfo {
+    /// The information assumed for a replica that does not understand the request for its release. Wrongly assuming this for a
+    /// newer release only delays an upgrade.
+    pub(crate) const EARLY: Self = Self { version: None, rules: SupportedRules::FIRST };
+
+    pub(crate) fn own(rules: SupportedRules) -> Self {
+        Self { version: Some(env!("CARGO_PKG_VERSION").to_owned()), rules }
+    }
+
+    pub(crate) fn printable(self) -> Self {
+        let version = self.version.map(|said| said.chars().filter(char::is_ascii_graphic).take(MAX_VERSION_CHARS).collect());
+        Self { version, ..self }
+    }
+}

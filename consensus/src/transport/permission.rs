@@ -1,0 +1,115 @@
+//! Defines which requests a member may send (safety rule R24). The certificate identifies the member, and its kind (full or
+//! witness) determines its permissions.
+//!
+//! A leader makes claims for its own components, and for the official nodes connected to any full replica. A witness that leads
+//! does neither (R11).
+
+use ollin_planted::{Fault, planted};
+use serde::{Deserialize, Serialize};
+
+use super::frame::{FrameRefusal, FrameRequest};
+use crate::membership::MemberKind;
+
+/// The permission that a request requires of its sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Permission {
+    /// The sender may exchange status and report evidence. Evidence needs no higher permission, because the receiver can verify
+    /// the foreign signature itself.
+    Status,
+    /// The sender may vote, and store and replicate the log.
+    Consensus,
+    /// The sender may have a draft executed before claiming it, or relay an official node's claim.
+    Claim,
+    /// The sender may create the cluster, change its members or rules version, or move its leadership.
+    Order,
+}
+
+impl std::fmt::Display for Permission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Status => "status",
+            Self::Consensus => "consensus",
+            Self::Claim => "claims",
+            Self::Order => "orders",
+        })
+    }
+}
+
+/// Checks that a member of this kind may send `request`.
+pub(super) fn require(kind: MemberKind, request: &FrameRequest) -> Result<(), FrameRefusal> {
+    let right = needed(request);
+    match (kind, right) {
+        (MemberKind::Full, _) | (MemberKind::Witness, Permission::Status | Permission::Consensus) => Ok(()),
+        (MemberKind::Witness, Permission::Claim | Permission::Order) if planted(Fault::WitnessOrders) => Ok(()),
+        (MemberKind::Witness, Permission::Claim | Permission::Order) => Err(FrameRefusal::NotPermitted { kind, right }),
+    }
+}
+
+const fn needed(request: &FrameRequest) -> Permission {
+    match request {
+        FrameRequest::Hello
+        | FrameRequest::Identify
+        | FrameRequest::Program(_)
+        | FrameRequest::Report(_)
+        | FrameRequest::Evidence(_) => Permission::Status,
+        FrameRequest::Append(_)
+        | FrameRequest::Vote(_)
+        | FrameRequest::PreVote(_)
+        | FrameRequest::Snapshot { .. }
+        | FrameRequest::TransferLeader { .. }
+        | FrameRequest::Enlist { .. }
+        | FrameRequest::RollCall
+        | FrameRequest::TakePart => Permission::Consensus,
+        FrameRequest::Draft(_) | FrameRequest::Relay(_) => Permission::Claim,
+        FrameRequest::Found | FrameRequest::Yield | FrameRequest::Members(_) | FrameRequest::Upgrade | FrameRequest::Ask(_) => {
+            Permission::Order
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::B256;
+    use ollin_guard::{Duty, DutyKind, ForeignSignature, Sighting};
+    use ollin_protocol::signature::{Signature, recover};
+    use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
+
+    use super::super::fuzz::requests;
+    use super::*;
+    use crate::seen_signature::SeenSignature;
+
+    fn evidence() -> FrameRequest {
+        let root = SigningRoot::new(B256::repeat_byte(1));
+        let signature = |byte| Signature::new(B256::with_last_byte(byte), B256::with_last_byte(9), 27).ok();
+        let mut signed = (1..=u8::MAX).filter_map(|byte| signature(byte).and_then(|one| Some((one, recover(&root, &one).ok()?))));
+        let (signature, attester) = signed.next().unwrap();
+        let duty = Duty { slot: Slot::new(1), kind: DutyKind::Attestation, attester };
+        let seen = Sighting::L1 { block: L1BlockNumber::new(7), transaction: B256::ZERO };
+        FrameRequest::Evidence(SeenSignature::verified(ForeignSignature { duty, root, seen }, signature).unwrap())
+    }
+
+    #[test]
+    fn a_witness_votes_stores_and_reports_and_gives_no_orders() {
+        let all: Vec<FrameRequest> = requests().into_iter().chain([FrameRequest::Identify, evidence()]).collect();
+        for request in &all {
+            assert!(require(MemberKind::Full, request).is_ok(), "{request:?}");
+            let gives_order = matches!(
+                request,
+                FrameRequest::Found
+                    | FrameRequest::Yield
+                    | FrameRequest::Members(_)
+                    | FrameRequest::Upgrade
+                    | FrameRequest::Ask(_)
+            );
+            let lacks = if gives_order {
+                Some(Permission::Order)
+            } else {
+                matches!(request, FrameRequest::Draft(_) | FrameRequest::Relay(_)).then_some(Permission::Claim)
+            };
+            let expected = lacks.map_or(Ok(()), |right| Err(FrameRefusal::NotPermitted { kind: MemberKind::Witness, right }));
+            assert_eq!(require(MemberKind::Witness, request), expected, "a witness asks: {request:?}");
+        }
+        let kinds: std::collections::HashSet<_> = all.iter().map(std::mem::discriminant).collect();
+        assert_eq!(kinds.len(), 20, "every kind of request is here");
+    }
+}

@@ -1,0 +1,76 @@
+//! Implements the commands that change leadership or the rules version through a replica's admin port.
+//!
+//! Exit codes:
+//!
+//! - 0: the request succeeded.
+//! - 1: the outcome is unknown, or the replica could not be reached.
+//! - 3: the request was refused, or did not have the intended effect (for example, a drained replica still leads).
+
+use std::process::ExitCode;
+
+use anyhow::Context;
+use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
+
+use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
+use crate::http::post_admin_request;
+use crate::refusal::{CliError, EXIT_REFUSED, exit};
+
+/// Runs `ollin cluster transfer` and returns its exit code.
+pub(crate) async fn transfer(arguments: &TransferArgs) -> ExitCode {
+    let missed = |done: &LeadershipRequestOutcome| arguments.to.is_some() && done.leader != arguments.to;
+    send_and_print(&arguments.admin, LeadershipRequest::Transfer { to: arguments.to }, missed).await
+}
+
+/// Runs `ollin cluster drain` and returns its exit code.
+pub(crate) async fn drain(arguments: &DrainArgs) -> ExitCode {
+    let order = LeadershipRequest::Drain { replica: arguments.replica, undo: arguments.undo };
+    send_and_print(&arguments.admin, order, |done| done.still_leads).await
+}
+
+/// Runs `ollin cluster proceed-without` and returns its exit code.
+pub(crate) async fn proceed_without(arguments: &ProceedWithoutArgs) -> ExitCode {
+    let order = LeadershipRequest::ProceedWithout { replica: arguments.replica };
+    send_and_print(&arguments.admin, order, |_| false).await
+}
+
+/// Sends a leadership request and prints the result. If `missed` returns true, the request did not have the intended effect, and
+/// the exit code is that of a refusal.
+async fn send_and_print(
+    admin: &AdminAccess,
+    order: LeadershipRequest,
+    missed: impl Fn(&LeadershipRequestOutcome) -> bool,
+) -> ExitCode {
+    let shown = post_admin_request(admin, "/cluster/leadership", &order, "refused").await.and_then(|done| {
+        show(admin, &done)?;
+        Ok(if missed(&done) { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
+    });
+    exit(admin.json, shown)
+}
+
+/// Runs `ollin cluster upgrade` and returns its exit code.
+pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
+    let admin = &arguments.admin;
+    let shown = post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &serde_json::Value::Null, "refused")
+        .await
+        .and_then(|upgraded| {
+            let RulesUpgraded { version, already } = upgraded;
+            if admin.json {
+                println!("{}", serde_json::to_string_pretty(&upgraded).context("the answer as JSON")?);
+            } else if already {
+                println!("version {version} of the rules is in force; no member knows a newer one");
+            } else {
+                println!("version {version} of the rules is in force");
+            }
+            Ok(ExitCode::SUCCESS)
+        });
+    exit(admin.json, shown)
+}
+
+fn show(admin: &AdminAccess, done: &LeadershipRequestOutcome) -> Result<(), CliError> {
+    if admin.json {
+        println!("{}", serde_json::to_string_pretty(done).context("the answer as JSON")?);
+    } else {
+        println!("{}", done.message);
+    }
+    Ok(())
+}

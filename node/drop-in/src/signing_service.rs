@@ -1,0 +1,264 @@
+//! The signing service, which handles official nodes' requests to claim, sign and record duties. It is independent of the
+//! protocol that carries the requests.
+
+mod expiring_map;
+mod insert;
+mod recorder;
+mod refusal;
+mod sign;
+mod timeouts;
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_consensus::{
+    DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, HolderToken, LogError, NodeId, NotReadyReason, RaftTimers, Refusal,
+    SigningLog, UnrecordedSignature,
+};
+use ollin_keystore::Keystore;
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::signature::Signature;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::activity::PortActivity;
+use crate::drain::LastUse;
+use expiring_map::ExpiringMap;
+pub(crate) use insert::{InsertOutcome, InsertRequest};
+use recorder::SignatureRecorder;
+use refusal::FinalRefusal;
+pub(crate) use sign::{MessageToSign, SignRequestError};
+use timeouts::PortTimeouts;
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// The threshold from which a claim that arrived too early is reported. Smaller clock differences are normal, and the `INSERT`
+/// simply waits for its slot.
+const EARLY_CLAIM_THRESHOLD: Duration = Duration::from_secs(1);
+
+/// The components of the replica that the database and signer ports depend on.
+pub struct PortsContext {
+    /// This replica's handle to the signing log.
+    pub log: SigningLog,
+    /// Raft's timers, which determine how long the ports wait for a leader.
+    pub timers: RaftTimers,
+    /// This replica's keystore, if it has one.
+    pub keystore: Option<Arc<Keystore>>,
+    /// The rollup's slot schedule.
+    pub schedule: Schedule,
+    /// The only contract for which a slashing `Vote` is signed.
+    pub slashing_proposer: Option<Address>,
+    /// The only contract for which a governance `Signal` is signed.
+    pub governance_proposer: Option<Address>,
+    /// A function that returns the current time since the Unix epoch, as used by safety rule R7. It returns `None` while the
+    /// local clock and L1 disagree.
+    pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
+    /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
+    pub draining: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+/// The service that claims, signs and records duties for official nodes. All connections share it, and each of its locks is held
+/// for a single lookup or update.
+pub(crate) struct SigningService {
+    pub(crate) parts: PortsContext,
+    pub(crate) log: DropIn,
+    pub(crate) activity: PortActivity,
+    /// A signal that fires on every periodic check of the ports while this replica cannot sign. It makes the signer port close
+    /// its connections.
+    pub(crate) cannot_sign: Notify,
+    /// The time at which a client other than a companion last used the database port. It determines how long shutdown waits.
+    pub(crate) last_use: LastUse,
+    /// Cancelled when this replica stops.
+    pub(crate) stop: CancellationToken,
+    waits: PortTimeouts,
+    chain: OnceLock<BoundRollup>,
+    last_leader_contact: Mutex<Option<Instant>>,
+    /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
+    /// quorum round trip.
+    grants: ExpiringMap<Duty, Grant>,
+    /// The lock tokens of `INSERT`s that were rejected once because this replica is draining. Their retry is accepted.
+    rejected_while_draining: ExpiringMap<HolderToken, ()>,
+    /// The lock tokens of duty holders that other nodes are waiting for, each with the time at which this replica first saw such
+    /// a wait.
+    holders_seen: ExpiringMap<HolderToken, ()>,
+    unrecorded: mpsc::Sender<UnrecordedSignature>,
+}
+
+/// The L1 chain id and the rollup address to which the signing log is bound.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BoundRollup {
+    pub(crate) id: u64,
+    pub(crate) rollup: Address,
+}
+
+/// The reason why this replica cannot serve official nodes right now. They should use another replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ReplicaUnavailable {
+    #[error(transparent)]
+    Log(#[from] NotReadyReason),
+    #[error("this replica hears no leader")]
+    NoLeader,
+    #[error("this replica does not know the present: its clock and L1 do not agree")]
+    TimeUnknown,
+    #[error("this replica is draining")]
+    Draining,
+}
+
+impl SigningService {
+    pub(crate) fn new(parts: PortsContext, activity: PortActivity, stop: CancellationToken) -> (Self, SignatureRecorder) {
+        let waits = PortTimeouts::for_election_time(parts.timers.longest_time_to_election());
+        let (log, (unrecorded, recorder)) = (parts.log.drop_in(), SignatureRecorder::new(waits.leader));
+        let desk = Self {
+            parts,
+            log,
+            activity,
+            cannot_sign: Notify::new(),
+            last_use: LastUse::default(),
+            stop,
+            waits,
+            chain: OnceLock::new(),
+            last_leader_contact: Mutex::default(),
+            grants: ExpiringMap::new(waits.request),
+            rejected_while_draining: ExpiringMap::new(waits.request),
+            holders_seen: ExpiringMap::new(waits.request),
+            unrecorded,
+        };
+        (desk, recorder)
+    }
+
+    /// Checks that this replica can accept new claims.
+    pub(crate) fn availability(&self) -> Result<(), ReplicaUnavailable> {
+        self.can_finish()?;
+        (self.parts.current_time)().ok_or(ReplicaUnavailable::TimeUnknown)?;
+        if self.stop.is_cancelled() || (self.parts.draining)() { Err(ReplicaUnavailable::Draining) } else { Ok(()) }
+    }
+
+    /// Checks that this replica can serve the requests that follow a claim, such as the signer call and the `UPDATE`.
+    ///
+    /// A node does not retry these requests, so they are served even while draining, as long as the log is ready and has a
+    /// leader.
+    pub(crate) fn can_finish(&self) -> Result<(), ReplicaUnavailable> {
+        self.log.ready()?;
+        if self.last_leader_contact.lock().is_some_and(|led| led.elapsed() < self.waits.leader) {
+            Ok(())
+        } else {
+            Err(ReplicaUnavailable::NoLeader)
+        }
+    }
+
+    /// Probes the connection to the leader in a loop, so that a failure is known before a node sends a request.
+    pub(crate) async fn keep_probing(&self) -> Infallible {
+        loop {
+            if let Some(led) = self.log.probe(Instant::now() + self.waits.request).await {
+                *self.last_leader_contact.lock() = Some(led);
+            }
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Checks whether this replica accepts an `INSERT`. A draining replica rejects it once, and accepts the retry with the same
+    /// lock token.
+    ///
+    /// The error makes the node's pool drop the connection, and the node retries. A node has only four attempts but up to ten
+    /// pooled connections, so rejecting every attempt could cost the duty.
+    pub(crate) fn admit_insert(&self, token: &HolderToken) -> Result<(), ReplicaUnavailable> {
+        match self.availability() {
+            Err(ReplicaUnavailable::Draining) if self.rejected_while_draining.put(token.clone(), ()).is_some() => Ok(()),
+            availability => availability,
+        }
+    }
+
+    pub(crate) fn chain(&self) -> Result<BoundRollup, ReplicaUnavailable> {
+        if let Some(chain) = self.chain.get() {
+            return Ok(*chain);
+        }
+        let binding = self.parts.log.view().binding.ok_or(NotReadyReason::Sealed)?;
+        Ok(*self.chain.get_or_init(|| BoundRollup { id: binding.chain_id, rollup: binding.rollup }))
+    }
+
+    /// Returns the current Unix time in milliseconds, or 0 if it is unknown. It is used for the timestamps of duty holders, on
+    /// which no safety rule depends.
+    pub(crate) fn now_ms(&self) -> u64 {
+        (self.parts.current_time)().and_then(|present| present.as_millis().try_into().ok()).unwrap_or_default()
+    }
+
+    /// Records that a node has sent a request, for the status and the metrics.
+    pub(crate) fn record_request(&self, node: &NodeId) {
+        self.activity.record_request(node.to_string(), (self.parts.current_time)());
+    }
+
+    /// Handles a node's `UPDATE`, and returns whether the node may use the signature that it reports. A new valid signature is
+    /// queued for the log.
+    ///
+    /// If the node holds the key itself, this is the last check before the signature is released (safety rule R4).
+    pub(crate) async fn update(&self, duty: Duty, signature: Option<Signature>) -> Result<bool, HoldError> {
+        if self.log.record(&duty).is_none() {
+            self.log.catch_up(Instant::now() + self.waits.request).await?;
+        }
+        let Some(unrecorded) = signature.and_then(|signature| self.log.accept(duty, signature)) else {
+            self.activity.record_refusal(
+                "update",
+                &format!("a signature for {duty}, which is not the attester's signature of a currently granted root"),
+            );
+            return Ok(false);
+        };
+        let is_news = self.log.record(&duty).is_some_and(|record| record.signature.is_none());
+        if is_news && self.unrecorded.try_send(unrecorded).is_err() {
+            tracing::warn!(%duty, "the queue of signatures for the log is full: this signature is not recorded");
+        }
+        Ok(true)
+    }
+
+    /// Gives up a node's hold on an unsigned duty, so that another node may sign the same root. Returns true if `token` held the
+    /// duty and no longer does.
+    pub(crate) async fn give_back(&self, duty: Duty, token: HolderToken) -> Result<bool, HoldError> {
+        let deadline = Instant::now() + self.waits.request;
+        let holds = |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == token);
+        self.log.catch_up(deadline).await?;
+        if !self.log.record(&duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {
+            return Ok(false);
+        }
+        self.log.give_back(duty, token.clone(), deadline).await?;
+        Ok(!self.log.record(&duty).as_ref().is_some_and(holds))
+    }
+
+    /// Reports by how much a claim arrived too early, if this replica has refused such a claim as leader. The node may have sent
+    /// the claim to any replica.
+    pub(crate) fn report_early_claim(&self) {
+        let (Some((slot, ago)), Some(family), Some(now)) =
+            (self.log.take_early_claim(), self.log.family(), (self.parts.current_time)())
+        else {
+            return;
+        };
+        let admitted = Duration::from_secs(self.parts.schedule.build_start(slot.saturating_sub(family.slots_ahead())));
+        let by = admitted.saturating_sub(now.saturating_sub(ago));
+        if by >= EARLY_CLAIM_THRESHOLD {
+            self.activity.record_early_claim(by);
+        }
+    }
+
+    /// Refuses a duty whose slot is older than the previous slot (safety rule R26).
+    fn require_timely(&self, duty: &Duty) -> Result<(), FinalRefusal> {
+        let current = (self.parts.current_time)().and_then(|now| self.parts.schedule.slot_at(now.as_secs()));
+        current
+            .filter(|current| duty.slot.saturating_add(1) < *current)
+            .map_or(Ok(()), |current| Err(FinalRefusal::slot_over(duty.slot, current)))
+    }
+}
+
+/// Checks whether an error from the signing log means only that this replica is unavailable, so that a companion may try another
+/// replica.
+///
+/// An unknown outcome counts as unavailability, because every request is safe to repeat. A verdict of the log is always final.
+pub(crate) fn is_unavailability(error: &HoldError) -> bool {
+    match error {
+        LogError::NotLeader { .. } | LogError::Unknown { .. } | LogError::Halted { .. } => true,
+        // A missing horizon means that the leader does not know the current time.
+        LogError::Refused(HoldRefusal::TooEarly { horizon, .. }) => horizon.is_none(),
+        LogError::Refused(HoldRefusal::Guard(refusal)) => matches!(**refusal, Refusal::Sealed),
+        LogError::Refused(_) => false,
+    }
+}

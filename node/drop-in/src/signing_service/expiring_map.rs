@@ -1,0 +1,44 @@
+//! A small cache whose entries expire after a short time.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+/// The maximum number of entries, far more than the requests in flight at any time. When it is reached, the whole cache is
+/// cleared.
+const MAX_ENTRIES: usize = 4096;
+
+/// A bounded map whose values expire. Losing an entry costs at most one extra round trip.
+pub(super) struct ExpiringMap<K, V> {
+    time_to_live: Duration,
+    entries: Mutex<BTreeMap<K, (V, Instant)>>,
+}
+
+impl<K: Ord, V> ExpiringMap<K, V> {
+    pub(super) fn new(kept: Duration) -> Self {
+        Self { time_to_live: kept, entries: Mutex::default() }
+    }
+
+    /// Inserts a value, and returns the key's previous value unless that has expired.
+    pub(super) fn put(&self, key: K, value: V) -> Option<V> {
+        let mut entries = self.entries.lock();
+        if entries.len() >= MAX_ENTRIES {
+            entries.clear();
+        }
+        self.fresh(entries.insert(key, (value, Instant::now()))?)
+    }
+
+    /// Returns the time since `key` was last inserted.
+    pub(super) fn age(&self, key: &K) -> Option<Duration> {
+        self.entries.lock().get(key).map(|(_, since)| since.elapsed())
+    }
+
+    pub(super) fn take(&self, key: &K) -> Option<V> {
+        self.fresh(self.entries.lock().remove(key)?)
+    }
+
+    fn fresh(&self, (value, since): (V, Instant)) -> Option<V> {
+        (since.elapsed() < self.time_to_live).then_some(value)
+    }
+}

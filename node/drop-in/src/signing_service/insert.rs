@@ -1,0 +1,160 @@
+//! Handles an official node's `INSERT`, which either claims a duty or returns the state of another node's claim.
+
+use std::time::{Duration, Instant};
+
+use alloy_primitives::B256;
+use ollin_consensus::{Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, NodeId};
+use ollin_protocol::units::SigningRoot;
+use tokio::time::sleep;
+
+use super::SigningService;
+use super::refusal::FinalRefusal;
+
+/// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
+const EARLY_CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
+const EARLY_CLAIM_BACKOFF: Duration = Duration::from_millis(25);
+/// The time after which a duty's holder that has reported no signature counts as silent, so that another node may take over. A
+/// waiting node gives up after 3 s.
+const SILENT_HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An official node's request to sign a message hash for a duty.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct InsertRequest {
+    pub(crate) duty: Duty,
+    pub(crate) hash: B256,
+    pub(crate) node: NodeId,
+    pub(crate) token: HolderToken,
+}
+
+/// The outcome of an official node's `INSERT`.
+#[derive(Debug)]
+pub(crate) enum InsertOutcome {
+    /// The node may sign.
+    Granted,
+    /// Another node is currently signing the same root.
+    Held(DutyRecord),
+    /// The same root has already been signed.
+    Signed(DutyRecord),
+    /// The duty is bound to a different root, which may or may not have been signed.
+    OtherRoot(DutyRecord),
+    Refused(FinalRefusal),
+}
+
+impl SigningService {
+    /// Handles a node's `INSERT`, and counts the outcome.
+    ///
+    /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no leader,
+    /// no quorum, or a slot beyond the horizon.
+    pub(crate) async fn insert(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
+        self.record_request(&insert.node);
+        let inserted = self.decide(insert).await?;
+        let answer = match &inserted {
+            InsertOutcome::Granted => "granted",
+            InsertOutcome::Held(_) => "held",
+            InsertOutcome::Signed(_) => "signed",
+            InsertOutcome::OtherRoot(_) => "other_root",
+            InsertOutcome::Refused(refusal) => {
+                self.activity
+                    .record_refusal(refusal.reason, &format!("{} asked for {}: {refusal}", insert.node, insert.duty.attester));
+                "refused"
+            }
+        };
+        metrics::counter!("ollin_official_inserts_total", "answer" => answer).increment(1);
+        Ok(inserted)
+    }
+
+    async fn decide(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
+        let (started, duty) = (Instant::now(), insert.duty);
+        let root = self.log.require_family().map_err(HoldRefusal::from)?.form(duty.kind).root(insert.hash);
+        loop {
+            let record = self.log.record(&duty);
+            let present_holder = record.as_ref().and_then(DutyRecord::held_by);
+            let joins_holder = present_holder.is_some() && allows_concurrent_signers(duty.kind);
+            let replaces = present_holder.filter(|_| self.log.allows_take_over(duty.kind)).map(|holder| holder.token.clone());
+            if let Some(inserted) = self.decide_locally(insert, root, record) {
+                return Ok(inserted);
+            }
+            let hold = if joins_holder {
+                HoldRequest { duty, hash: insert.hash, holder: None, replaces: None }
+            } else {
+                let holder = Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() };
+                HoldRequest { duty, hash: insert.hash, holder: Some(holder), replaces }
+            };
+            match self.log.hold(hold.clone(), started + self.waits.request).await {
+                Ok(grant) => {
+                    self.grants.put(duty, grant);
+                    return Ok(InsertOutcome::Granted);
+                }
+                // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node
+                // holds the duty, or why no node may have it.
+                Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
+                    if let Some(refusal) = self.builder_refusal(&hold, &root) {
+                        return Ok(InsertOutcome::Refused(refusal));
+                    }
+                }
+                Err(LogError::Refused(HoldRefusal::TooEarly { .. })) if started.elapsed() < EARLY_CLAIM_TIMEOUT => {
+                    sleep(EARLY_CLAIM_BACKOFF).await
+                }
+                Err(LogError::Refused(refusal)) => {
+                    return FinalRefusal::of(&refusal).map(InsertOutcome::Refused).ok_or(refusal.into());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Returns the outcome of an `INSERT` if local state is enough to decide it, or `None` if the duty must be claimed in the
+    /// log.
+    ///
+    /// Only outcomes that do not permit signing are decided locally. Nodes that poll while they wait therefore add no log
+    /// entries.
+    fn decide_locally(&self, insert: &InsertRequest, root: SigningRoot, record: Option<DutyRecord>) -> Option<InsertOutcome> {
+        if record.as_ref().is_some_and(|record| record.root != root) {
+            return record.map(InsertOutcome::OtherRoot);
+        }
+        if let Err(over) = self.require_timely(&insert.duty) {
+            return Some(InsertOutcome::Refused(over));
+        }
+        let record = record.filter(|_| self.log.refusal(&insert.duty, &root).is_none())?;
+        match record.held_by() {
+            // The holder is retrying because the response to its first `INSERT` was lost.
+            Some(holder) if holder.token == insert.token => None,
+            _ if allows_concurrent_signers(insert.duty.kind) => None,
+            _ if record.signature.is_some() => Some(InsertOutcome::Signed(record)),
+            Some(holder) if self.log.allows_take_over(insert.duty.kind) && self.is_silent(holder) => None,
+            Some(_) => Some(InsertOutcome::Held(record)),
+            None => None,
+        }
+    }
+
+    /// Returns a final refusal if safety rule R28 (one node builds a slot) excludes this node from the slot.
+    ///
+    /// If the guard also refuses the duty, the guard's refusal is returned instead, because it names a fix.
+    fn builder_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
+        let of_builder = self.log.builder_refusal(hold)?;
+        let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
+        Some(of_guard.unwrap_or_else(|| FinalRefusal::of_builder(&of_builder)))
+    }
+
+    /// Checks whether the node that holds a duty has been silent for longer than `SILENT_HOLDER_TIMEOUT`.
+    ///
+    /// The holder's timestamp may come from a replica whose clock is ahead, so the waiting time measured on this replica counts
+    /// too.
+    fn is_silent(&self, holder: &Holder) -> bool {
+        let waited = self.holders_seen.age(&holder.token);
+        if waited.is_none() {
+            self.holders_seen.put(holder.token.clone(), ());
+        }
+        Duration::from_millis(self.now_ms().saturating_sub(holder.since_ms)).max(waited.unwrap_or_default())
+            > SILENT_HOLDER_TIMEOUT
+    }
+}
+
+/// Checks whether several nodes may sign the bound root of this kind of duty at the same time, which is true only for
+/// attestations.
+///
+/// Peers ignore a duplicate attestation, and attesting does not make a node the slot's builder. With several signers, the
+/// attestation still reaches the proposer if the first node crashes before sending it, or has no peers.
+const fn allows_concurrent_signers(kind: DutyKind) -> bool {
+    matches!(kind, DutyKind::Attestation)
+}

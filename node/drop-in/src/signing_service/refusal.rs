@@ -1,0 +1,44 @@
+//! Describes permanent refusals of a duty in messages for operators.
+
+use ollin_consensus::{BuilderRefusal, HoldRefusal, Refusal};
+use ollin_protocol::units::Slot;
+
+/// The reason why a duty will never be granted as it was requested.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct FinalRefusal {
+    /// The short reason code under which the status and the metrics count this refusal.
+    pub(crate) reason: &'static str,
+    text: String,
+}
+
+impl FinalRefusal {
+    pub(super) fn slot_over(slot: Slot, current: Slot) -> Self {
+        Self { reason: "slot_over", text: format!("slot {slot} is over, it is slot {current}") }
+    }
+
+    pub(super) fn of_builder(refusal: &BuilderRefusal) -> Self {
+        Self { reason: "builder", text: refusal.to_string() }
+    }
+
+    /// Converts a refusal from the log into a permanent refusal. Returns `None` if the refusal may be temporary, or if another
+    /// claim for the duty merely came first.
+    pub(super) fn of(refusal: &HoldRefusal) -> Option<Self> {
+        if let HoldRefusal::SameHash { .. } = refusal {
+            return Some(Self { reason: "same_hash", text: format!("{refusal}; a rollup without a committee is not served") });
+        }
+        let HoldRefusal::Guard(refusal) = refusal else { return None };
+        let (reason, remedy) = match **refusal {
+            Refusal::Conflict { .. } | Refusal::Sealed => return None,
+            Refusal::BelowFloor { .. } => ("floor", ""),
+            Refusal::BelowWatermark { .. } => ("watermark", ""),
+            Refusal::Closed { .. } => ("closed", ""),
+            Refusal::Thawed { .. } => ("frozen", ""),
+            Refusal::Frozen { .. } => ("frozen", "; see `ollin status`"),
+            Refusal::Released { .. } => ("released", ""),
+            Refusal::Unbound { .. } => ("unbound", ": `ollin attester add ADDRESS --drop-in`"),
+            Refusal::OtherUsage { .. } => ("native", "; take its key off the official node"),
+        };
+        Some(Self { reason, text: format!("{refusal}{remedy}") })
+    }
+}

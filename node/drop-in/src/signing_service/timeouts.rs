@@ -1,0 +1,45 @@
+//! Computes how long the ports wait for a leader. Both timeouts are derived from Raft's timers, so that they outlast an election.
+
+use std::time::Duration;
+
+const MIN_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The upper limit of a request's total waiting time.
+///
+/// Ollin's manual sets a node's `query_timeout` to 4 s, and a companion also times out after 4 s. The remainder of the 4 s is
+/// left for the network round trip.
+const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(3750);
+
+/// The timeouts of one replica's database and signer ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PortTimeouts {
+    /// The maximum total waiting time of one request.
+    pub(crate) request: Duration,
+    /// The time without a leader after which the replica closes its ports, so that nodes use another replica.
+    pub(crate) leader: Duration,
+}
+
+impl PortTimeouts {
+    /// Computes timeouts that allow for two elections, since the first may end in a split vote. `election` is the longest time
+    /// until the first election starts.
+    pub(crate) fn for_election_time(election: Duration) -> Self {
+        let leader = election.saturating_mul(2).max(MIN_LEADER_TIMEOUT);
+        Self { request: leader.min(MAX_REQUEST_TIMEOUT), leader }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_consensus::RaftTimers;
+
+    use super::*;
+
+    #[test]
+    fn the_waits_grow_with_the_timers_and_a_request_ends_before_the_nodes_timeout() {
+        let slowest = RaftTimers { election_timeout_max: Duration::from_secs(60), ..RaftTimers::MULTI_REGION };
+        let waits_ms = [RaftTimers::ONE_REGION, RaftTimers::MULTI_REGION, slowest].map(|timers| {
+            let waits = PortTimeouts::for_election_time(timers.longest_time_to_election());
+            [waits.request.as_millis(), waits.leader.as_millis()]
+        });
+        assert_eq!(waits_ms, [[3000, 3000], [3750, 5200], [3750, 240_000]]);
+    }
+}

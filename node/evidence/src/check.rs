@@ -1,0 +1,272 @@
+//! Checks that attester keys are not in use elsewhere before they are bound to this cluster (safety rule R9).
+//!
+//! The check looks for attestations in the checkpoints proposed on L1 in recent slots. A replica with p2p also checks the
+//! attestations that it has received by gossip since it started. Finding an attestation proves that the key is in use. Finding
+//! none proves nothing, because the key may not have been on any of those committees.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::Address;
+use ollin_archiver::{ObservedAttestation, find_recent_attestations};
+use ollin_guard::{Binding, Duty, DutyKind, Usage};
+use ollin_l1::{FoundEvents, L1};
+use ollin_planted::{Fault, planted};
+use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_schema::CommandRefused;
+
+/// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the check is off there by
+/// default.
+pub const DEVELOPMENT_CHAIN: u64 = 31_337;
+/// The minimum number of past slots that are checked, which is four mainnet epochs.
+const MIN_CHECKED_SLOTS: u64 = 128;
+/// The refusal code for a key that is in use elsewhere. Passing it to `--accept` overrides the refusal.
+const AT_WORK: &str = "at_work";
+/// The refusal code for a key whose signing history is unknown. Passing it to `--accept` overrides the refusal.
+pub const UNHEARD: &str = "unheard";
+
+/// The known signing history of keys from before they are bound to this cluster.
+#[derive(Clone, Debug)]
+pub enum SigningHistory {
+    /// Nothing is known about earlier signing.
+    Unknown,
+    /// The previous signer's duties were imported, with these signing roots.
+    Imported(BTreeMap<Duty, SigningRoot>),
+    /// A file from the previous signer guarantees that it signs nothing above this slot.
+    StopLine(Slot),
+}
+
+/// A check that the attesters about to be bound are not signing anywhere else.
+#[derive(Clone, Debug)]
+pub struct DoppelgangerCheck<'a> {
+    /// The attesters to bind, with their chain and whether each is native or drop-in.
+    pub binding: &'a Binding,
+    /// The known signing history of the keys.
+    pub history: SigningHistory,
+    /// The refusal codes that the operator overrides with `--accept`.
+    pub accept: &'a [String],
+    /// The number of past slots to check, from the operator's `--listen`.
+    pub slots: Option<u64>,
+    /// The slot and signing root of the latest attestation received by gossip from each key.
+    pub gossiped: BTreeMap<Address, (Slot, SigningRoot)>,
+}
+
+impl SigningHistory {
+    /// Checks whether an attestation is unexplained by the known history, so that it cannot come from the signer that handed the
+    /// key over.
+    fn is_foreign(&self, attester: Address, slot: Slot, root: &SigningRoot) -> bool {
+        match self {
+            Self::Unknown => true,
+            Self::Imported(duties) => !is_handed_over(duties, Duty { attester, slot, kind: DutyKind::Attestation }, root),
+            Self::StopLine(line) => slot > *line,
+        }
+    }
+}
+
+impl DoppelgangerCheck<'_> {
+    /// Runs the check, and returns `Ok` if the attesters may be bound.
+    ///
+    /// It refuses a drop-in attester whose signing history is unknown. It also refuses a key with an attestation, in the slots
+    /// before `begun`, that the known history does not explain. `l1` is `None` if this replica cannot read checkpoints.
+    ///
+    /// # Errors
+    /// [`CommandRefused`] with the code `unheard` (unknown history), `at_work` (key in use), `accept` (invalid `--accept` value)
+    /// or `l1` (L1 cannot be read).
+    pub async fn run(&self, l1: Option<&L1>, begun: Slot) -> Result<(), CommandRefused> {
+        self.require_known_history()?;
+        let slots = slots_to_check(self.binding.chain_id, self.slots);
+        if slots > 0 && !self.accepts(AT_WORK) {
+            self.check_gossip(begun.saturating_sub(slots))?;
+        }
+        let Some(l1) = l1.filter(|_| slots > 0 && !self.accepts(AT_WORK)) else {
+            tracing::warn!(slots, readable = l1.is_some(), accepted = ?self.accept, "attesters are bound without listening for their keys on L1");
+            return Ok(());
+        };
+        let heard =
+            find_recent_attestations(l1, &self.binding.attesters.keys().copied().collect(), begun.saturating_sub(slots)).await;
+        let heard = heard.map_err(|error| {
+            CommandRefused::new("l1", format!("L1 cannot be read to check whether the keys are in use elsewhere: {error}"))
+        })?;
+        check_l1_attestations(heard, &self.history, slots)
+    }
+
+    /// Refuses a key with an unexplained attestation in gossip since slot `from`. Gossip carries all of a slot's attestations,
+    /// while L1 shows only two thirds.
+    fn check_gossip(&self, from: Slot) -> Result<(), CommandRefused> {
+        let mut heard =
+            self.gossiped.iter().filter(|(attester, (slot, _))| *slot >= from && self.binding.attesters.contains_key(*attester));
+        let Some((attester, (slot, _))) = heard.find(|(attester, (slot, root))| self.history.is_foreign(**attester, *slot, root))
+        else {
+            return Ok(());
+        };
+        let message = format!(
+            "the key of attester {attester} is at work elsewhere: its attestation in slot {slot} was heard by gossip. Two signers of one key \
+             cost its stake. Stop the other signer permanently, and take over its duties (`ollin duties import`). If you know that it is \
+             stopped, give the command again with `--accept {AT_WORK}`"
+        );
+        Err(CommandRefused::new(AT_WORK, message))
+    }
+
+    /// Validates the `--accept` values, and refuses drop-in attesters with an unknown history unless the operator accepts that.
+    /// Keys of official nodes are usually in use, and finding no attestation on L1 does not prove otherwise.
+    fn require_known_history(&self) -> Result<(), CommandRefused> {
+        if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
+            return Err(CommandRefused::new("accept", format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}")));
+        }
+        let is_told = !matches!(self.history, SigningHistory::Unknown)
+            || self.accepts(UNHEARD)
+            || self.binding.chain_id == DEVELOPMENT_CHAIN;
+        let Some((attester, _)) = self.binding.attesters.iter().find(|(_, usage)| **usage == Usage::DropIn && !is_told) else {
+            return Ok(());
+        };
+        let message = format!(
+            "it is not known who has signed for attester {attester} so far, and two signers of one key cost its stake. Take the official \
+             nodes' table over with `ollin duties import --from-postgres URL --drop-in`: before `cluster create`, or with `--out FILE` for \
+             `attester add --after FILE`. If nobody signs with the key on this rollup, give the command again with `--accept {UNHEARD}`"
+        );
+        Err(CommandRefused::new(UNHEARD, message))
+    }
+
+    fn accepts(&self, refusal: &str) -> bool {
+        self.accept.iter().any(|word| word == refusal)
+    }
+}
+
+fn check_l1_attestations(
+    heard: FoundEvents<ObservedAttestation>,
+    before: &SigningHistory,
+    slots: u64,
+) -> Result<(), CommandRefused> {
+    match heard.events.into_iter().find(|one| before.is_foreign(one.attester, one.slot, &one.root)) {
+        None if heard.is_partial => Err(CommandRefused::new(
+            "l1",
+            format!(
+                "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be in use \
+                 elsewhere: add an endpoint that keeps receipts to ETHEREUM_HOSTS, or one that gives traces to ETHEREUM_DEBUG_HOSTS. If you know \
+                 that nothing else signs with them, give the command again with `--accept {AT_WORK}`"
+            ),
+        )),
+        None => Ok(()),
+        Some(one) => Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots))),
+    }
+}
+
+/// Checks whether an attestation came from the signer whose duties were imported. If the import has the duty, the roots must
+/// match. Otherwise the slot must be no later than the attester's last imported duty, because the import may lack older duties.
+fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, duty: Duty, root: &SigningRoot) -> bool {
+    let last = || imported.keys().filter(|known| known.attester == duty.attester).map(|known| known.slot).max();
+    imported.get(&duty).map_or_else(|| Some(duty.slot) <= last(), |imported| imported == root)
+}
+
+/// Returns the number of past slots to check. This is at least `MIN_CHECKED_SLOTS`, except on the development chain, where the default
+/// is none.
+fn slots_to_check(chain_id: u64, asked: Option<u64>) -> u64 {
+    let least = if chain_id == DEVELOPMENT_CHAIN || planted(Fault::CreationUnlistened) { 0 } else { MIN_CHECKED_SLOTS };
+    asked.unwrap_or_default().max(least)
+}
+
+fn key_in_use_message(one: &ObservedAttestation, slots: u64) -> String {
+    let ObservedAttestation { attester, slot, l1_block, transaction, .. } = one;
+    format!(
+        "the key of attester {attester} is at work elsewhere: it attested in slot {slot} (L1 block {l1_block}, transaction \
+         {transaction}). Two signers of one key cost its stake. Stop the other signer permanently, then take over its duties \
+         (`ollin duties import`) or wait until {slots} slots have passed without it. If you know that it is stopped, give the \
+         command again with `--accept {AT_WORK}`"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::{Address, B256};
+    use ollin_protocol::units::L1BlockNumber;
+
+    use super::*;
+
+    #[test]
+    fn an_import_accounts_for_what_its_cluster_signed_and_for_nothing_else() {
+        let [ours, other] = [1, 2].map(Address::repeat_byte);
+        let [root, another] = [3, 4].map(|byte| SigningRoot::new(B256::repeat_byte(byte)));
+        let duty = Duty { slot: Slot::new(20), kind: DutyKind::Attestation, attester: ours };
+        let is_known = |attester, slot, root| {
+            let imported = BTreeMap::from([(duty, SigningRoot::new(B256::repeat_byte(3)))]);
+            is_handed_over(&imported, Duty { attester, slot: Slot::new(slot), ..duty }, &root)
+        };
+        assert!(is_known(ours, 20, root) && is_known(ours, 10, another), "it did not keep every duty");
+        assert!(!is_known(ours, 20, another), "somebody else signed the same duty");
+        assert!(!is_known(ours, 21, root) && !is_known(other, 10, root));
+    }
+
+    #[test]
+    fn the_silence_of_endpoints_that_have_pruned_their_logs_is_not_believed() {
+        let is_created = |is_partial| {
+            check_l1_attestations(FoundEvents { events: Vec::new(), is_partial }, &SigningHistory::Unknown, 128).is_ok()
+        };
+        assert_eq!([false, true].map(is_created), [true, false]);
+    }
+
+    #[test]
+    fn every_chain_but_the_development_one_is_listened_to() {
+        assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, None), 0);
+        assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, Some(16)), 16, "it can be asked for");
+        for chain_id in [1, 11_155_111] {
+            assert_eq!(slots_to_check(chain_id, None), MIN_CHECKED_SLOTS);
+            assert_eq!(slots_to_check(chain_id, Some(3)), MIN_CHECKED_SLOTS, "never less");
+            assert_eq!(slots_to_check(chain_id, Some(1_000)), 1_000);
+        }
+    }
+
+    #[test]
+    fn a_stop_line_accounts_for_nothing_above_it() {
+        let refusal = |slot| {
+            let (root, l1_block) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1));
+            let events = vec![ObservedAttestation {
+                attester: Address::ZERO,
+                slot: Slot::new(slot),
+                root,
+                l1_block,
+                transaction: B256::ZERO,
+            }];
+            check_l1_attestations(FoundEvents { events, is_partial: false }, &SigningHistory::StopLine(Slot::new(20)), 128)
+                .err()
+                .map(|refused| refused.code)
+        };
+        assert_eq!([20, 21].map(refusal), [None, Some(AT_WORK.to_owned())]);
+    }
+
+    #[test]
+    fn off_the_development_chain_a_drop_in_attester_needs_an_import_a_file_or_the_operators_word() {
+        for (chain_id, usage, before, word, refusal) in [
+            (1, Usage::DropIn, SigningHistory::Unknown, AT_WORK, Some(UNHEARD)),
+            (1, Usage::DropIn, SigningHistory::Unknown, "all", Some("accept")),
+            (1, Usage::DropIn, SigningHistory::Unknown, UNHEARD, None),
+            (1, Usage::DropIn, SigningHistory::Imported(BTreeMap::new()), AT_WORK, None),
+            (1, Usage::DropIn, SigningHistory::StopLine(Slot::new(3)), AT_WORK, None),
+            (1337, Usage::Native, SigningHistory::Unknown, AT_WORK, None),
+            (DEVELOPMENT_CHAIN, Usage::DropIn, SigningHistory::Unknown, AT_WORK, None),
+        ] {
+            let binding = &Binding { chain_id, rollup: Address::ZERO, attesters: [(Address::ZERO, usage)].into() };
+            let hearing = DoppelgangerCheck {
+                binding,
+                history: before,
+                accept: &[word.to_owned()],
+                slots: None,
+                gossiped: BTreeMap::new(),
+            };
+            assert_eq!(hearing.require_known_history().err().map(|refused| refused.code).as_deref(), refusal, "{hearing:?}");
+        }
+    }
+
+    #[test]
+    fn a_key_that_was_heard_by_gossip_is_at_work_unless_it_was_handed_over_after_that() {
+        let attester = Address::repeat_byte(1);
+        let binding =
+            &Binding { chain_id: DEVELOPMENT_CHAIN, rollup: Address::ZERO, attesters: [(attester, Usage::Native)].into() };
+        let is_refused = |before, from| {
+            let gossiped = [(attester, (Slot::new(9), SigningRoot::new(Default::default())))].into();
+            DoppelgangerCheck { binding, history: before, accept: &[], slots: None, gossiped }
+                .check_gossip(Slot::new(from))
+                .is_err()
+        };
+        assert!(is_refused(SigningHistory::Unknown, 9) && is_refused(SigningHistory::StopLine(Slot::new(8)), 0));
+        assert!(!is_refused(SigningHistory::Unknown, 10) && !is_refused(SigningHistory::StopLine(Slot::new(9)), 0));
+    }
+}

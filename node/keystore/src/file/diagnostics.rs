@@ -1,0 +1,59 @@
+//! Collection of faults and warnings while keystore files are loaded.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use nix::unistd::{Group, Uid, User};
+
+use super::KeystoreWarning;
+use crate::fault::{FieldLocation, KeystoreFault};
+
+/// The faults and warnings found so far while loading keystore files.
+#[derive(Debug, Default)]
+pub(super) struct LoadDiagnostics {
+    pub(super) faults: Vec<KeystoreFault>,
+    pub(super) warnings: Vec<KeystoreWarning>,
+}
+
+impl LoadDiagnostics {
+    pub(super) fn fault(&mut self, fault: KeystoreFault) {
+        self.faults.push(fault);
+    }
+
+    /// Returns the value of an `Ok`. For an `Err`, records the fault and returns `None`.
+    pub(super) fn ok_or_record<T>(&mut self, outcome: Result<T, KeystoreFault>) -> Option<T> {
+        outcome.map_err(|fault| self.fault(fault)).ok()
+    }
+
+    pub(super) fn warn(&mut self, code: &'static str, message: String) {
+        let warning = KeystoreWarning { code, message };
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    pub(super) fn warn_about_mode(&mut self, file: &Path, metadata: &Metadata) {
+        let (mode, name) = (metadata.mode() & 0o777, file.display());
+        if is_open_to_others(mode, metadata.uid(), || has_other_members(metadata.gid())) {
+            let remedy =
+                format!("run chmod 600 {name}, or give a Kubernetes Secret `defaultMode: 0440` and the pod an `fsGroup`");
+            self.warn(super::FILE_MODE_WARNING, format!("{name} has mode {mode:o}, others can read it: {remedy}"));
+        }
+    }
+
+    pub(super) fn warn_unused(&mut self, place: &FieldLocation, reason: &str) {
+        self.warn("keystore_unused", format!("{place} is not used: {reason}"));
+    }
+}
+
+/// Checks whether a file's permissions give access to anyone but root and this replica. Group read access is accepted if root
+/// owns the file and the group has no other members, because root shares a secret with a service in that way.
+pub(super) fn is_open_to_others(mode: u32, owner: u32, is_group_shared: impl Fn() -> bool) -> bool {
+    mode & 0o037 != 0 || (mode & 0o040 != 0 && (owner != 0 || is_group_shared()))
+}
+
+fn has_other_members(group: u32) -> bool {
+    let own = User::from_uid(Uid::effective()).ok().flatten().map(|user| user.name);
+    Group::from_gid(group.into()).ok().flatten().is_some_and(|group| group.mem.into_iter().any(|member| Some(member) != own))
+}

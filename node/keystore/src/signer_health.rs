@@ -1,0 +1,98 @@
+//! Periodic health checks of remote signers, which detect an unresponsive signer before a slot needs it.
+//!
+//! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`, which makes the same request once, at startup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alloy_primitives::Address;
+use futures::future::join_all;
+
+use crate::keystore::Keystore;
+use crate::outlet::OutletRecord;
+use crate::remote::{self, RemoteSigner};
+use crate::signer::Signer;
+
+impl Keystore {
+    /// Requests the account list of every remote signer, and records the attesters whose signer is unreachable or lacks their
+    /// key. A signer that responds but declines to list its accounts counts as healthy. Also retries the outlet record if its
+    /// latest write failed.
+    pub async fn poll_signers(&self) {
+        if let Some(record) = &self.outlets.record {
+            record.retry_if_failed();
+        }
+        let remotes: Vec<&RemoteSigner> = self.remote_signers().collect();
+        let urls: BTreeSet<_> = remotes.iter().map(|remote| &remote.url).collect();
+        if urls.is_empty() {
+            return;
+        }
+        let client = self.client.get_or_init(remote::client);
+        let asked = urls.into_iter().map(|url| async move { (url, remote::accounts(client, url).await) });
+        let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().collect();
+        let fault = |remote: &RemoteSigner| match answers.get(&remote.url)? {
+            Ok(Some(accounts)) if !accounts.contains(&remote.address) => {
+                Some("the remote signer does not hold its key".to_owned())
+            }
+            Ok(_) => None,
+            Err(error) => Some(format!("the remote signer does not answer: {error}")),
+        };
+        let mut unreachable = self.unreachable.lock();
+        let looks = |attester| unreachable.get(attester).map_or(0, |(looks, _): &(u32, String)| *looks);
+        let faults =
+            remotes.into_iter().filter_map(|remote| Some((remote.address, (looks(&remote.address) + 1, fault(remote)?))));
+        *unreachable = faults.collect();
+    }
+
+    /// Returns the reason that signing for this attester would fail now, if any. Either the outlet record cannot be written, or
+    /// the attester's remote signer failed its last two health checks. A single failed check is ignored, as it may be transient.
+    pub fn signer_fault(&self, attester: &Address) -> Option<String> {
+        if let Some(fault) = self.outlets.record.as_ref().and_then(OutletRecord::fault) {
+            return Some(format!("the outlet record cannot be written: {fault}"));
+        }
+        self.unreachable.lock().get(attester).filter(|(looks, _)| *looks > 1).map(|(_, reason)| reason.clone())
+    }
+
+    fn remote_signers(&self) -> impl Iterator<Item = &RemoteSigner> {
+        self.attesters.values().filter_map(|(_, signer)| match signer {
+            Signer::Deterministic(_) => None,
+            Signer::Varying(remote) => Some(remote),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use axum::Json;
+    use axum::routing::post;
+    use ollin_protocol::units::ReplicaId;
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_signer_that_is_silent_or_lacks_a_key_is_known_before_it_is_needed() {
+        let [held, missing, silent] = [1, 2, 3].map(Address::repeat_byte);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let answer = post(move || async move { Json(json!({"jsonrpc": "2.0", "id": 1, "result": [held]})) });
+        tokio::spawn(async move { axum::serve(listener, axum::Router::new().route("/", answer)).await });
+        // Nothing listens on port 1.
+        let account = |address, url: &str| json!({"address": address, "remoteSignerUrl": url});
+        let attesters = [account(held, &url), account(missing, &url), account(silent, "http://127.0.0.1:1")];
+        let publisher = format!("0x{:064x}", 9);
+        let validator = json!({"attester": attesters, "publisher": publisher, "feeRecipient": format!("0x{:064x}", 7)});
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("keystore.json");
+        std::fs::write(&path, json!({"schemaVersion": 1, "validators": [validator]}).to_string()).unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
+        let keystore = Keystore::load(&path).unwrap().bind(ReplicaId::new(1), 1, Address::ZERO, None);
+        keystore.poll_signers().await;
+        assert_eq!(keystore.signer_fault(&silent), None, "one look proves nothing");
+        keystore.poll_signers().await;
+        let fault = |address| keystore.signer_fault(&address).unwrap_or_default();
+        assert_eq!(fault(held), "");
+        assert!(fault(missing).contains("does not hold its key"));
+        assert!(fault(silent).contains("does not answer"));
+    }
+}

@@ -1,0 +1,70 @@
+//! Sends the same query to every L1 endpoint separately, without failover.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::client::{Inner, L1};
+use crate::endpoint::PoolEndpoint;
+use crate::error::L1Error;
+use crate::reader::ContractReader;
+use crate::rollup_basics::{SYNCED_WITHIN_HOURS, age_hours};
+
+/// The result of a query to one specific endpoint, made without failover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndpointResponse<T> {
+    /// The endpoint's scheme, host and port.
+    pub url_redacted: String,
+    /// The endpoint's result, or `None` if the query failed or was skipped. An endpoint is skipped if it is in backoff after a
+    /// recent failure, is not in sync, or serves another chain.
+    pub answer: Option<T>,
+}
+
+impl L1 {
+    /// Runs `question` against every configured endpoint concurrently. Each call receives an `L1` handle that uses only that
+    /// endpoint, with the usual timeout for each request.
+    pub async fn query_each_endpoint<T, F>(&self, question: impl Fn(L1) -> F) -> Vec<EndpointResponse<T>>
+    where
+        F: Future<Output = Result<T, L1Error>>,
+    {
+        let now = Instant::now();
+        let asked = self.inner.reader.pool.endpoints().iter().map(|endpoint| {
+            let asked = {
+                let health = endpoint.health.lock();
+                // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
+                // contradict the other endpoints for days.
+                let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
+                health.is_due(now) && !health.is_wrong_chain() && is_synced
+            };
+            let asked = asked.then(|| question(self.with_only_endpoint(endpoint)));
+            async move {
+                let said = |error: &L1Error| tracing::debug!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed a query sent to each endpoint");
+                let answer = match asked {
+                    Some(asked) => asked.await.inspect_err(said).ok(),
+                    None => None,
+                };
+                EndpointResponse { url_redacted: endpoint.redacted.clone(), answer }
+            }
+        });
+        join_all(asked).await
+    }
+
+    /// Returns a handle to the same rollup that sends all requests to `endpoint` only.
+    pub(crate) fn with_only_endpoint(&self, endpoint: &Arc<PoolEndpoint>) -> Self {
+        let Inner { reader, http, config, contracts, constants, prober, .. } = self.inner.as_ref();
+        let inner = Inner {
+            reader: ContractReader::new(reader.pool.only(endpoint)),
+            http: http.clone(),
+            config: Arc::clone(config),
+            contracts: *contracts,
+            constants: constants.clone(),
+            last_head: Mutex::default(),
+            committees: Mutex::default(),
+            osaka: Arc::clone(&self.inner.osaka),
+            prober: Arc::clone(prober),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+}

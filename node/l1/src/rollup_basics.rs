@@ -1,0 +1,173 @@
+//! A minimal L1 client that works with a rollup of any release. It reads only what signing needs, which is the rollup's identity,
+//! its slot schedule and the L1 head.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use alloy::eips::BlockId;
+use alloy::primitives::{Address, B256, U256, address, keccak256};
+use alloy::providers::Provider;
+use ollin_protocol::official::Family;
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
+
+use crate::config::L1ClientConfig;
+use crate::contract::IRollup;
+use crate::endpoint::{EndpointHead, EndpointStatus};
+use crate::error::L1Error;
+use crate::http::http_client;
+use crate::pool::EndpointPool;
+use crate::probe::{Prober, probe_due};
+use crate::reader::{ContractReader, L1Block, name_call_error, to_u64};
+use crate::registry::{self, RollupId};
+
+/// The age in hours of an endpoint's newest block from which the endpoint counts as still syncing. No chain that Aztec runs on
+/// has ever halted for this long.
+pub(crate) const SYNCED_WITHIN_HOURS: u64 = 6;
+/// The string whose keccak256 hash is the first storage slot of the rollup's state transition data.
+const STF_STORAGE: &str = "aztec.stf.storage";
+/// The known rollups of releases 5.x and 6.0.0, each on mainnet and on testnet. Source: aztec-labs-eng/aztec-node, `networks.md`
+/// of those releases.
+const KNOWN_V5_AND_V6_ROLLUPS: [RollupId; 4] = [
+    RollupId { chain_id: 1, address: address!("0x91fF8bbD8Ebb07893010D50A48A1609e5EBd8E34") },
+    RollupId { chain_id: 11_155_111, address: address!("0xD73A91bdcF6891C7642F3e460036e1ef2CC23178") },
+    RollupId { chain_id: 1, address: address!("0xE37A2663Cc9c119BA41572C40fAb0bbb23a5402f") },
+    RollupId { chain_id: 11_155_111, address: address!("0x1f435a7F2dA358caF887A470FAeEE7d5D5f4eFBA") },
+];
+
+/// A handle to L1 for a rollup of any release, which is cheap to clone. It makes only the rollup calls that official nodes of
+/// both 4.1.2 and 6 make.
+#[derive(Clone, Debug)]
+pub struct RollupBasics {
+    pub(crate) reader: ContractReader,
+    pub(crate) http: reqwest::Client,
+    pub(crate) config: Arc<L1ClientConfig>,
+    pub(crate) prober: Arc<Prober>,
+    /// The contents of the storage slots in which a 4.1.2 rollup keeps its verification key tree root and its protocol contracts
+    /// hash. They are read from storage because the rollup has no getters for them.
+    pub(crate) circuits: [B256; 2],
+    rollup: RollupId,
+    schedule: Schedule,
+}
+
+impl RollupBasics {
+    /// Connects to L1 and finds the rollup. This is `bound` if the cluster is already bound to a rollup, and otherwise the rollup
+    /// that the settings select.
+    ///
+    /// # Errors
+    /// The same as for [`crate::L1::connect`], and [`L1Error::OtherRollup`] if the registry does not list `bound`.
+    pub async fn connect(config: L1ClientConfig, bound: Option<RollupId>) -> Result<Self, L1Error> {
+        Self::connect_to(config, bound, None).await
+    }
+
+    /// Connects like [`Self::connect`], but lets `named` select the rollup by its address. This is needed for a new rollup, which
+    /// the registry does not list until it becomes canonical.
+    ///
+    /// # Errors
+    /// The same as for [`Self::connect`].
+    pub async fn connect_to(config: L1ClientConfig, bound: Option<RollupId>, named: Option<Address>) -> Result<Self, L1Error> {
+        if config.rpc_urls.is_empty() {
+            return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
+        }
+        let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
+        let pool = EndpointPool::new(config.rpc_urls.clone(), http.clone(), config.request_timeout, config.expected_chain_id);
+        probe_due(&pool).await;
+        let reader = ContractReader::new(pool.clone());
+        require_synced(pool.best_head())?;
+        let rollup = registry::find(&reader, &config, bound, named).await?;
+        let (schedule, vk_tree_root, protocol_contracts_hash) = futures::try_join!(
+            schedule(&reader, rollup.address, config.ethereum_slot_duration),
+            read_storage_word(&reader, rollup.address, 3),
+            read_storage_word(&reader, rollup.address, 4),
+        )?;
+        pool.set_slot_duration(schedule.slot_duration);
+        let prober = Arc::new(Prober::start(pool, Duration::from_secs(config.ethereum_slot_duration.clamp(1, 12))));
+        let circuits = [vk_tree_root, protocol_contracts_hash];
+        Ok(Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule })
+    }
+
+    /// Returns the rollup's chain id and address.
+    pub const fn rollup(&self) -> RollupId {
+        self.rollup
+    }
+
+    /// Returns the rollup's schedule of slots and epochs.
+    pub const fn schedule(&self) -> Schedule {
+        self.schedule
+    }
+
+    /// Checks whether the rollup uses the circuits of 4.1.2, in which case [`crate::L1`] can read its checkpoints.
+    pub fn is_readable(&self) -> bool {
+        self.circuits == [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH]
+    }
+
+    /// Returns the family of official nodes that runs this rollup, or `None` if that is not known for certain.
+    pub fn family(&self) -> Option<Family> {
+        if self.is_readable() { Some(Family::V4) } else { KNOWN_V5_AND_V6_ROLLUPS.contains(&self.rollup).then_some(Family::V5) }
+    }
+
+    /// Returns the status of each endpoint, in the configured order.
+    pub fn endpoints(&self) -> Vec<EndpointStatus> {
+        self.reader.pool.status()
+    }
+
+    /// Fetches the newest L1 block.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn head(&self) -> Result<L1Block, L1Error> {
+        self.existing(BlockId::latest()).await
+    }
+
+    /// Fetches the newest finalized L1 block.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn finalized(&self) -> Result<L1Block, L1Error> {
+        self.existing(BlockId::finalized()).await
+    }
+
+    async fn existing(&self, id: BlockId) -> Result<L1Block, L1Error> {
+        let block = self.reader.block(id).await?;
+        block.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no {id} block") })
+    }
+}
+
+async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {
+    let (genesis_time, slot, epoch) = futures::try_join!(
+        reader.call("Rollup.getGenesisTime", rollup, IRollup::getGenesisTimeCall {}),
+        reader.call("Rollup.getSlotDuration", rollup, IRollup::getSlotDurationCall {}),
+        reader.call("Rollup.getEpochDuration", rollup, IRollup::getEpochDurationCall {}),
+    )?;
+    if slot.is_zero() || epoch.is_zero() {
+        return Err(L1Error::Malformed { call: "Rollup", reason: "a slot or epoch of length 0".to_owned() });
+    }
+    Ok(Schedule {
+        genesis_time: to_u64("Rollup.getGenesisTime", genesis_time)?,
+        slot_duration: to_u64("Rollup.getSlotDuration", slot)?,
+        epoch_duration: to_u64("Rollup.getEpochDuration", epoch)?,
+        ethereum_slot_duration,
+    })
+}
+
+/// Reads the storage word at `offset` in the rollup's state transition data.
+async fn read_storage_word(reader: &ContractReader, rollup: Address, offset: u64) -> Result<B256, L1Error> {
+    let slot = U256::from_be_bytes(keccak256(STF_STORAGE).0).wrapping_add(U256::from(offset));
+    name_call_error("eth_getStorageAt", reader.provider().get_storage_at(rollup, slot).await).map(B256::from)
+}
+
+/// Returns the age in whole hours of a block with this Unix timestamp, by this machine's clock.
+pub(crate) fn age_hours(timestamp: u64) -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    now.as_secs().saturating_sub(timestamp) / 3600
+}
+
+/// Fails if the best L1 head is hours old. An L1 node in its initial sync does not have the contracts yet, or has outdated
+/// versions of them.
+fn require_synced(head: Option<EndpointHead>) -> Result<(), L1Error> {
+    match head.map(|head| (head.number, age_hours(head.timestamp))) {
+        Some((head, age_hours)) if age_hours >= SYNCED_WITHIN_HOURS => Err(L1Error::StillSyncing { head, age_hours }),
+        // No head means that no endpoint is up. The first real request will report the reason.
+        Some(_) | None => Ok(()),
+    }
+}

@@ -1,0 +1,172 @@
+//! The background task that keeps this replica's pool in sync with the other replicas' pools and with the chain.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use ollin_consensus::SigningLog;
+use ollin_link::ServiceRequest;
+use ollin_protocol::tx::TxHash;
+use ollin_protocol::units::ReplicaId;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::error::PoolError;
+use crate::index::{MAX_PENDING, TxSource};
+use crate::mempool::{Mempool, read_body};
+use crate::message::{BodiesResponse, POOL, PoolRequest};
+use crate::pool::Pool;
+use crate::stateless::CheckedTx;
+
+/// The interval between two comparisons with the other replicas' pools.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of pool comparisons after which refused transactions are fetched and tried again. A new block also triggers a
+/// retry. By then the pool may have space, or a missing anchor block may have arrived.
+const COMPARISONS_UNTIL_RETRY: usize = 10;
+/// The maximum number of requests from other replicas that are handled concurrently.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// The maximum number of characters kept from the failure reason that another replica reports for a transaction.
+const MAX_REASON_CHARS: usize = 200;
+
+/// The background task of a [`Mempool`]. It serves the other replicas' requests, compares pools with them, and follows the chain.
+pub struct PoolSync {
+    mempool: Mempool,
+    questions: mpsc::Receiver<ServiceRequest>,
+    failures: mpsc::Receiver<Vec<(TxHash, String)>>,
+}
+
+impl PoolSync {
+    /// Connects a pool to the other replicas' pools, and returns its handle and background task. The task must run for the pools
+    /// to stay in sync.
+    pub fn connect(pool: Pool, log: &SigningLog) -> (Mempool, Self) {
+        let ((link, questions), (failed, failures)) = (log.link(POOL), mpsc::channel(4));
+        let mempool = Mempool::new(pool, link, log.role(), failed);
+        (mempool.clone(), Self { mempool, questions, failures })
+    }
+
+    /// Runs the background work until `shutdown` is cancelled.
+    pub async fn run(self, shutdown: CancellationToken) {
+        let Self { mempool, questions, failures } = self;
+        tokio::select! {
+            () = shutdown.cancelled() => {}
+            () = serve(&mempool, questions) => {}
+            () = compare(&mempool) => {}
+            () = follow(&mempool) => {}
+            () = drop_failed(&mempool, failures) => {}
+        }
+    }
+}
+
+async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<ServiceRequest>) {
+    let serve_one = |ServiceRequest { from, bytes, reply }| async move {
+        let Some(request) = POOL.decode(&bytes) else {
+            return tracing::debug!(%from, "cannot decode a pool request from another replica");
+        };
+        match answer(mempool, from, request).await {
+            Ok(answer) => drop(reply.send(answer)),
+            Err(error) => tracing::debug!(%from, %error, "cannot serve a pool request from another replica"),
+        }
+    };
+    stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_REQUESTS, serve_one).await;
+}
+
+async fn answer(mempool: &Mempool, from: ReplicaId, request: PoolRequest) -> Result<Bytes, PoolError> {
+    match request {
+        PoolRequest::Offer(bytes) => {
+            let Some(tx) = mempool.blocking(move |pool| Ok(read_body(pool, from, &bytes))).await? else {
+                return Ok(POOL.encode(&false));
+            };
+            mempool.await_anchor(&tx).await;
+            Ok(POOL.encode(&add_from_replica(mempool, tx).await?))
+        }
+        // A replica that is behind L1 reports no transactions, because its pending transactions may have been mined long ago.
+        PoolRequest::Pending if !mempool.pool().is_current() => Ok(POOL.encode(&Vec::<TxHash>::new())),
+        PoolRequest::Pending => mempool.blocking(|pool| Ok(POOL.encode(&pool.pending()))).await,
+        PoolRequest::Bodies(hashes) => {
+            let read = move |pool: &Pool| {
+                let bodies: BodiesResponse = std::array::from_fn(|index| Some(pool.bytes(*hashes.get(index)?)?.into()));
+                Ok(POOL.encode(&bodies))
+            };
+            mempool.blocking(read).await
+        }
+        PoolRequest::Failed(failed) => {
+            let failed =
+                failed.into_iter().map(|(hash, reason)| (hash, reason.chars().take(MAX_REASON_CHARS).collect())).collect();
+            mempool.blocking(|pool| pool.drop_failed(failed)).await.map(|()| POOL.encode(&()))
+        }
+    }
+}
+
+async fn add_from_replica(mempool: &Mempool, tx: CheckedTx) -> Result<bool, PoolError> {
+    let hash = tx.hash;
+    let added = mempool.blocking(move |pool| pool.add(&tx, TxSource::Replica)).await?;
+    Ok(added.inspect_err(|refusal| tracing::debug!(%hash, %refusal, "refused a transaction from another replica")).is_ok())
+}
+
+/// Periodically fetches the transactions that are pending on other replicas but missing here. Otherwise a replica that was down
+/// would never get them, and another crash could lose them.
+async fn compare(mempool: &Mempool) {
+    drop(mempool.pool().archiver.view().wait_for(|view| view.synced_at.is_some()).await);
+    let tip = || mempool.pool().archiver.view().borrow().tips.proposed;
+    loop {
+        let (mut tried, at) = (BTreeSet::new(), tip());
+        for _ in 0..COMPARISONS_UNTIL_RETRY {
+            if tip() != at {
+                break;
+            }
+            for replica in mempool.link.replicas() {
+                if let Err(error) = compare_with(mempool, replica, &mut tried).await {
+                    tracing::debug!(%replica, %error, "cannot compare pools with another replica");
+                }
+            }
+            tokio::time::sleep(COMPARE_INTERVAL).await;
+        }
+    }
+}
+
+async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSet<TxHash>) -> Result<(), PoolError> {
+    let mut lacking: Vec<TxHash> = mempool.ask(replica, &PoolRequest::Pending).await.unwrap_or_default();
+    lacking.truncate(MAX_PENDING);
+    lacking.retain(|hash| !tried.contains(hash) && !mempool.pool().index.read().has_admitted(*hash));
+    // Mined transactions are filtered out, because a replica that runs an earlier release or is a block behind lists them too.
+    let split = move |pool: &Pool| {
+        let (mut mined, mut unknown) = (Vec::new(), Vec::new());
+        for hash in lacking {
+            if pool.archiver.block_of(hash)?.is_some() { mined.push(hash) } else { unknown.push(hash) }
+        }
+        Ok((mined, unknown))
+    };
+    let (mined, unknown) = mempool.blocking(split).await?;
+    tried.extend(mined);
+    let mut fetched = pin!(mempool.fetch(replica, unknown));
+    while let Some(tx) = fetched.next().await {
+        tried.insert(tx.hash);
+        add_from_replica(mempool, tx).await?;
+    }
+    Ok(())
+}
+
+async fn follow(mempool: &Mempool) {
+    let (mut view, mut was_failing) = (mempool.pool().archiver.view(), false);
+    while view.changed().await.is_ok() {
+        let failure = mempool.blocking(Pool::follow).await.err().filter(|error| !matches!(error, PoolError::NotSynced));
+        if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+            tracing::warn!(%error, "cannot update the pool to match the chain");
+        }
+        was_failing = failure.is_some();
+    }
+}
+
+async fn drop_failed(mempool: &Mempool, mut failures: mpsc::Receiver<Vec<(TxHash, String)>>) {
+    while let Some(failed) = failures.recv().await {
+        // The other replicas drop the transactions first. Otherwise the next pool comparison would fetch them back.
+        let request = PoolRequest::Failed(failed.clone());
+        join_all(mempool.link.replicas().into_iter().map(|replica| mempool.ask::<()>(replica, &request))).await;
+        if let Err(error) = mempool.blocking(|pool| pool.drop_failed(failed)).await {
+            tracing::warn!(%error, "cannot drop failed transactions from the pool");
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Tests that the leader waits for another replica to execute a draft before claiming it (safety rule R17).
+
+use std::net::TcpListener;
+
+use alloy_primitives::B256;
+use futures::future::join_all;
+use ollin_builder::sample::several;
+use ollin_consensus::certificates::{self, NewReplica};
+use ollin_consensus::{Binding, ConsensusConfig, RaftTimers, RecoveryStatus};
+use ollin_protocol::header::{BlockHeader, CheckpointHeader};
+use ollin_protocol::payload::BlockPayload;
+use ollin_protocol::units::{BlockIndex, CheckpointNumber};
+use tempfile::TempDir;
+use tokio::sync::mpsc::Receiver;
+use tokio::task::JoinHandle;
+
+use super::*;
+
+/// A timeout far longer than any response in these tests takes.
+const WAIT: Duration = Duration::from_secs(60);
+const PROPOSER: Address = Address::repeat_byte(1);
+
+/// A cluster of three replicas on the loopback interface, led by the first.
+struct Cluster {
+    logs: Vec<SigningLog>,
+    _directory: TempDir,
+}
+
+impl Cluster {
+    async fn created() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let reserved = [1, 2, 3].map(|id| (ReplicaId::new(id), TcpListener::bind("127.0.0.1:0").unwrap()));
+        let replicas = reserved.map(|(id, port)| NewReplica::full(id, port.local_addr().unwrap().to_string()));
+        certificates::create(directory.path(), &replicas).unwrap();
+        let mut logs = Vec::new();
+        for NewReplica { replica, address, .. } in replicas {
+            let files = directory.path().join(format!("replica-{replica}"));
+            let mut config = ConsensusConfig::new(files.join("store"), files, replica, address.parse().unwrap());
+            config.set_timers(RaftTimers::MULTI_REGION);
+            config.campaigns = logs.is_empty();
+            logs.push(SigningLog::open(config).await.unwrap());
+        }
+        // Wait until every replica has finished its roll call. Otherwise the log would have to close slots, which needs a clock
+        // that these tests do not run.
+        for log in &logs {
+            tokio::time::timeout(WAIT, log.recovery_status().wait_for(|memory| *memory == RecoveryStatus::Whole))
+                .await
+                .unwrap()
+                .unwrap();
+        }
+        logs[0].create_cluster(Binding::native(31_337, Address::ZERO, [PROPOSER]), Slot::new(1)).await.unwrap();
+        logs[0].set_slot_horizon(Slot::new(100));
+        for log in &logs {
+            let mut applied = log.applied();
+            tokio::time::timeout(WAIT, applied.wait_for(|index| *index > 0)).await.unwrap().unwrap();
+        }
+        Self { logs, _directory: directory }
+    }
+
+    /// Returns the leader's draft sender, and the queues in which its two followers receive drafts.
+    fn leader_and_drafts(&self) -> (DraftSender, [Receiver<ServiceRequest>; 2]) {
+        let open = |index: usize| DraftSender::open(self.logs[index].clone());
+        (open(0).0, [open(1).1, open(2).1])
+    }
+
+    async fn shutdown(self) {
+        join_all(self.logs.iter().map(SigningLog::shutdown)).await;
+    }
+}
+
+/// Spawns a task that sends the leader's draft for `slot`. The task ends at the point where the draft would be claimed.
+fn begin(leader: &DraftSender, slot: u64) -> JoinHandle<()> {
+    let (leader, (draft, own)) = (leader.clone(), drafted(slot));
+    tokio::spawn(async move {
+        leader.send_and_wait(&draft, &own, WAIT).await;
+    })
+}
+
+fn answer(question: ServiceRequest, answer: &Result<DraftResult, NotReady>) {
+    question.reply.send(DRAFT_SERVICE.encode(answer)).unwrap();
+}
+
+/// Returns a draft for `slot` and the expected result of executing it.
+fn drafted(slot: u64) -> (Draft, DraftResult) {
+    let (slot, archive, checkpoint) = (Slot::new(slot), Fr::from_u64(2), CheckpointNumber::new(3));
+    let mut header = BlockHeader::default();
+    header.global_variables.slot = slot;
+    let last_block = BlockPayload {
+        header,
+        index: BlockIndex::new(1),
+        in_hash: Fr::from_u64(1),
+        archive,
+        tx_hashes: Vec::new(),
+        is_last: true,
+        checkpoint,
+        start: None,
+    };
+    let header = CheckpointHeader { slot, ..CheckpointHeader::default() };
+    let checkpoint = CheckpointPayload { header, archive, fee_asset_price_modifier: 0, block_count: 2, last_block, checkpoint };
+    (
+        Draft { proposer: PROPOSER, claims: SlotClaims::single(checkpoint) },
+        DraftResult { slot, archive, blob_hashes: vec![B256::repeat_byte(1)] },
+    )
+}
+
+/// Returns a draft with two blocks of slot 9 and no checkpoint.
+fn open_draft() -> Draft {
+    Draft { proposer: PROPOSER, claims: SlotClaims { checkpoint: None, ..several(1, 2) } }
+}
+
+/// Receives the next draft. Panics if the leader's task `begun` ends first.
+async fn asked(drafts: &mut Receiver<ServiceRequest>, begun: &mut JoinHandle<()>) -> ServiceRequest {
+    tokio::select! {
+        biased;
+        asked = drafts.recv() => asked.unwrap(),
+        _ = begun => panic!("the checkpoint would be claimed before anybody was ready"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
+    let (draft, own) = drafted(10);
+    let mut begun = begin(&leader, 10);
+    let (one, other) = (asked(&mut first, &mut begun).await, asked(&mut second, &mut begun).await);
+    assert_eq!((&Draft::decode(&one.bytes).unwrap(), &Draft::decode(&other.bytes).unwrap()), (&draft, &draft));
+    answer(one, &Err(NotReady::Unable { reason: "L1 is not read".to_owned() }));
+    assert_eq!(leader.protection(own.slot), None, "it waits for the other one");
+    answer(other, &Ok(own.clone()));
+    begun.await.unwrap();
+    assert_eq!(leader.protection(own.slot), Some(Protection::Ready));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
+    let (_, own) = drafted(10);
+    let started = Instant::now();
+    let mut begun = begin(&leader, 10);
+    let (one, other) = (asked(&mut first, &mut begun).await, asked(&mut second, &mut begun).await);
+    answer(one, &Ok(DraftResult { blob_hashes: Vec::new(), ..own.clone() }));
+    answer(other, &Err(NotReady::GivesUp { reason: "the parent changed".to_owned() }));
+    begun.await.unwrap();
+    assert_eq!(leader.protection(own.slot), Some(Protection::Unprotected), "another outcome protects nothing");
+
+    drop((first, second));
+    begin(&leader, 11).await.unwrap();
+    assert_eq!(leader.protection(Slot::new(11)), Some(Protection::Unprotected));
+    assert!(started.elapsed() < WAIT, "who has refused is not waited for");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn each_block_is_rehearsed_and_one_that_was_not_leaves_its_slot_unprotected() {
+    let cluster = Cluster::created().await;
+    let (leader, [mut first, second]) = cluster.leader_and_drafts();
+    drop(second);
+    let (own, refusal) = (drafted(9).1, NotReady::Unable { reason: "L1 is not read".to_owned() });
+    let rounds = [
+        (Ok(own.clone()), Protection::Ready),
+        (Err(refusal), Protection::Unprotected),
+        (Ok(own.clone()), Protection::Unprotected),
+    ];
+    for (said, protection) in rounds {
+        let (asking, own) = (leader.clone(), own.clone());
+        let mut begun = tokio::spawn(async move { _ = asking.send_and_wait(&open_draft(), &own, WAIT).await });
+        let question = asked(&mut first, &mut begun).await;
+        assert_eq!(Draft::decode(&question.bytes), Some(open_draft()));
+        answer(question, &said);
+        begun.await.unwrap();
+        assert_eq!(leader.protection(Slot::new(9)), Some(protection));
+    }
+    cluster.shutdown().await;
+}
+
+#[test]
+fn a_checkpoint_of_one_block_is_drafted_as_earlier_releases_read_it() {
+    let (draft, _) = drafted(9);
+    assert_eq!(DRAFT_SERVICE.decode(&draft.encode()), draft.claims.checkpoint.map(|checkpoint| (PROPOSER, checkpoint)));
+}
+
+mod fuzz {
+    use super::*;
+
+    #[test]
+    fn hostile_drafts_are_refused_or_read_as_they_are_written() {
+        let (draft, ready) = drafted(9);
+        let seeds = [draft.encode(), open_draft().encode(), DRAFT_SERVICE.encode(&Ok::<_, NotReady>(ready))];
+        ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {
+            drop(DRAFT_SERVICE.decode::<Result<DraftResult, NotReady>>(bytes));
+            let Some(draft) = Draft::decode(bytes) else { return };
+            assert_eq!(Draft::decode(&draft.encode()), Some(draft));
+        });
+    }
+}

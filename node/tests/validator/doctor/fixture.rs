@@ -1,0 +1,60 @@
+//! The test cluster on which the doctor runs, with a record of the diagnoses seen so far. It uses the development L1's attester.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
+use ollin_dev_l1::DevL1;
+use ollin_doctor::Diagnosis;
+use serde_json::{Value, json};
+
+use crate::cluster::LoopbackCluster;
+use crate::host::{FinishedCommand, OperatorShell, RECIPIENT, on_l1, until};
+
+pub(super) struct DoctorFixture {
+    pub(super) l1: DevL1,
+    pub(super) cluster: LoopbackCluster,
+    /// The shell environment of replica 1.
+    pub(super) host: OperatorShell,
+    pub(super) withdrawer: Address,
+    pub(super) provoked: RefCell<BTreeSet<Diagnosis>>,
+}
+
+impl DoctorFixture {
+    pub(super) async fn new() -> Self {
+        let (l1, host, withdrawer) = on_l1().await;
+        let cluster = LoopbackCluster::new(&l1, &host, 2);
+        let validator = json!({"attester": l1.info().validators[0].private_key, "feeRecipient": RECIPIENT});
+        host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+        let replicas = [1, 2, 3].map(|id| format!("--replica {id}={}", cluster.address(id))).join(" ");
+        for folder in ["cluster", "foreign"] {
+            host.run_json(&format!("cluster certificates --out {folder} {replicas}")).await;
+        }
+        Self { host: cluster.host(1), l1, cluster, withdrawer, provoked: RefCell::default() }
+    }
+
+    /// Returns the URL of an L1 endpoint that reports no checkpoints. The doctor then skips loading the trusted setup for blobs,
+    /// which takes seconds.
+    pub(super) async fn without_checkpoints(&self) -> String {
+        crate::relay::answering(&self.l1, "eth_getLogs", json!([])).await
+    }
+
+    /// Runs the doctor on `host` repeatedly until it reports every diagnosis in `ailments`, and returns the last run's output.
+    pub(super) async fn expect_diagnoses(&self, host: &OperatorShell, ailments: &[Diagnosis]) -> FinishedCommand {
+        let lines = |ran: &FinishedCommand| -> Vec<Value> { serde_json::from_value(ran.json()["checks"].take()).unwrap() };
+        let has_all =
+            |ran: &FinishedCommand| ailments.iter().all(|ailment| lines(ran).iter().any(|line| line["code"] == json!(ailment)));
+        let ran = until(&format!("{ailments:?}"), async || host.run("doctor --json").await, has_all).await;
+        let lines = lines(&ran);
+        for line in &lines {
+            assert_eq!(line["cure"].is_string(), line["verdict"] != "ok", "{line}");
+            if ailments.iter().any(|ailment| line["code"] == json!(ailment)) {
+                println!("{} {}", line["code"], line["message"]);
+            }
+        }
+        let has = |verdict: &str| lines.iter().any(|line| line["verdict"] == verdict);
+        ran.assert_omits(&hex::encode(self.l1.info().validators[0].private_key));
+        self.provoked.borrow_mut().extend(ailments);
+        ran.assert_exit(if has("fail") { 2 } else { has("warn").into() })
+    }
+}

@@ -1,0 +1,243 @@
+//! The helpers from which drill rounds are built: waiting for the cluster, making random choices, recording faults and running
+//! admin commands.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
+use ollin_schema::view::{ClusterStatus, DutyState};
+use rand::Rng;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+
+use super::history::InjectedFault;
+use crate::chain::LandedCheckpoint;
+use crate::classify::LeaderlessPeriod;
+use crate::clock::now_ms;
+use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::replica::ReplicaProcess;
+use crate::wait::until;
+use crate::world::World;
+
+/// The timeout for the cluster to recover from a fault. It is generous because the machines that run drills also run other jobs.
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
+/// The exit code of an `ollin cluster` command whose outcome is unknown.
+const EXIT_UNKNOWN_OUTCOME: i32 = 1;
+/// The error codes after which an `ollin cluster` command may be retried.
+const RETRYABLE_CODES: [&str; 6] = ["not_leader", "under_way", "lags", "recent", "busy", "quorum_lost"];
+/// The delay before a failed command or L1 query is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The timeout for L1 queries. It is generous because the machine may be busy with other jobs.
+const L1_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval at which a wait for a replica checks whether its process has exited.
+const EXIT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of slots within which a checkpoint must land once there is a leader. It allows for the first few slots being
+/// closed.
+pub(super) const SLOTS_TO_LAND: u32 = 8;
+
+/// The state of a running drill, which each round uses to inject faults and to wait for recovery.
+#[derive(Debug)]
+pub(super) struct DrillContext<'a> {
+    pub world: &'a mut World,
+    pub random: StdRng,
+    /// The faults that this drill has injected so far.
+    pub faults: Vec<InjectedFault>,
+    /// The periods without an active leader, each from a leader's fault until the harness saw the next leader.
+    pub gaps: Vec<LeaderlessPeriod>,
+    /// The id for the next replica that is added to this test cluster.
+    pub next_replica: &'a mut u64,
+    /// The L1 proxy of each replica, by replica id. The map is empty until an L1 drill starts the proxies.
+    pub proxies: &'a mut BTreeMap<u64, L1Proxy>,
+}
+
+impl DrillContext<'_> {
+    /// Waits until every replica is running and has caught up. Returns the leader's id.
+    pub(super) async fn wait_until_healthy(&mut self) -> Result<u64> {
+        let ids: Vec<u64> = self.world.replicas().iter().map(ReplicaProcess::id).collect();
+        for id in ids {
+            self.wait_until_caught_up(id).await?;
+        }
+        self.world.wait_until_settled(RECOVERY_TIMEOUT).await
+    }
+
+    /// Waits until replica `id` is running and has caught up.
+    ///
+    /// If the replica exited at startup because the machine was too slow for its timers, it is restarted, as a supervisor would
+    /// do. Any other exit is an error.
+    pub(super) async fn wait_until_caught_up(&mut self, id: u64) -> Result<()> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            self.world.supervise(id)?;
+            match self.world.wait_until_caught_up(id, EXIT_CHECK_INTERVAL).await {
+                Ok(()) => return Ok(()),
+                Err(fault) if Instant::now() >= deadline => return Err(fault),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Returns the ids of all replicas except `one`.
+    pub(super) fn others(&self, one: u64) -> Vec<u64> {
+        self.world.replicas().iter().map(ReplicaProcess::id).filter(|id| *id != one).collect()
+    }
+
+    /// Picks a random element of `these`.
+    pub(super) fn pick<T: Copy>(&mut self, these: &[T]) -> Result<T> {
+        these.choose(&mut self.random).copied().context("nothing to draw from")
+    }
+
+    /// Sleeps for a random time of at most `most_ms` milliseconds.
+    pub(super) async fn sleep_random(&mut self, most_ms: u64) -> Result<()> {
+        let at = now_ms() + self.random.random_range(0..=most_ms);
+        let patience = Duration::from_millis(most_ms) + Duration::from_secs(5);
+        Ok(until("the drawn instant", patience, || std::future::ready((now_ms() >= at).then_some(()))).await?)
+    }
+
+    /// Records that a fault is being injected into `replica` now. Returns the current time in Unix milliseconds.
+    pub(super) fn record_fault(&mut self, replica: u64, what: impl Into<String>) -> u64 {
+        let time_ms = now_ms();
+        self.faults.push(InjectedFault { time_ms, replica, what: what.into() });
+        time_ms
+    }
+
+    /// Kills replica `id` and records that as the fault `what`. Returns the time of the kill in Unix milliseconds.
+    pub(super) fn kill(&mut self, id: u64, what: impl Into<String>) -> Result<u64> {
+        let at = self.record_fault(id, what);
+        self.world.kill(id)?;
+        Ok(at)
+    }
+
+    /// Waits until a replica other than `old` is the active leader, and returns its id. Records the time from `since_ms` until
+    /// now as a period without a leader.
+    pub(super) async fn wait_for_failover(&mut self, old: u64, since_ms: u64) -> Result<u64> {
+        let (next, until_ms) = self.world.wait_for_leader(Some(old), RECOVERY_TIMEOUT).await.context("nobody took over")?;
+        self.gaps.push(LeaderlessPeriod { from_ms: since_ms, until_ms });
+        Ok(next)
+    }
+
+    /// Waits until a checkpoint lands in an L1 block after the current head, and returns that checkpoint.
+    pub(super) async fn wait_for_checkpoint(&self) -> Result<LandedCheckpoint> {
+        let head = || async { self.world.chain().head_number().await.ok() };
+        let head = until("the number of L1's head", L1_TIMEOUT, head).await?;
+        let look = || async { self.world.chain().landed_since(head + 1).await.ok()?.into_values().next() };
+        let patience = self.world.clock().slots(SLOTS_TO_LAND) + Duration::from_secs(20);
+        let landed = until("a further checkpoint on L1", patience, look).await;
+        landed.map_err(|fault| anyhow::Error::new(fault).context(self.world.log_tails(8)))
+    }
+
+    /// Returns all checkpoints on L1, by slot.
+    pub(super) async fn landed(&self) -> Result<BTreeMap<u64, LandedCheckpoint>> {
+        landed(self.world).await
+    }
+
+    /// Returns the cluster status as replica `id` reports it, retrying until the replica responds.
+    pub(super) async fn status(&self, id: u64) -> Result<ClusterStatus> {
+        let look = || async { self.world.replica(id).ok()?.status().await };
+        until(format!("the status of replica {id}"), RECOVERY_TIMEOUT, look).await.map_err(Into::into)
+    }
+
+    /// Waits until replica `id` reports that it is not the active leader.
+    pub(super) async fn wait_until_inactive(&self, id: u64) -> Result<()> {
+        let look = || async {
+            let status = self.world.replica(id).ok()?.status().await?;
+            (status.replica.duty_state != DutyState::Active).then_some(())
+        };
+        Ok(until(format!("replica {id} to stand by"), RECOVERY_TIMEOUT, look).await?)
+    }
+
+    /// Waits until replica `id` reports that it has halted for a reason that contains `words`. Returns the full reason.
+    pub(super) async fn wait_until_halted(&mut self, id: u64, words: &str) -> Result<String> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            self.world.supervise(id)?;
+            let look = || async { self.world.replica(id).ok()?.status().await?.halted.filter(|reason| reason.contains(words)) };
+            match until(format!("replica {id} to take no part and to name '{words}'"), EXIT_CHECK_INTERVAL, look).await {
+                Ok(said) => return Ok(said),
+                Err(fault) if Instant::now() >= deadline => {
+                    return Err(anyhow::Error::new(fault).context(self.world.log_tails(8)));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Runs `ollin cluster <words>` against the leader, and fails unless the command succeeds. After an unknown outcome or a
+    /// temporary refusal, retries against the current leader.
+    pub(super) async fn run_command(&self, words: &[&str]) -> Result<()> {
+        self.run_with_retries(0, words).await
+    }
+
+    /// Runs `ollin cluster <words>` with retries, for a command that was sent before and may already have taken effect. The
+    /// refusal `alive` (the replica is already healed) counts as success.
+    pub(super) async fn repeat_command(&self, words: &[&str]) -> Result<()> {
+        self.run_with_retries(1, words).await
+    }
+
+    async fn run_with_retries(&self, mut given: u32, words: &[&str]) -> Result<()> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            let (via, _) = self.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
+            let (exit, answer) = self.world.cluster_command(via, words, RECOVERY_TIMEOUT * 2).await?;
+            let code = answer.pointer("/error/code").and_then(serde_json::Value::as_str).unwrap_or_default();
+            // If an earlier try of `heal` took effect unnoticed, the retry is refused with `alive`. That counts as success.
+            if exit == 0 || (given > 0 && code == "alive") {
+                return Ok(());
+            }
+            let again = (exit == EXIT_UNKNOWN_OUTCOME || RETRYABLE_CODES.contains(&code)) && Instant::now() < deadline;
+            ensure!(again, "ollin cluster {}: exit {exit}, {answer}", words.join(" "));
+            given += 1;
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Transfers leadership to replica `id`. The transfer is retried, because a replica that has just started is not yet fit to
+    /// lead.
+    pub(super) async fn make_leader(&mut self, id: u64) -> Result<()> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            let leader = self.wait_until_healthy().await?;
+            if leader == id {
+                return Ok(());
+            }
+            let (exit, answer) =
+                self.world.cluster_command(leader, &["transfer", "--to", &id.to_string()], Duration::from_secs(60)).await?;
+            ensure!(exit == 0 || Instant::now() < deadline, "replica {id} does not come to lead: exit {exit}, {answer}");
+        }
+    }
+
+    /// Kills a replica's process in whatever state it is, starts it again, and waits until it has caught up.
+    pub(super) async fn restart(&mut self, id: u64) -> Result<()> {
+        self.world.replica_mut(id)?.kill()?;
+        self.world.replica_mut(id)?.start()?;
+        self.wait_until_caught_up(id).await
+    }
+
+    /// Undoes the faults that a failed round may have left behind. Repairs the network, resets the L1 proxies, and resumes or
+    /// restarts the replicas.
+    pub(super) async fn undo_faults(&mut self) -> Result<()> {
+        self.world.network()?.restore_links()?;
+        for proxy in self.proxies.values() {
+            proxy.set(L1ProxyMode::Honest);
+        }
+        for replica in self.world.replicas() {
+            if let Some(child) = replica.child() {
+                // The signal fails if the process has exited. Such a replica is restarted below.
+                let _ = child.signal(Signal::SIGCONT);
+            }
+        }
+        self.world.recover().await
+    }
+}
+
+/// Returns all checkpoints on L1, by slot. Reading them takes hundreds of requests, and the whole read is retried if any request
+/// fails.
+pub(super) async fn landed(world: &World) -> Result<BTreeMap<u64, LandedCheckpoint>> {
+    let deadline = Instant::now() + L1_TIMEOUT;
+    loop {
+        match world.chain().landed().await {
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(RETRY_DELAY).await,
+            landed => return landed,
+        }
+    }
+}

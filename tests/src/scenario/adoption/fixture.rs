@@ -1,0 +1,153 @@
+//! The state and the helper functions that all parts of the `adoption` scenario share.
+
+use std::time::{Duration, Instant};
+
+use alloy::primitives::Address;
+use anyhow::{Result, ensure};
+use ollin_dev_l1::DevAccount;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use crate::child::run;
+use crate::drop_in::{
+    CommandOutput, DropInCluster, STEP_TIMEOUT, SignerClient, SigningOutcome, TestChain, TestDuty, TestDutyKind,
+    TypedDataContracts, statement,
+};
+use crate::postgres::PostgresServer;
+use crate::replica::ReplicaProcess;
+use crate::report::ScenarioOutcome;
+use crate::rpc::Rpc;
+
+pub(super) const SEPOLIA: u64 = 11_155_111;
+/// The delay before a failed signing request or operator command is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+pub(super) struct AdoptionFixture<'a> {
+    pub(super) site: &'a TestChain,
+    pub(super) l1: Rpc,
+    /// The rollup that is currently canonical, with L1's current chain id. Every rollup in this scenario has the same slot
+    /// duration.
+    pub(super) rollup: TypedDataContracts,
+    pub(super) postgres: PostgresServer,
+    pub(super) outcome: ScenarioOutcome,
+}
+
+impl<'a> AdoptionFixture<'a> {
+    pub(super) async fn new(site: &'a TestChain) -> Result<Self> {
+        let (l1, postgres) = (Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout(), PostgresServer::start().await?);
+        Ok(Self { site, l1, rollup: site.rollup, postgres, outcome: ScenarioOutcome::new("adoption", &[]) })
+    }
+
+    pub(super) async fn switch_to_sepolia(&mut self) -> Result<()> {
+        self.rollup.chain_id = SEPOLIA;
+        self.l1.call::<Value>("anvil_setChainId", json!([SEPOLIA])).await.map(drop)
+    }
+
+    /// Prepares three replicas that are configured for testnet, without starting them.
+    pub(super) async fn lay_out(&self, name: &str, keys: &[DevAccount]) -> Result<DropInCluster> {
+        let mut cluster = DropInCluster::prepare(self.site, name, keys).await?;
+        cluster.replicas.iter_mut().for_each(configure_for_testnet);
+        Ok(cluster)
+    }
+
+    /// Prepares three testnet replicas without keys, and points them at `rollup`. The registry need not list that rollup.
+    pub(super) async fn lay_out_for(&self, name: &str, rollup: Address) -> Result<DropInCluster> {
+        let mut cluster = self.lay_out(name, &[]).await?;
+        cluster.replicas.iter_mut().for_each(|replica| replica.set_env("ROLLUP_CONTRACT_ADDRESS", rollup.to_string()));
+        Ok(cluster)
+    }
+
+    /// Returns a test client that acts as an official node and uses `cluster` as its database.
+    pub(super) fn node(&self, cluster: &DropInCluster, family: Family) -> Result<SignerClient> {
+        SignerClient::new(cluster.access("node-1", &[1, 2, 3]), family, self.rollup)
+    }
+
+    /// Creates a PostgreSQL database. Returns a test node that uses it, and the `ollin duties import` command line that imports
+    /// its table.
+    pub(super) async fn old_node(&self, database: &str, family: Family) -> Result<(SignerClient, String)> {
+        let access = self.postgres.create_database(database).await?;
+        let import = format!("duties import --from-postgres {} --l1-chain-id {}", access.url(), self.rollup.chain_id);
+        let mut node = SignerClient::new(access, family, self.rollup)?;
+        node.query(&statement::schema(family), &[]).await?;
+        Ok((node, import))
+    }
+
+    /// Has `node` retry a duty of this `kind`, moving on with the current slot, until it is signed. Returns the signed duty.
+    pub(super) async fn sign_next_duty(
+        &self,
+        node: &mut SignerClient,
+        attester: &DevAccount,
+        kind: TestDutyKind,
+    ) -> Result<TestDuty> {
+        let deadline = Instant::now() + STEP_TIMEOUT;
+        loop {
+            let duty = TestDuty::new(attester, self.site.clock.slot_now() + node.family.slots_ahead(), kind);
+            let verdict = sign_with_retry(node, &duty).await?;
+            if verdict == SigningOutcome::Signed {
+                return Ok(duty);
+            }
+            ensure!(Instant::now() < deadline, "{kind:?} of slot {} is not signed: {verdict:?}", duty.slot);
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Checks that the `ollin` command `line` is refused with the error `code`.
+    pub(super) async fn check_refused(&mut self, cluster: &DropInCluster, line: &str, code: &str, what: &str) -> Result<()> {
+        let said = ollin(cluster, line).await?;
+        ensure!(said.code == Some(3) && said.json["error"]["code"] == code, "{what} is not refused with {code}: {}", said.text);
+        self.outcome.check(format!("{what} is refused with `{code}`"), true);
+        Ok(())
+    }
+
+    /// Checks that `replica` exits at startup with code 1, and that its output contains `why`.
+    pub(super) async fn check_start_fails(&mut self, replica: &ReplicaProcess, why: &str, what: &str) -> Result<()> {
+        let (status, output) = run(replica.process_spec("refused.log"), STEP_TIMEOUT).await?;
+        self.outcome.check(format!("{what} does not start, and says why"), status.code() == Some(1) && output.contains(why));
+        Ok(())
+    }
+}
+
+pub(super) fn configure_for_testnet(replica: &mut ReplicaProcess) {
+    replica.set_arguments(&["start", "--node", "--network", "testnet"]);
+    replica.set_env("L1_CHAIN_ID", SEPOLIA.to_string());
+}
+
+/// Runs an `ollin` command, against the leader if the command needs it. Retries errors that an election or a stalled L1 can
+/// cause. `line` is split at spaces, so it cannot contain quoted arguments.
+pub(super) async fn ollin(cluster: &DropInCluster, line: &str) -> Result<CommandOutput> {
+    let (words, deadline) = (Vec::from_iter(line.split(' ').chain(["--json"])), Instant::now() + STEP_TIMEOUT);
+    loop {
+        let via = if line.starts_with("attester") || line.starts_with("duties export") { cluster.leader().await? } else { 1 };
+        let said = cluster.ollin(via, &words).await?;
+        let may_pass = ["not_leader", "not_taken", "unfit", "behind", "unreachable", "clock", "l1", "witness"]
+            .iter()
+            .any(|code| said.json["error"]["code"] == *code);
+        if !may_pass || Instant::now() >= deadline {
+            return Ok(said);
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Runs an `ollin` command that must succeed, and returns its JSON output.
+pub(super) async fn ollin_ok(cluster: &DropInCluster, line: &str) -> Result<Value> {
+    Ok(ollin(cluster, line).await?.ensure_success()?.json)
+}
+
+/// Has `node` try to sign `duty`, and returns the cluster's verdict. Errors are retried until a timeout, because they report
+/// temporary conditions such as a slot beyond the horizon.
+pub(super) async fn sign_with_retry(node: &mut SignerClient, duty: &TestDuty) -> Result<SigningOutcome> {
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    loop {
+        match node.sign(duty).await {
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(RETRY_DELAY).await,
+            verdict => return verdict,
+        }
+    }
+}
+
+/// Checks whether the JSON array `list` contains an object that has all of these `fields`.
+pub(super) fn contains_object(list: &Value, fields: &Value) -> bool {
+    let fits = |item: &Value| fields.as_object().into_iter().flatten().all(|(name, value)| item[name] == *value);
+    list.as_array().is_some_and(|list| list.iter().any(fits))
+}
