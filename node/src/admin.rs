@@ -10,7 +10,7 @@ mod node_settings;
 mod refusal;
 
 use ollin_consensus::{SigningLog, UpgradeRefusal, Upgraded};
-use ollin_lead::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
+use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
 use tokio::sync::mpsc;

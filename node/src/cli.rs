@@ -61,7 +61,7 @@ pub(crate) enum OllinCommand {
     /// Run next to an official node, and retry its requests at another replica when one fails
     Companion(crate::companion::CompanionArgs),
     #[command(flatten)]
-    Operator(ollin_command::OperatorCommand),
+    Operator(ollin_admin::OperatorCommand),
     /// Create, list and check keystores
     Keys(ollin_keys::KeysArgs),
     /// Show an attester's stake on L1, register it, or exit

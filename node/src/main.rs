@@ -31,7 +31,7 @@ use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
 use cli::{Cli, OllinCommand};
-use ollin_command::refusal;
+use ollin_admin::refusal;
 use ollin_config::NodeConfig;
 use ollin_text::secret;
 

@@ -12,9 +12,9 @@ use alloy_primitives::Address;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
 use ollin_drop_in::PortActivity;
-use ollin_journal::list::duty_name;
+use ollin_duty_monitor::list::duty_name;
 use ollin_l1::L1Block;
-use ollin_lead::{ChainHandles, LeaderHistory, Stragglers};
+use ollin_leader_policy::{ChainHandles, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,

@@ -1,7 +1,7 @@
 //! Runs the same transactions through Ollin's execution engine and the official simulator (`workload.mjs`), and compares the
 //! results. No node is involved.
 
-#[path = "../../node/execution/tests/made/mod.rs"]
+#[path = "../../node/chain/execution/tests/made/mod.rs"]
 pub mod made;
 mod program;
 mod random;

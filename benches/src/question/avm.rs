@@ -42,14 +42,14 @@ const OUT: u16 = 200;
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut workload = Workload::default();
     let empty = deploy(&mut workload.contracts, &returning(|code| code));
-    let token = include_str!("../../../node/protocol/fixtures/avm-token.json");
+    let token = include_str!("../../../consensus/aztec-protocol/fixtures/avm-token.json");
     let [constructor, mint, transfer] =
         deploy_recorded(&mut workload, token, ["constructor", "mint_to_public", "transfer_in_public"])?;
     let mut calls = vec![call(empty, &[]), mint, transfer];
     let names = ["nothing", "a token's mint", "a token's transfer"];
     calls.extend(deploy_recorded(
         &mut workload,
-        include_str!("../../../node/protocol/fixtures/avm-gadgets.json"),
+        include_str!("../../../consensus/aztec-protocol/fixtures/avm-gadgets.json"),
         HASH_FUNCTIONS,
     )?);
     let compiled = calls.len();
@@ -100,7 +100,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 /// Deploys the first contract of the test vector file `vectors`, and returns the calls of `functions` that the file records.
 fn deploy_recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
     let vectors: Value = serde_json::from_str(vectors)?;
-    let code: Value = serde_json::from_str(include_str!("../../../node/protocol/fixtures/avm-bytecode.json"))?;
+    let code: Value = serde_json::from_str(include_str!("../../../consensus/aztec-protocol/fixtures/avm-bytecode.json"))?;
     let field = |value: &Value| anyhow::Ok(Fr::from_u256(serde_json::from_value(value.clone())?)?);
     let instance = &vectors["contracts"][0];
     let (name, address) = (instance["name"].as_str().context("no contract")?, field(&instance["address"])?);

@@ -283,10 +283,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RetiredIgnored), rule: "R12", place: "consensus/src/transport/client.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::only_who_shows_the_recorded_certificate_can_stop_a_replica", "shared.halt.is_halted()"),
     ] },
-    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/clock/src/lib.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/chain/clock/src/lib.rs", catchers: &[
         Test(Clock, "tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
     ] },
-    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/clock/src/verified_clock.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
@@ -356,10 +356,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/admin/duties.rs", catchers: &[
         Test(Node, "admin::duties::tests::a_root_is_shown_only_once_its_slot_is_over", "it may not have been released yet"),
     ] },
-    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/evidence/src/check.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/duties/doppelganger/src/check.rs", catchers: &[
         Test(Evidence, "check::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
     ] },
-    Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/keystore/src/key.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/duties/keystore/src/key.rs", catchers: &[
         Test(Keystore, "key::tests::a_signature_that_recovers_to_another_address_is_not_used", "Ok(0x"),
     ] },
     Exhibit { fault: Switch(Fault::OtherSignerRecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
@@ -372,13 +372,13 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
         Test(Consensus, "log::tests::signature::every_leader_releases_the_signature_that_was_recorded_first", "it is not recorded, and may not leave"),
     ] },
-    Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/keystore/src/remote.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/remote.rs", catchers: &[
         Test(KeystoreTests, "a_remote_signer_is_not_waited_for_beyond_the_deadline", "it is waited for beyond the deadline"),
     ] },
-    Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/evidence/src/signature.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/duties/doppelganger/src/signature.rs", catchers: &[
         Test(Evidence, "signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
     ] },
-    Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/evidence/src/vote.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/duties/doppelganger/src/vote.rs", catchers: &[
         Test(Evidence, "vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),
     ] },
     Exhibit { fault: Switch(Fault::AttemptBelowUnsent), rule: "R20", place: "consensus/src/attempt/ledger.rs", catchers: &[
@@ -396,7 +396,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ForeignSpendIgnored), rule: "R21", place: "consensus/src/attempt/ledger.rs", catchers: &[
         Test(Consensus, "attempt::tests::a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else", "left: (1, 1, Some(4))"),
     ] },
-    Exhibit { fault: Switch(Fault::OneEndpointBelieved), rule: "R21", place: "node/publisher/src/absence.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OneEndpointBelieved), rule: "R21", place: "node/duties/publisher/src/absence.rs", catchers: &[
         Test(Publisher, "absence::tests::a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
         Test(Publisher, "absence::tests::a_mined_attempt_is_gone_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
     ] },
@@ -409,48 +409,48 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UnboundBundle), rule: "R23", place: "consensus/src/attempt/ledger.rs", catchers: &[
         Test(Consensus, "attempt::tests::only_a_bound_bundle_of_the_same_slot_is_recorded", "NoBundle"),
     ] },
-    Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/publisher/src/decide.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::a_transaction_of_a_past_slot_is_never_started", "right: SlotOver"),
     ] },
-    Exhibit { fault: Switch(Fault::OldAttemptResent), rule: "R20", place: "node/publisher/src/decide.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OldAttemptResent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::an_attempt_of_an_earlier_slot_is_replaced_and_never_sent", "left: Send"),
     ] },
-    Exhibit { fault: Switch(Fault::FeesNotDoubled), rule: "R20", place: "node/publisher/src/fees.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::FeesNotDoubled), rule: "R20", place: "node/duties/publisher/src/fees.rs", catchers: &[
         Test(Publisher, "fees::tests::each_fee_is_twice_every_earlier_one_sent_or_not", "right: Fees"),
     ] },
-    Exhibit { fault: Switch(Fault::CancellationWithoutBlob), rule: "R20", place: "node/keystore/src/transaction.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::CancellationWithoutBlob), rule: "R20", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment", "not a blob transaction"),
     ] },
-    Exhibit { fault: Switch(Fault::AnyTarget), rule: "R27", place: "node/keystore/src/transaction.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::AnyTarget), rule: "R27", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::parts_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
     ] },
-    Exhibit { fault: Switch(Fault::OtherBundleSent), rule: "R23", place: "node/keystore/src/transaction.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OtherBundleSent), rule: "R23", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::parts_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
     ] },
-    Exhibit { fault: Switch(Fault::OutletUnrecorded), rule: "S2", place: "node/keystore/src/keystore.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::OutletUnrecorded), rule: "S2", place: "node/duties/keystore/src/keystore.rs", catchers: &[
         Test(KeystoreTests, "what_cannot_be_signed_or_recorded_does_not_leave", "Ok(Signed"),
     ] },
-    Exhibit { fault: Switch(Fault::VoteOfOtherChain), rule: "R15", place: "node/keystore/src/keystore.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::VoteOfOtherChain), rule: "R15", place: "node/duties/keystore/src/keystore.rs", catchers: &[
         Test(KeystoreTests, "a_vote_of_another_chain_or_rollup_is_not_signed", "Ok(Signed"),
     ] },
-    Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/builder/src/proposal.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/duties/builder/src/proposal.rs", catchers: &[
         Test(Builder, "proposal::tests::a_claimed_header_that_execution_does_not_give_is_never_sent", "AbandonReason::HeaderDiffers"),
         Test(Builder, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
         Test(Sequencer, "draft_executor::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
     ] },
-    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/sequencer/src/draft_sender.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/duties/sequencer/src/draft_sender.rs", catchers: &[
         Test(Sequencer, "draft_sender::tests::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
     ] },
-    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/sequencer/src/draft_sender.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/duties/sequencer/src/draft_sender.rs", catchers: &[
         Test(Sequencer, "draft_sender::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
     ] },
-    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/builder/src/claims.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/duties/builder/src/claims.rs", catchers: &[
         Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
     ] },
-    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/builder/src/claims.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/duties/builder/src/claims.rs", catchers: &[
         Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
     ] },
-    Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/sequencer/src/bundle.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/duties/sequencer/src/bundle.rs", catchers: &[
         Test(Sequencer, "bundle::tests::a_bundle_that_l1_would_refuse_is_not_made", "a bad bundle once claimed is final"),
     ] },
     Exhibit { fault: Switch(Fault::ReleasedRootForgotten), rule: "S1", place: "consensus/src/state/drop_in.rs", catchers: &[
@@ -488,25 +488,25 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_new_block_follows_the_checkpoint", "a block after the checkpoint"),
     ] },
-    Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/drop-in/src/companion/dispatch.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
         Test(DropIn, "companion::dispatch::tests::one_answer_comes_from_an_asked_replica_and_no_copy_follows_it", "a copy was sent after a final answer"),
     ] },
-    Exhibit { fault: Switch(Fault::UpdateMadeUp), rule: "R4", place: "node/drop-in/src/companion/database_port.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::UpdateMadeUp), rule: "R4", place: "node/duties/drop-in/src/companion/database_port.rs", catchers: &[
         Test(DropIn, "companion::tests::without_any_answer_the_node_gets_an_error_and_keeps_its_connection", "an answer was made up"),
     ] },
-    Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/drop-in/src/companion/replica.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/duties/drop-in/src/companion/replica.rs", catchers: &[
         Test(DropIn, "companion::tests::a_late_answer_never_reaches_the_next_request", "the answer to another request"),
     ] },
     Exhibit { fault: Switch(Fault::UnboundRootGossiped), rule: "R4", place: "consensus/src/log/accounted.rs", catchers: &[
         Test(Consensus, "log::tests::accounted::a_follower_gossips_only_the_signature_that_its_own_state_binds", "a root that is not bound is never gossiped"),
     ] },
-    Exhibit { fault: Switch(Fault::GossipTooEarly), rule: "R4", place: "node/gossip/src/outlet.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::GossipTooEarly), rule: "R4", place: "node/duties/gossip/src/outlet.rs", catchers: &[
         Test(Gossip, "outlet::tests::a_message_leaves_from_half_a_second_after_the_build_start_until_the_end_of_its_slot", "a peer whose clock is behind would reject it"),
     ] },
-    Exhibit { fault: Switch(Fault::AttestedUnexecuted), rule: "R16", place: "node/validator/src/check.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::AttestedUnexecuted), rule: "R16", place: "node/duties/validator/src/check.rs", catchers: &[
         Test(Validator, "check::tests::only_the_checkpoint_that_was_executed_is_attested", "nobody has executed that checkpoint"),
     ] },
-    Exhibit { fault: Switch(Fault::EquivocationByArchive), rule: "S1", place: "node/gossip/src/board.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::EquivocationByArchive), rule: "S1", place: "node/duties/gossip/src/board.rs", catchers: &[
         Test(Gossip, "board::tests::a_second_root_is_an_equivocation_even_under_the_same_archive_root", "another header is another message"),
     ] },
 ];

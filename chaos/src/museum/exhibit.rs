@@ -136,7 +136,7 @@ impl Suite {
             Self::Sequencer => ("lib", "ollin_sequencer"),
             Self::Clock => ("lib", "ollin_clock"),
             Self::DropIn => ("lib", "ollin_drop_in"),
-            Self::Evidence => ("lib", "ollin_evidence"),
+            Self::Evidence => ("lib", "ollin_doppelganger"),
             Self::Publisher => ("lib", "ollin_publisher"),
             Self::Gossip => ("lib", "ollin_gossip"),
             Self::Validator => ("lib", "ollin_validator"),

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ollin_consensus::{Role, SigningLog};
-use ollin_lead::fitness::{
+use ollin_leader_policy::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
     HandOverRules, HealthReport, SuccessorCandidate, decide, should_skip_election,
 };
-use ollin_lead::{HealthReports, MemberHealth};
+use ollin_leader_policy::{HealthReports, MemberHealth};
 use ollin_protocol::units::ReplicaId;
 
 use super::duties::{ProcessContext, pause};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ollin_consensus::simulation::StateDigest;
 use ollin_consensus::{MemberRequest, RecordedAttempt, RecoveryStatus, Role};
 use ollin_guard::{Duty, SetupPhase};
-use ollin_lead::fitness::FitnessClass;
+use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use ollin_consensus::Term;
 use ollin_guard::Duty;
-use ollin_lead::fitness::FitnessClass;
+use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
 use super::trace::{HostId, SimulationTrace};

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{CreateError, SetupPhase, Usage};
-use ollin_evidence::check::{DoppelgangerCheck, SigningHistory};
+use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory};
 use ollin_guard::CommandRejection;
 use ollin_guard::interchange::ImportRefusal;
 use ollin_protocol::units::Slot;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use alloy_primitives::Address;
 use ollin_config::is_public_chain;
 use ollin_consensus::{Binding, SetupPhase, SigningLog, Usage};
+use ollin_doppelganger::check::UNHEARD;
 use ollin_drop_in::PortsConfig;
-use ollin_evidence::check::UNHEARD;
+use ollin_duty_monitor::missed::MissedFeed;
 use ollin_gossip::Gossip;
-use ollin_journal::missed::MissedFeed;
-use ollin_lead::ChainHandles;
+use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
 

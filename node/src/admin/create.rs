@@ -6,8 +6,8 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
+use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
 use ollin_drop_in::database_name;
-use ollin_evidence::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
 use ollin_guard::interchange::{ImportRisk, Interchange};
 use ollin_protocol::official::Family;
 use ollin_schema::view::DutiesImported;

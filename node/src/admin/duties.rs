@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_journal::list::SigningStateView;
+use ollin_duty_monitor::list::SigningStateView;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::DutyList;

@@ -2,7 +2,7 @@
 //! signs a plain `eth_sign` request, which in 4.x would be a block signature.
 
 use ollin_consensus::DropInRefusal;
-use ollin_evidence::check::DEVELOPMENT_CHAIN;
+use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
 use ollin_protocol::official::Family;
 use ollin_schema::{CommandRefused, DropInRequest};
 

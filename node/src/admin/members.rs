@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{MemberChanged, MemberError, MemberKind, MemberRefusal, MemberRequest, SigningLog};
-use ollin_lead::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
+use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
 

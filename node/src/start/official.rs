@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ollin_drop_in::{Ports, PortsContext};
 use ollin_l1::VoteContracts;
-use ollin_lead::{ChainHandles, LeaderPolicyHandle};
+use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{ClusterFile, ClusterView, MemberView};
-use ollin_lead::{StragglerProblem, Stragglers};
+use ollin_leader_policy::{StragglerProblem, Stragglers};
 use ollin_schema::view::StatusWarning;
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ollin_consensus::{SigningLog, Usage};
 use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, database_name};
-use ollin_lead::ChainHandles;
+use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
 

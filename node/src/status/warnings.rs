@@ -3,7 +3,7 @@
 use ollin_archiver::ArchiverView;
 use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase};
 use ollin_guard::Duty;
-use ollin_lead::signers::SigningFaults;
+use ollin_leader_policy::signers::SigningFaults;
 use ollin_schema::view::{L1Section, StatusWarning};
 
 use super::StatusFeed;

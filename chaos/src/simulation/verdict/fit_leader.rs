@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ollin_lead::fitness::{FitnessClass, HandOverRules};
+use ollin_leader_policy::fitness::{FitnessClass, HandOverRules};
 
 use super::SimulationViolation;
 use crate::simulation::fault::SimulatedFault;

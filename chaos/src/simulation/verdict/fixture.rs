@@ -6,7 +6,7 @@ use alloy_primitives::{Address, B256};
 use ollin_consensus::simulation::StateDigest;
 use ollin_consensus::{AttemptContent, AttemptRequest, Fees, RecordedAttempt, RecoveryStatus, Role, Term};
 use ollin_guard::{Duty, DutyKind};
-use ollin_lead::fitness::FitnessClass;
+use ollin_leader_policy::fitness::FitnessClass;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 
 use crate::simulation::trace::{

@@ -1,0 +1,389 @@
+//! Records every duty that our attesters missed, with the reason as seen from this replica. This module never decides what may be
+//! signed.
+//!
+//! A slot is evaluated once L1 has been read past its end. L1 provides the proposer and committee, the signing log shows what was
+//! signed, and the archiver shows what reached L1. The reason comes from this process's own observations: who led during the
+//! slot, whether L1 responded, and what the sequencer and publisher reported. A replica that was not the leader records which
+//! replica was.
+//!
+//! After downtime, the skipped slots are evaluated an epoch at a time, with two L1 calls and one record per reason. Duties of
+//! drop-in attesters are evaluated without an archiver, and only as far back as the log has records.
+
+mod evaluation;
+mod file;
+mod observation;
+mod official;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ollin_archiver::{ArchiverView, SlotLookup};
+use ollin_clock::{current_slot, slot_to_build};
+use ollin_consensus::{DutyKind, SetupPhase, SigningLog};
+use ollin_l1::{L1, L1Error};
+use ollin_leader_policy::ChainHandles;
+use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_publisher::PublishReport;
+use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_sequencer::SlotReport;
+use ollin_validator::UnattestedSlot;
+use tokio::sync::{mpsc, watch};
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use evaluation::{FinishedSlot, missed_native_duties};
+pub use file::read_missed;
+use file::{MissedDutyFile, merge_by_reason};
+use observation::{ClusterObservation, ObservationLog};
+
+/// The interval at which the recorder samples the replica's state and checks for slots to evaluate.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The capacity of each channel that carries reports to the recorder.
+const REPORT_QUEUE_CAPACITY: usize = 64;
+/// The number of recent slots that are evaluated one by one. Older slots are evaluated an epoch at a time, because the log may
+/// have dropped their records and its floor may have moved since.
+const RECENT_SLOTS: u64 = 32;
+/// The number of L1 slots to wait after a slot ends before evaluating it. This leaves time for the slot's last L1 block and the
+/// publisher's final report.
+const SETTLING_L1_SLOTS: u64 = 2;
+/// The maximum age of the L1 head, in L1 slots. With an older head, L1 counts as not responding.
+const STALE_L1_SLOTS: u64 = 4;
+
+/// A watch channel with the missed duties recorded so far.
+pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
+
+/// Returns an empty feed, for a replica that has no duties.
+pub fn empty_feed(replica: ReplicaId) -> MissedFeed {
+    watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
+}
+
+/// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
+pub struct MissReporters {
+    /// The channel for the sequencer's reports about our own slots.
+    pub sequencer: mpsc::Sender<SlotReport>,
+    /// The channel for the validator's reports about slots that it did not attest.
+    pub validator: mpsc::Sender<UnattestedSlot>,
+    /// The channel for the publisher's reports about sending checkpoints to L1.
+    pub publisher: mpsc::Sender<PublishReport>,
+}
+
+/// The data sources that the recorder of missed duties reads.
+pub struct RecorderSources {
+    /// The signing log, which shows the bound duties.
+    pub log: SigningLog,
+    /// The handles for reading each slot's proposer and committee, the checkpoints on L1, and this replica's keys.
+    pub chain: ChainHandles,
+    /// The leadership status, which includes this replica's fitness to lead.
+    pub leadership: watch::Receiver<LeadershipSection>,
+}
+
+/// A task that detects and records missed duties on one replica.
+pub struct MissedDutyRecorder {
+    sources: RecorderSources,
+    file: MissedDutyFile,
+    seen: ObservationLog,
+    sequencer: mpsc::Receiver<SlotReport>,
+    validator: mpsc::Receiver<UnattestedSlot>,
+    publisher: mpsc::Receiver<PublishReport>,
+    feed: watch::Sender<Arc<MissedDuties>>,
+    /// Our recent slots whose checkpoint is on L1, each with the record to write if a reorg removes the checkpoint.
+    landed: BTreeMap<Slot, MissedDuty>,
+    /// The hash of the tip checkpoint when `landed` was last checked for reorgs.
+    compared: Option<ollin_protocol::field::Fr>,
+    /// The next slot to evaluate, or `None` until the cluster is open.
+    next: Option<Slot>,
+}
+
+impl MissedDutyRecorder {
+    /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feed
+    /// of its results.
+    ///
+    /// # Errors
+    /// If the file cannot be read or written.
+    pub fn open(sources: RecorderSources, data_directory: &Path) -> anyhow::Result<(Self, MissReporters, MissedFeed)> {
+        let book = MissedDutyFile::open(data_directory)?;
+        let next = book.until().and_then(Slot::next);
+        let (to_sequencer, sequencer) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        let (to_validator, validator) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        let (to_publisher, publisher) = mpsc::channel(REPORT_QUEUE_CAPACITY);
+        let (feed, view) = watch::channel(Arc::new(book.view(sources.log.replica())));
+        let recorder = Self {
+            sources,
+            file: book,
+            seen: ObservationLog::default(),
+            sequencer,
+            validator,
+            publisher,
+            feed,
+            landed: BTreeMap::new(),
+            compared: None,
+            next,
+        };
+        Ok((recorder, MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
+    }
+
+    /// Records missed duties until `shutdown` is cancelled.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        let mut tick = tokio::time::interval(POLL_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            tokio::select! {
+                () = shutdown.cancelled() => return Ok(()),
+                Some(report) = self.sequencer.recv() => self.seen.sequencer(report),
+                Some(report) = self.validator.recv() => self.seen.validator(report),
+                Some(report) = self.publisher.recv() => self.seen.publisher(report),
+                _ = tick.tick() => {
+                    let archiver = self.sources.chain.archiver.as_ref().map(|archiver| archiver.view().borrow().clone());
+                    self.observe(archiver.as_deref());
+                    self.record_reorged()?;
+                    if let Err(error) = self.evaluate_next(archiver.as_deref()).await? {
+                        tracing::debug!(%error, "cannot check a slot for missed duties yet, will retry");
+                    }
+                }
+            }
+        }
+    }
+
+    fn observe(&mut self, archiver: Option<&ArchiverView>) {
+        let (schedule, now) = (self.sources.chain.rollup.schedule(), ollin_clock::now().as_secs());
+        let view = self.sources.log.view();
+        let stale = |timestamp: u64| now > timestamp.saturating_add(STALE_L1_SLOTS * schedule.ethereum_slot_duration);
+        // Count this replica as the leader only while a quorum responds to it.
+        let acts = self.sources.log.role().borrow().active_term().is_some();
+        let look = ClusterObservation {
+            leader: view.leader.filter(|leader| *leader != view.replica || acts),
+            unfit: self.unfit(),
+            halted: view.halted,
+            open: view.phase == SetupPhase::Open,
+            l1_answers: archiver.is_none_or(|archiver| archiver.fault.is_none())
+                && self.sources.chain.head.latest().is_some_and(|head| !stale(head.timestamp)),
+        };
+        // Work on a slot starts one L1 slot early, so an observation can apply to two slots.
+        let slots = [current_slot(&schedule), slot_to_build(&schedule)];
+        let slots: BTreeSet<Slot> = slots.into_iter().flatten().collect();
+        if self.next.is_none() && look.open {
+            // Skip the slots that began before the cluster was open. The cluster was not responsible for them.
+            self.next = slots.last().and_then(|slot| slot.next());
+        }
+        for slot in slots {
+            self.seen.observe(slot, &look);
+        }
+    }
+
+    /// Returns the reasons why this replica is unable to lead, or `None` if it is not rated as unable.
+    fn unfit(&self) -> Option<String> {
+        let section = self.sources.leadership.borrow();
+        let own = section.replicas.iter().find(|replica| replica.id == self.sources.log.replica())?;
+        (own.class == Some(FitnessName::Unable)).then(|| own.reasons.join("; "))
+    }
+
+    /// Evaluates the next slot, once it is over and L1 has been read past its end. A slot far in the past is evaluated together
+    /// with the rest of its epoch.
+    async fn evaluate_next(&mut self, archiver: Option<&ArchiverView>) -> anyhow::Result<Result<(), L1Error>> {
+        let (Some(next), schedule) = (self.next, self.sources.chain.rollup.schedule()) else { return Ok(Ok(())) };
+        let Some(current) = current_slot(&schedule) else { return Ok(Ok(())) };
+        let alone_from = current.saturating_sub(RECENT_SLOTS);
+        let last = stretch_end(&schedule, next, alone_from);
+        let settled = schedule.slot_end(last).saturating_add(SETTLING_L1_SLOTS * schedule.ethereum_slot_duration);
+        let read_to = match archiver {
+            Some(archiver) => archiver.synced_at.filter(|_| archiver.fault.is_none()).map(|head| head.timestamp),
+            None => self.sources.chain.head.latest().map(|head| head.timestamp),
+        };
+        if ollin_clock::now().as_secs() < settled || read_to < Some(schedule.slot_end(last)) || !self.knows_official_duties() {
+            return Ok(Ok(()));
+        }
+        let missed = match self.evaluate_range(next..=last, alone_from).await {
+            Ok(missed) => missed,
+            Err(error) => return Ok(Err(error)),
+        };
+        self.record(next..=last, missed)?;
+        self.seen.forget(last);
+        self.next = last.next();
+        Ok(Ok(()))
+    }
+
+    /// Checks whether this replica is up to date enough to evaluate the duties of official nodes. Their requests are known only
+    /// from the log, so a replica that is cut off or catching up must wait.
+    fn knows_official_duties(&self) -> bool {
+        let view = self.sources.log.view();
+        view.family.is_none()
+            || (self.sources.log.drop_in().time_since_leader_contact().is_some() && view.applied >= view.committed)
+    }
+
+    /// Returns the duties missed in `slots`, which is either a single slot at or after `alone_from` or a range of older slots.
+    async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
+        let mut official = Vec::new();
+        for slot in
+            (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| view.family.is_some() && view.watermark < Some(*slot))
+        {
+            official.extend(self.evaluate_drop_in(slot).await?);
+        }
+        let native = match chain.l1.filter(|_| chain.archiver.is_some()) {
+            Some(l1) if first >= alone_from => self.evaluate_slot(&l1, first).await?,
+            Some(l1) => self.evaluate_old_slots(&l1, slots).await?,
+            None => Vec::new(),
+        };
+        Ok([native, merge_by_reason(official)].concat())
+    }
+
+    async fn evaluate_drop_in(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let RecorderSources { log, chain: ChainHandles { rollup: outline, head, .. }, .. } = &self.sources;
+        let (proposer, committee) = match outline.proposer_and_committee(slot).await {
+            Err(error) if error.is_revert_or_missing_contract() => {
+                tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
+                (None, Vec::new())
+            }
+            turn => turn?,
+        };
+        let facts = self.facts(slot, proposer, committee);
+        let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
+        missed.extend(official::unrequested(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
+        let unattested = official::unrequested(&facts, DutyKind::Attestation, &facts.committee);
+        // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
+        // missing.
+        if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
+            match outline.has_grown_in(slot, &head).await {
+                Ok(true) => missed.extend(unattested),
+                Ok(false) => {}
+                Err(error @ L1Error::Unreachable(_)) => return Err(error),
+                Err(error) => tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint to attest to"),
+            }
+        }
+        Ok(missed)
+    }
+
+    async fn evaluate_slot(&mut self, l1: &L1, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+        let facts = self.facts(slot, l1.proposer(slot).await?, l1.committee(slot).await?);
+        if facts.signers.is_some()
+            && let Some(duty) = facts.lost_to_reorg()
+        {
+            self.landed.insert(slot, duty);
+        }
+        Ok(missed_native_duties(&facts))
+    }
+
+    /// Returns the duties missed in a range of old slots within one epoch.
+    async fn evaluate_old_slots(&self, l1: &L1, slots: RangeInclusive<Slot>) -> Result<Vec<MissedDuty>, L1Error> {
+        let epoch = match l1.past_epoch(l1.schedule().epoch_of(*slots.start())).await {
+            // A retry would revert in the same way, so skip these slots.
+            Err(error) if error.revert().is_some() => {
+                tracing::warn!(from = %slots.start(), to = %slots.end(), %error, "cannot read the proposers and committee of these slots from L1");
+                return Ok(Vec::new());
+            }
+            epoch => epoch?,
+        };
+        let slots = (slots.start().get()..=slots.end().get()).map(Slot::new);
+        Ok(merge_by_reason(slots.flat_map(|slot| {
+            let facts = self.facts(slot, epoch.proposer(slot), epoch.committee.clone());
+            // Ignore the current floor and closed slot, which may have moved since. Only observations from that time can explain
+            // the miss.
+            missed_native_duties(&FinishedSlot { floor: None, closed: None, ..facts })
+        })))
+    }
+
+    fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> FinishedSlot {
+        let RecorderSources { log, chain: ChainHandles { keystore, archiver, peers, .. }, .. } = &self.sources;
+        let view = log.view();
+        let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(SlotLookup::Nothing);
+        FinishedSlot {
+            slot,
+            replica: log.replica(),
+            proposer,
+            committee,
+            keys: keystore.attesters().map(|entry| entry.address).collect(),
+            attester_states: log.attesters().into_iter().collect(),
+            floor: view.floor,
+            closed: log.closed(),
+            bound: log.duties_in_slot(slot).into_iter().collect(),
+            is_pruned: in_slot == SlotLookup::Pruned,
+            is_forgotten: view.watermark >= Some(slot),
+            signers: signers(in_slot),
+            has_p2p: peers.is_some(),
+            seen: self.seen.of(slot),
+        }
+    }
+
+    /// Records a missed duty for each of our checkpoints that a reorg has removed from L1.
+    fn record_reorged(&mut self) -> anyhow::Result<()> {
+        let Some(archiver) = &self.sources.chain.archiver else { return Ok(()) };
+        let tip = Some(archiver.view().borrow().tips.checkpointed.checkpoint_hash);
+        if self.compared == tip {
+            return Ok(());
+        }
+        self.compared = tip;
+        let is_gone = |slot: &Slot| archiver.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == SlotLookup::Nothing);
+        let gone: Vec<Slot> = self.landed.keys().copied().filter(is_gone).collect();
+        for slot in gone {
+            if let Some(duty) = self.landed.remove(&slot) {
+                self.record(slot..=slot, vec![duty])?;
+            }
+        }
+        let keep = usize::try_from(RECENT_SLOTS).unwrap_or(usize::MAX);
+        while self.landed.len() > keep {
+            self.landed.pop_first();
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, slots: RangeInclusive<Slot>, missed: Vec<MissedDuty>) -> anyhow::Result<()> {
+        for duty in &missed {
+            let MissedDuty { slot, kind, attesters, count, reason, detail, .. } = duty;
+            if *reason == MissReason::LedElsewhere {
+                tracing::debug!(%slot, ?kind, ?reason, detail, "duty missed");
+            } else {
+                tracing::warn!(%slot, ?kind, attesters = attesters.len(), ?reason, detail, "duty missed");
+            }
+            metrics::counter!("ollin_duties_missed_total", "reason" => evaluation::reason_name(*reason)).increment(*count);
+        }
+        self.file.record(slots, missed)?;
+        self.feed.send_replace(Arc::new(self.file.view(self.sources.log.replica())));
+        Ok(())
+    }
+}
+
+/// Returns the last slot to evaluate together with `next`. For a recent slot this is `next` itself. For an old slot it is the end
+/// of its epoch, or the slot before `alone_from` if that is earlier.
+fn stretch_end(schedule: &Schedule, next: Slot, alone_from: Slot) -> Slot {
+    let epoch_end = schedule.epoch_start(schedule.epoch_of(next).saturating_add(1)).saturating_sub(1);
+    next.max(epoch_end.min(alone_from.saturating_sub(1)))
+}
+
+/// Returns the signers of the slot's checkpoint, or `None` if the slot has no checkpoint.
+fn signers(in_slot: SlotLookup) -> Option<Vec<Address>> {
+    match in_slot {
+        SlotLookup::Checkpoint(checkpoint) => Some(checkpoint.signers),
+        SlotLookup::Nothing | SlotLookup::Pruned => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_slot_is_judged_once_and_a_long_absence_by_the_epoch() {
+        let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
+        let (current, alone_from) = (Slot::new(10_000), Slot::new(10_000 - RECENT_SLOTS));
+        let (mut next, mut steps, mut alone) = (Slot::new(1_007), 0, 0);
+        while next <= current {
+            let last = stretch_end(&schedule, next, alone_from);
+            assert!(last >= next && schedule.epoch_of(last) == schedule.epoch_of(next));
+            steps += 1;
+            alone += u64::from(next >= alone_from);
+            assert!(next < alone_from || last == next);
+            next = last.saturating_add(1);
+        }
+        assert_eq!(next, Slot::new(10_001), "none is left out");
+        assert!(steps < 9_000 / 32 + 40, "{steps} looks at L1");
+        assert_eq!(alone, RECENT_SLOTS + 1, "the present one too");
+    }
+}
