@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ollin_protocol::units::ReplicaId;
 
-use crate::rules::SupportedRules;
+use crate::primitives::rules::SupportedRules;
 
 /// The settings of one replica of the signing log.
 #[derive(Clone, Debug)]

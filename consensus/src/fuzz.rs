@@ -18,21 +18,21 @@ use ollin_protocol::units::{L1BlockNumber, ReplicaId, SigningRoot, Slot};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome};
-use crate::audit::AuditRecord;
-use crate::audit::file::{AuditCheck, Header, record_line};
-use crate::chain::{EntryHash, Position, PurgedEntry};
-use crate::checksummed;
-use crate::command::{Command, CommandEnvelope, ProposalId};
-use crate::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
-use crate::holder::HoldRequest;
-use crate::incarnation::RaftId;
-use crate::incarnation::tests::incarnation;
 use crate::membership::{EnlistToken, Member, MemberKind, MembershipRecord};
+use crate::primitives::chain::{EntryHash, Position, PurgedEntry};
+use crate::primitives::checksummed;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::incarnation::tests::incarnation;
+use crate::primitives::rules::RulesVersion;
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, RollCallResponse};
-use crate::rules::RulesVersion;
+use crate::state::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome};
+use crate::state::audit::AuditRecord;
+use crate::state::audit::file::{AuditCheck, Header, record_line};
+use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::state::drop_in::tests::{hold, word};
+use crate::state::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
+use crate::state::holder::HoldRequest;
 use crate::state::{EntryApplyError, ReplicatedState};
 use crate::store::StoreIdentity;
 
@@ -293,7 +293,7 @@ fn an_audit_file_is_read_as_far_as_its_chain_holds() {
         let text = String::from_utf8_lossy(bytes);
         let mut check = AuditCheck::default();
         if check.add_segment(&text).is_ok() {
-            let (head, whole) = crate::audit::file::find_segment_end(&text).unwrap();
+            let (head, whole) = crate::state::audit::file::find_segment_end(&text).unwrap();
             assert_eq!((head, whole == text.len()), (check.summary().head, !check.summary().torn));
             check.compare_with_replica(&check).unwrap();
         }

@@ -26,9 +26,9 @@ pub(crate) use stall::hand_over_when_stalled;
 pub(crate) use watchdog::Watchdog;
 pub(crate) use witness::hand_over_as_witness;
 
+use crate::primitives::role::Role;
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
-use crate::role::Role;
 use crate::runtime;
 use crate::store::{SharedState, StateMachine, SyncClock};
 use crate::transport::{FrameRequest, TransportClient, TransportState};

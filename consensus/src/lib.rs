@@ -3,7 +3,7 @@
 //!
 //! [`SigningLog`] is the handle. It runs one replica of a Raft cluster (openraft over RocksDB, with mutual TLS between replicas).
 //! The state machine holds the [`ollin_guard::Guard`], which binds each duty to at most one signing root, and an
-//! [`attempt::AttemptLedger`], which records L1 transactions.
+//! [`state::attempt::AttemptLedger`], which records L1 transactions.
 //!
 //! # From a claim to a grant
 //!
@@ -47,87 +47,61 @@
 //! Other crates compute payloads, decide which duties to claim, sign (`ollin-keystore`) and send to L1 (`ollin-publisher`). This
 //! is the only crate that uses openraft, and no openraft type is public, stored or sent.
 
-mod admission;
-pub mod attempt;
-pub mod audit;
-mod chain;
-mod checksummed;
-pub mod command;
 mod config;
-mod directory;
-mod discard;
-mod entry;
-mod error_chain;
 pub mod failpoint;
 #[cfg(test)]
 mod fuzz;
-mod grant;
-mod halt;
-mod holder;
-mod incarnation;
 mod leadership;
-mod lineage;
 mod log;
 mod log_error;
 pub mod membership;
-mod non_duty_grant;
 mod offline;
+mod primitives;
 mod raft;
 mod recovery;
-mod relayed;
-mod release_info;
-mod retired;
-mod role;
-mod rules;
 pub mod runtime;
-mod sample;
-mod seen_signature;
-mod signature;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod state;
 mod store;
-mod submission;
-mod survivor;
 mod transport;
 mod view;
-mod writer;
 
-pub use admission::AdmissionRefusal;
-pub use attempt::{
-    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt,
-};
-pub use checksummed::ChecksummedError;
 pub use config::{ConsensusConfig, ConsensusConfigError, RaftTimers};
-pub use directory::{DirectoryError, require_unused};
-pub use discard::{DiscardError, discard_store};
-pub use entry::EntryError;
-pub use error_chain::format_error_chain;
-pub use grant::{AttemptGrant, Grant};
-pub use holder::{BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, NodeId};
-pub use incarnation::{Incarnation, RaftId};
 pub use leadership::{HandOverError, HandOverRefusal, HandedOver, Leadership, LogFitness};
+pub use log::grant::{AttemptGrant, Grant};
+pub use log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
+pub use log::signature::{SignerError, UnrecordedSignature};
 pub use log::{
     AccountedSignature, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord,
     HoldError, InvalidClaim, NotReadyReason, OpenError, ProceedError, SendRefusal, SigningLog, SigningLogParts, Unaccounted,
 };
 pub use log_error::{CommandError, LogError, MemberError, UpgradeError};
 pub use membership::{MemberChanged, MemberKind, MemberRefusal, MemberRequest};
-pub use non_duty_grant::{NonDutyGrant, NonDutyMessage};
+pub use offline::discard::{DiscardError, discard_store};
+pub use offline::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor};
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, ForeignSignature, Refusal, SetupPhase, Sighting, Usage};
 pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
+pub use primitives::checksummed::ChecksummedError;
+pub use primitives::error_chain::format_error_chain;
+pub use primitives::incarnation::{Incarnation, RaftId};
+pub use primitives::release_info::ReleaseInfo;
+pub use primitives::role::{LogIndex, Role, Term};
+pub use primitives::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
+pub use primitives::seen_signature::{NotReportable, SeenSignature};
 pub use recovery::{
     Anchor, AnchorRecord, DurableState, MemberBootHistories, MemberBootHistory, RecoveryStatus, StartRefusal,
     default_anchor_directory,
 };
-pub use release_info::ReleaseInfo;
-pub use role::{LogIndex, Role, Term};
-pub use rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
-pub use seen_signature::{NotReportable, SeenSignature};
-pub use signature::{SignerError, UnrecordedSignature};
+pub use state::attempt::{
+    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt,
+};
+pub use state::entry::EntryError;
+pub use state::holder::{BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, NodeId};
 pub use state::one_builder::BuilderRefusal;
+pub use store::directory::{DirectoryError, require_unused};
 pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};
-pub use survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor};
+pub use transport::admission::AdmissionRefusal;
 pub use transport::{FRAME_VERSION, LinkError, ServiceLink};
 pub use view::{ClusterView, MemberView};

@@ -9,17 +9,21 @@ mod create;
 mod drop_in;
 mod error;
 mod evidence;
+pub(crate) mod grant;
 mod horizon;
 mod leader_request;
 mod members;
+pub(crate) mod non_duty_grant;
 mod open;
 mod rejoin;
 mod relay;
 mod role_loop;
+pub(crate) mod signature;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
+pub(crate) mod writer;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,21 +40,21 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch as channel};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::Enlistment;
-use crate::audit::{AuditHead, AuditPage};
 use crate::config::ConsensusConfig;
-use crate::incarnation::RaftId;
 use crate::leadership::Leadership;
+use crate::log::writer::CommandWriter;
 use crate::log_error::CommandError;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::role::{LogIndex, Role, Term};
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
-use crate::role::{LogIndex, Role, Term};
 use crate::runtime::{self, JoinHandle};
+use crate::state::audit::{AuditHead, AuditPage};
+use crate::state::submission;
 use crate::store::{ApplyProgress, SharedState, StateMachine};
-use crate::submission;
+use crate::transport::admission::Enlistment;
 use crate::transport::{ForwardedRequest, ServiceLink, TransportClient, TransportState};
 use crate::view::{ClusterView, MemberView};
-use crate::writer::CommandWriter;
 
 use horizon::ClaimHorizon;
 

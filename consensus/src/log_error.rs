@@ -4,7 +4,7 @@ use ollin_guard::CommandRejection;
 use ollin_protocol::units::ReplicaId;
 
 use crate::membership::MemberRefusal;
-use crate::rules::UpgradeRefusal;
+use crate::primitives::rules::UpgradeRefusal;
 
 /// An error from a request to the signing log that failed or whose outcome is unknown. `R` is the type of refusal that is
 /// specific to the request.

@@ -20,7 +20,7 @@ pub use ollin_link::MemberKind;
 use ollin_link::{ClusterFile, ClusterFileError};
 use serde::{Deserialize, Serialize};
 
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 pub(crate) use id_registry::RaftIdRegistry;
 pub use id_registry::{EnlistRefusal, EnlistToken, Retirement};
 pub use request::{MemberChanged, MemberRefusal, MemberRequest};

@@ -1,5 +1,8 @@
 //! Reads the signing log of a stopped replica from its data directory, without changing anything.
 
+pub(crate) mod discard;
+pub(crate) mod survivor;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -7,10 +10,10 @@ use alloy_primitives::Address;
 use ollin_guard::interchange::{ExportRefusal, Interchange};
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use crate::chain::Position;
-use crate::directory::{DirectoryError, ReadLock};
-use crate::incarnation::RaftId;
+use crate::primitives::chain::Position;
+use crate::primitives::incarnation::RaftId;
 use crate::state::{EntryApplyError, ReplicatedState};
+use crate::store::directory::{DirectoryError, ReadLock};
 use crate::store::{Database, RocksDisk, StoreError};
 
 /// A read-only view of a stopped replica's signing log.

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use serde::{Deserialize, Serialize};
 
-use crate::chain::TermIndex;
-use crate::entry::{EntryBody, LogEntry, StoredMembership};
-use crate::incarnation::RaftId;
 use crate::membership::{Member, MembershipRecord};
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::RaftId;
 use crate::state::AppliedCommand;
+use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
 
 openraft::declare_raft_types!(
     /// The openraft type configuration. It selects standard Raft with one leader per term, and keeps commands encoded until they

@@ -1,10 +1,18 @@
 //! The replicated state machine. It holds the guard, the recorded signatures, the holders, the attempt ledger, the members with
 //! their Raft ids, and the last applied log position.
 
+pub mod attempt;
+pub mod audit;
+pub mod command;
 pub(crate) mod drop_in;
+pub(crate) mod entry;
+pub(crate) mod holder;
 mod holder_register;
+pub(crate) mod lineage;
 pub(crate) mod one_builder;
+pub(crate) mod relayed;
 mod signature_register;
+pub(crate) mod submission;
 
 use std::collections::VecDeque;
 
@@ -13,16 +21,16 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{AttemptContent, AttemptLedger};
-use crate::audit::AuditTrail;
-use crate::chain::{EntryHash, Position};
-use crate::checksummed::{self, ChecksummedError};
-use crate::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
-use crate::entry::{EntryBody, LogEntry, StoredMembership};
-use crate::incarnation::Incarnation;
-use crate::lineage::Lineage;
 use crate::membership::RaftIdRegistry;
-use crate::rules::{RulesVersion, SupportedRules};
+use crate::primitives::chain::{EntryHash, Position};
+use crate::primitives::checksummed::{self, ChecksummedError};
+use crate::primitives::incarnation::Incarnation;
+use crate::primitives::rules::{RulesVersion, SupportedRules};
+use crate::state::attempt::{AttemptContent, AttemptLedger};
+use crate::state::audit::AuditTrail;
+use crate::state::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
+use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
+use crate::state::lineage::Lineage;
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 

@@ -10,6 +10,7 @@
 //! - The log's hash chain is verified each time the store is opened.
 
 mod database;
+pub(crate) mod directory;
 mod disk;
 mod durable;
 mod entry_cache;

@@ -5,6 +5,7 @@
 //! certificate that the membership records for the replica that it dials. A member's kind determines which requests it may make
 //! (see `Right`).
 
+pub(crate) mod admission;
 mod append_order;
 mod client;
 mod contact;

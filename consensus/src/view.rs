@@ -8,13 +8,13 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::{ReplicaId, Slot};
 use openraft::RaftMetrics;
 
-use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::role::{LogIndex, Term};
+use crate::primitives::rules::{RulesVersion, SupportedRules};
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
-use crate::release_info::ReleaseInfo;
-use crate::role::{LogIndex, Term};
-use crate::rules::{RulesVersion, SupportedRules};
 use crate::transport::TransportState;
 
 /// One replica's view of the cluster at one moment. It contains no secrets and none of our signing roots.

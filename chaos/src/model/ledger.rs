@@ -2,7 +2,7 @@
 //! and a simplified L1.
 //!
 //! The ledger, the leader's next action and its fees come from the production code
-//! ([`AttemptLedger`](ollin_consensus::attempt::AttemptLedger), [`decide`](ollin_publisher::decide::decide),
+//! ([`AttemptLedger`](ollin_consensus::state::attempt::AttemptLedger), [`decide`](ollin_publisher::decide::decide),
 //! [`next_fees`](ollin_publisher::fees::next_fees)). This model assumes that all replicas agree on the order of log entries. The
 //! parent module's model checks that assumption.
 

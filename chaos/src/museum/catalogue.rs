@@ -88,11 +88,11 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::LeaderByMemory), rule: "R1", place: "consensus/src/store/log_store.rs", catchers: &[
         Test(Consensus, "store::tests::an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more", "left: (LeaderId { term: 17, voted_for: RaftId(7) }, true)"),
     ] },
-    Exhibit { fault: Switch(Fault::ActsBeforeBarrier), rule: "R3", place: "consensus/src/role.rs", catchers: &[
-        Test(Consensus, "role::tests::a_leader_acts_only_after_an_entry_of_its_own_term_at_the_barrier", "an entry of an earlier term proves nothing"),
+    Exhibit { fault: Switch(Fault::ActsBeforeBarrier), rule: "R3", place: "consensus/src/primitives/role.rs", catchers: &[
+        Test(Consensus, "primitives::role::tests::a_leader_acts_only_after_an_entry_of_its_own_term_at_the_barrier", "an entry of an earlier term proves nothing"),
     ] },
-    Exhibit { fault: Switch(Fault::ContentsNotCompared), rule: "R2", place: "consensus/src/chain.rs", catchers: &[
-        Test(Consensus, "chain::tests::another_chain_at_a_common_place_is_a_contradiction", "index.contradicts("),
+    Exhibit { fault: Switch(Fault::ContentsNotCompared), rule: "R2", place: "consensus/src/primitives/chain.rs", catchers: &[
+        Test(Consensus, "primitives::chain::tests::another_chain_at_a_common_place_is_a_contradiction", "index.contradicts("),
         Test(Consensus, "log::tests::intruder::a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_three_halt_who_hears_them", "on an `Ok` value: Hello"),
         Test(Consensus, "log::tests::a_member_with_another_history_halts_and_the_others_close_the_slots_that_had_begun_and_go_on", "did not come true in time"),
     ] },
@@ -109,8 +109,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::DissentWithoutClosing), rule: "R7", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "log::tests::a_member_with_another_history_halts_and_the_others_close_the_slots_that_had_begun_and_go_on", "did not come true in time"),
     ] },
-    Exhibit { fault: Switch(Fault::EntryUnverified), rule: "R2", place: "consensus/src/entry.rs", catchers: &[
-        Test(Consensus, "entry::tests::any_changed_bit_or_cut_of_a_record_is_refused", "changed at"),
+    Exhibit { fault: Switch(Fault::EntryUnverified), rule: "R2", place: "consensus/src/state/entry.rs", catchers: &[
+        Test(Consensus, "state::entry::tests::any_changed_bit_or_cut_of_a_record_is_refused", "changed at"),
     ] },
     Exhibit { fault: Switch(Fault::ChainBreakUnnoticed), rule: "R2", place: "consensus/src/store/database.rs", catchers: &[
         Test(Consensus, "store::tests::an_entry_with_a_chain_of_its_own_does_not_fit_and_a_missing_one_is_noticed", "Broken"),
@@ -130,15 +130,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::upgrade::an_old_program_stops_in_front_of_the_new_rules", "the old program goes on"),
         Test(Model, "state::the_state_machine_answers_as_the_histories_say", "r13-unknown-version"),
     ] },
-    Exhibit { fault: Switch(Fault::UpgradeOfSome), rule: "R13", place: "consensus/src/rules/upgrade.rs", catchers: &[
-        Test(Consensus, "rules::upgrade::tests::who_does_not_support_it_or_is_silent_is_named", "Raise"),
+    Exhibit { fault: Switch(Fault::UpgradeOfSome), rule: "R13", place: "consensus/src/primitives/rules/upgrade.rs", catchers: &[
+        Test(Consensus, "primitives::rules::upgrade::tests::who_does_not_support_it_or_is_silent_is_named", "Raise"),
         Test(Consensus, "log::tests::upgrade::the_version_is_raised_only_when_every_member_supports_it", "Ok(Upgraded"),
     ] },
     Exhibit { fault: Switch(Fault::SnapshotOfOtherHistory), rule: "R2", place: "consensus/src/store/machine.rs", catchers: &[
         Test(Consensus, "store::tests::a_snapshot_survives_closing_and_one_of_another_history_halts", "install_snapshot(&meta, other"),
     ] },
-    Exhibit { fault: Switch(Fault::SealUnchecked), rule: "S7", place: "consensus/src/checksummed.rs", catchers: &[
-        Test(Consensus, "checksummed::tests::any_changed_bit_any_cut_and_anything_added_is_refused", "changed at"),
+    Exhibit { fault: Switch(Fault::SealUnchecked), rule: "S7", place: "consensus/src/primitives/checksummed.rs", catchers: &[
+        Test(Consensus, "primitives::checksummed::tests::any_changed_bit_any_cut_and_anything_added_is_refused", "changed at"),
     ] },
     Exhibit { fault: Switch(Fault::SyncSkipped), rule: "R5", place: "consensus/src/store/sync.rs", catchers: &[
         Test(Consensus, "store::tests::what_was_acknowledged_outlives_a_crash_and_so_does_a_vote", "an entry that a crash forgets"),
@@ -159,8 +159,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Patch("grant-from-verdict", "a verdict is believed without a look at the own applied state"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::claim::tests::a_verdict_alone_grants_nothing_the_own_state_must_bind_the_very_root", "another root is bound"),
     ] },
-    Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/writer.rs", catchers: &[
-        Test(Consensus, "writer::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
+    Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/log/writer.rs", catchers: &[
+        Test(Consensus, "log::writer::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
     ] },
     Exhibit { fault: Patch("signing-on-unknown", "an unknown outcome counts as a grant"), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted", "Ok([Ok(Grant"),
@@ -230,7 +230,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::HeardPromiseIgnored), rule: "R6", place: "consensus/src/recovery/roll_call.rs", catchers: &[
         Test(Consensus, "recovery::roll_call::tests::a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback", "taken back"),
     ] },
-    Exhibit { fault: Switch(Fault::WipedIsFresh), rule: "R6", place: "consensus/src/admission.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::WipedIsFresh), rule: "R6", place: "consensus/src/transport/admission.rs", catchers: &[
         Test(Consensus, "inbound_limiter::tests::a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost", "Wiped"),
     ] },
     Exhibit { fault: Switch(Fault::IdGivenTwice), rule: "R6", place: "consensus/src/membership/id_registry.rs", catchers: &[
@@ -277,7 +277,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::RecoveredWithoutClosing), rule: "R12", place: "consensus/src/recovery/roll_call.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slots_that_had_begun", "its first start demands a closing"),
     ] },
-    Exhibit { fault: Switch(Fault::RecoveredBesideQuorum), rule: "R12", place: "consensus/src/survivor.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::RecoveredBesideQuorum), rule: "R12", place: "consensus/src/offline/survivor.rs", catchers: &[
         Test(Consensus, "log::tests::survivor::a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_refused", "on an `Ok` value: Recovered"),
     ] },
     Exhibit { fault: Switch(Fault::RetiredIgnored), rule: "R12", place: "consensus/src/transport/client.rs", catchers: &[
@@ -323,8 +323,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::StoreOfOther), rule: "R8", place: "consensus/src/store/database.rs", catchers: &[
         Test(Consensus, "store::tests::a_store_of_another_replica_or_cluster_is_refused", "opened the store of"),
     ] },
-    Exhibit { fault: Switch(Fault::DirectoryShared), rule: "R8", place: "consensus/src/directory.rs", catchers: &[
-        Test(Consensus, "directory::tests::a_directory_is_taken_once_and_the_refusal_names_the_holder", "on an `Ok` value: DirectoryLock"),
+    Exhibit { fault: Switch(Fault::DirectoryShared), rule: "R8", place: "consensus/src/store/directory.rs", catchers: &[
+        Test(Consensus, "store::directory::tests::a_directory_is_taken_once_and_the_refusal_names_the_holder", "on an `Ok` value: DirectoryLock"),
     ] },
     Exhibit { fault: Switch(Fault::WitnessActs), rule: "R11", place: "consensus/src/log/role_loop.rs", catchers: &[
         Test(Consensus, "log::tests::members::a_witness_votes_and_stores_but_never_acts", "the witness acted"),
@@ -362,52 +362,52 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/duties/keystore/src/key.rs", catchers: &[
         Test(Keystore, "key::tests::a_signature_that_recovers_to_another_address_is_not_used", "Ok(0x"),
     ] },
-    Exhibit { fault: Switch(Fault::OtherSignerRecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
-        Test(Consensus, "signature::tests::only_the_attesters_own_signature_of_the_granted_root_is_taken", "what is recorded is never replaced"),
+    Exhibit { fault: Switch(Fault::OtherSignerRecorded), rule: "R18", place: "consensus/src/log/signature.rs", catchers: &[
+        Test(Consensus, "log::signature::tests::only_the_attesters_own_signature_of_the_granted_root_is_taken", "what is recorded is never replaced"),
     ] },
     Exhibit { fault: Switch(Fault::LaterSignatureWins), rule: "R18", place: "consensus/src/state/signature_register.rs", catchers: &[
         Test(Consensus, "state::tests::the_first_signature_of_a_duty_stays_as_long_as_the_duty_is_bound", "the first one wins"),
         Test(Model, "state::the_state_machine_answers_as_the_histories_say", "r18-first-signature-stays"),
     ] },
-    Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/signature.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::SignatureUnrecorded), rule: "R18", place: "consensus/src/log/signature.rs", catchers: &[
         Test(Consensus, "log::tests::signature::every_leader_releases_the_signature_that_was_recorded_first", "it is not recorded, and may not leave"),
     ] },
     Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/remote.rs", catchers: &[
         Test(KeystoreTests, "a_remote_signer_is_not_waited_for_beyond_the_deadline", "it is waited for beyond the deadline"),
     ] },
     Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/duties/doppelganger/src/signature.rs", catchers: &[
-        Test(Evidence, "signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
+        Test(Evidence, "log::signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
     ] },
     Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/duties/doppelganger/src/vote.rs", catchers: &[
         Test(Evidence, "vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),
     ] },
-    Exhibit { fault: Switch(Fault::AttemptBelowUnsent), rule: "R20", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::every_fee_must_double_against_every_earlier_attempt", "fee 0"),
+    Exhibit { fault: Switch(Fault::AttemptBelowUnsent), rule: "R20", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::every_fee_must_double_against_every_earlier_attempt", "fee 0"),
     ] },
-    Exhibit { fault: Switch(Fault::PastSlotAttempt), rule: "R20", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::a_transaction_of_a_past_slot_is_not_started_and_a_later_slot_replaces_at_the_same_nonce", "PastSlot"),
+    Exhibit { fault: Switch(Fault::PastSlotAttempt), rule: "R20", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::a_transaction_of_a_past_slot_is_not_started_and_a_later_slot_replaces_at_the_same_nonce", "PastSlot"),
     ] },
-    Exhibit { fault: Switch(Fault::BlobsDropped), rule: "R20", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::a_nonce_that_held_blobs_holds_blobs", "left: [false, true, false]"),
+    Exhibit { fault: Switch(Fault::BlobsDropped), rule: "R20", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::a_nonce_that_held_blobs_holds_blobs", "left: [false, true, false]"),
     ] },
-    Exhibit { fault: Switch(Fault::NonceFromL1), rule: "R21", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::the_first_attempt_sets_the_base_nonce_and_the_next_opens_after_mined", "Nonce {"),
+    Exhibit { fault: Switch(Fault::NonceFromL1), rule: "R21", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::the_first_attempt_sets_the_base_nonce_and_the_next_opens_after_mined", "Nonce {"),
     ] },
-    Exhibit { fault: Switch(Fault::ForeignSpendIgnored), rule: "R21", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else", "left: (1, 1, Some(4))"),
+    Exhibit { fault: Switch(Fault::ForeignSpendIgnored), rule: "R21", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else", "left: (1, 1, Some(4))"),
     ] },
     Exhibit { fault: Switch(Fault::OneEndpointBelieved), rule: "R21", place: "node/duties/publisher/src/absence.rs", catchers: &[
         Test(Publisher, "absence::tests::a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
         Test(Publisher, "absence::tests::a_mined_attempt_is_gone_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
     ] },
-    Exhibit { fault: Switch(Fault::OutcomeTakenAsFinal), rule: "R22", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::mined_is_not_final", "ledger.open_attempt(PUBLISHER, 0, 0).is_some()"),
+    Exhibit { fault: Switch(Fault::OutcomeTakenAsFinal), rule: "R22", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::mined_is_not_final", "ledger.open_attempt(PUBLISHER, 0, 0).is_some()"),
     ] },
-    Exhibit { fault: Switch(Fault::FinalForgotten), rule: "R22", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled", "Unknown"),
+    Exhibit { fault: Switch(Fault::FinalForgotten), rule: "R22", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled", "Unknown"),
     ] },
-    Exhibit { fault: Switch(Fault::UnboundBundle), rule: "R23", place: "consensus/src/attempt/ledger.rs", catchers: &[
-        Test(Consensus, "attempt::tests::only_a_bound_bundle_of_the_same_slot_is_recorded", "NoBundle"),
+    Exhibit { fault: Switch(Fault::UnboundBundle), rule: "R23", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
+        Test(Consensus, "state::attempt::tests::only_a_bound_bundle_of_the_same_slot_is_recorded", "NoBundle"),
     ] },
     Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::a_transaction_of_a_past_slot_is_never_started", "right: SlotOver"),
@@ -467,10 +467,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::HashUnderTwoDuties), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[
         Test(Consensus, "state::drop_in::tests::one_hash_is_bound_under_one_duty", "under two duties"),
     ] },
-    Exhibit { fault: Switch(Fault::UnboundSignIn4), rule: "R26", place: "consensus/src/non_duty_grant.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::UnboundSignIn4), rule: "R26", place: "consensus/src/log/non_duty_grant.rs", catchers: &[
         Test(Consensus, "state::drop_in::tests::a_bare_hash_is_signed_only_where_no_duty_looks_like_it", "a second block"),
     ] },
-    Exhibit { fault: Switch(Fault::UpdateUnchecked), rule: "R4", place: "consensus/src/signature.rs", catchers: &[
+    Exhibit { fault: Switch(Fault::UpdateUnchecked), rule: "R4", place: "consensus/src/log/signature.rs", catchers: &[
         Test(Consensus, "log::tests::drop_in::another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_other", "does not recover"),
     ] },
     Exhibit { fault: Switch(Fault::FloorWithoutLead), rule: "R7", place: "consensus/src/state/drop_in.rs", catchers: &[

@@ -1,8 +1,8 @@
 //! Runs hand-written scripts against the production state machine. Each script line gives a command and the expected response.
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::command::{Command, CommandEnvelope, ProposalId, StateMachineReply};
 use ollin_consensus::simulation::StandaloneState;
+use ollin_consensus::state::command::{Command, CommandEnvelope, ProposalId, StateMachineReply};
 use ollin_consensus::{Duty, DutyKind, Incarnation, RaftId, Refusal, RulesVersion, Sighting};
 use ollin_guard::{Binding, Claim, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_protocol::signature::Signature;

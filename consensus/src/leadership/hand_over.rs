@@ -9,9 +9,9 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 
 use super::Leadership;
-use crate::incarnation::RaftId;
 use crate::log_error::{LogError, describe_leader};
 use crate::membership::MemberKind;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 

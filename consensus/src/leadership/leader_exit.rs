@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{Leadership, LeadershipHandles};
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::{Raft, log_id};
 use crate::runtime;
 use crate::transport::TransportCallError;

@@ -13,7 +13,7 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use static_assertions::assert_not_impl_any;
 
 use super::{BoundDuty, SigningLog};
-use crate::non_duty_grant::NonDutyGrant;
+use crate::log::non_duty_grant::NonDutyGrant;
 use crate::runtime;
 
 /// A signature that may be gossiped, with the payload that the log holds for it. Only [`SigningLog::check_for_gossip`] makes one.

@@ -12,14 +12,14 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::OpenError;
-use crate::admission::{self, AdmissionDecision, AdmissionRefusal, CertificateReport, Enlistment};
-use crate::chain::TermIndex;
-use crate::halt::HaltSwitch;
-use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, Member};
-use crate::rules::SupportedRules;
+use crate::primitives::chain::TermIndex;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::SupportedRules;
 use crate::runtime;
 use crate::store::{Database, StoreIdentity};
+use crate::transport::admission::{self, AdmissionDecision, AdmissionRefusal, CertificateReport, Enlistment};
 use crate::transport::{FrameRequest, FrameResponse, TransportClient, request_certificate_report};
 
 /// The timeout for one request to another replica during admission, such as asking what it knows about our certificate.

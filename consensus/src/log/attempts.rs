@@ -9,11 +9,12 @@ use ollin_protocol::payload::{BundlePayload, DutyPayload};
 
 use super::SigningLog;
 use super::error::{AttemptError, SendRefusal};
-use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
-use crate::grant::AttemptGrant;
+use crate::log::grant::AttemptGrant;
 use crate::log_error::LogError;
+use crate::runtime;
 use crate::state::ReplicatedState;
-use crate::{runtime, submission};
+use crate::state::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
+use crate::state::submission;
 
 impl SigningLog {
     /// Records an L1 transaction attempt and returns the grant to send it. Repeating the request of the newest attempt at a nonce

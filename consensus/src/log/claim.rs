@@ -11,11 +11,12 @@ use ollin_protocol::units::SigningRoot;
 
 use super::SigningLog;
 use super::error::{ClaimError, ClaimRejection, InvalidClaim};
-use crate::grant::Grant;
+use crate::log::grant::Grant;
+use crate::log::writer::MAX_COMMAND_BYTES;
 use crate::log_error::LogError;
+use crate::runtime;
 use crate::state::ReplicatedState;
-use crate::writer::MAX_COMMAND_BYTES;
-use crate::{runtime, submission};
+use crate::state::submission;
 
 /// A request to sign one payload for one or more duties. An attestation may list many duties, one for each attester. A proposer's
 /// message has exactly one.
@@ -179,9 +180,9 @@ mod tests {
     use ollin_protocol::units::{L1BlockNumber, Slot};
 
     use super::*;
-    use crate::command::{Command, CommandEnvelope, ProposalId};
-    use crate::entry::{EntryBody, LogEntry};
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
+    use crate::state::command::{Command, CommandEnvelope, ProposalId};
+    use crate::state::entry::{EntryBody, LogEntry};
 
     const ATTESTER: Address = Address::repeat_byte(1);
     const GRANTED: Verdict = Verdict::Granted { newly_bound: true };

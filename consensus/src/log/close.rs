@@ -13,12 +13,12 @@ use openraft::raft::ClientWriteResult;
 
 use super::SigningLog;
 use super::horizon::ClaimHorizon;
-use crate::command::{Command, CommandEnvelope, ProposalId};
-use crate::incarnation::Incarnation;
+use crate::primitives::incarnation::Incarnation;
+use crate::primitives::role::Term;
 use crate::raft::{CommandBytes, Raft};
-use crate::role::Term;
 use crate::runtime;
 use crate::state::ReplicatedState;
+use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::store::{SharedState, StateMachine};
 use crate::transport::TransportState;
 

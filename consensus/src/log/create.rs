@@ -11,11 +11,11 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 
 use super::{CreateError, SigningLog};
-use crate::incarnation::RaftId;
 use crate::log_error::CommandError;
 use crate::membership::Member;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::role::Role;
 use crate::recovery::RecoveryStatus;
-use crate::role::Role;
 use crate::runtime;
 use crate::transport::{FrameRequest, FrameResponse};
 

@@ -10,17 +10,18 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::{CreateError, SigningLog, create};
-use crate::grant::Grant;
-use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken};
+use crate::log::grant::Grant;
+use crate::log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
+use crate::log::signature::UnrecordedSignature;
 use crate::log_error::{CommandError, LogError};
-use crate::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 use crate::recovery::RecoveryStatus;
-use crate::relayed::RelayedRequest;
-use crate::signature::UnrecordedSignature;
+use crate::runtime;
 use crate::state::ReplicatedState;
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken};
 use crate::state::one_builder::BuilderRefusal;
+use crate::state::relayed::RelayedRequest;
+use crate::state::submission;
 use crate::view::MemberView;
-use crate::{runtime, submission};
 
 /// The delay before a claim is retried that could not be granted yet, for example because slots must be closed first.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);

@@ -9,15 +9,15 @@ use ollin_link::{ClusterFileError, TlsError};
 use ollin_protocol::payload::PayloadError;
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use crate::attempt::AttemptRefusal;
 use crate::config::ConsensusConfigError;
-use crate::directory::DirectoryError;
-use crate::holder::DropInRefusal;
-use crate::incarnation::RaftId;
 use crate::log_error::{CommandError, LogError, describe_leader};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::{RulesVersion, SupportedRules};
 use crate::recovery::StartRefusal;
-use crate::rules::{RulesVersion, SupportedRules};
+use crate::state::attempt::AttemptRefusal;
+use crate::state::holder::DropInRefusal;
 use crate::store::StoreError;
+use crate::store::directory::DirectoryError;
 
 /// An error from opening a replica of the signing log.
 #[derive(Debug, thiserror::Error)]

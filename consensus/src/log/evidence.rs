@@ -10,8 +10,8 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::SigningLog;
 use crate::log_error::{CommandError, LogError};
+use crate::primitives::seen_signature::{NotReportable, SeenSignature};
 use crate::runtime;
-use crate::seen_signature::{NotReportable, SeenSignature};
 use crate::transport::{FrameRequest, FrameResponse};
 
 /// The timeout for committing and applying a report of a foreign signature.

@@ -14,15 +14,16 @@ use openraft::raft::{ChangeMembershipRequest, Precondition};
 use tokio::sync::mpsc;
 
 use super::SigningLog;
-use crate::incarnation::RaftId;
 use crate::log_error::{LogError, MemberError};
 use crate::membership::rule::{self, MemberProbeStatus, MembershipContext, MembershipPlan, ReplicationHealth};
 use crate::membership::{EnlistRefusal, EnlistToken, Member, MemberChanged, MemberRefusal, MemberRequest, MembershipRecord};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::SupportedRules;
 use crate::raft::{LogId, Raft, from_log_id};
 use crate::recovery::RecoveryStatus;
-use crate::rules::SupportedRules;
+use crate::state::submission;
 use crate::transport::{ForwardedRequest, FrameRefusal, FrameRequest, FrameResponse, Responder, TransportCallError};
-use crate::{failpoint, runtime, submission};
+use crate::{failpoint, runtime};
 
 /// The timeout for one membership change, which commits up to two log entries.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);

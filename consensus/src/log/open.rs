@@ -8,10 +8,10 @@ use ollin_link::{ClusterFile, Fingerprint, TlsIdentity, TlsWire, Wire};
 use super::start::{VerifiedParts, start};
 use super::{OpenError, SigningLog, wait_until_closed};
 use crate::config::ConsensusConfig;
-use crate::directory::{DirectoryError, DirectoryLock};
-use crate::incarnation::RaftId;
 use crate::membership::{Member, founders};
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::{Anchor, AnchorFile, Marker, StartRefusal, memory_backed};
+use crate::store::directory::{DirectoryError, DirectoryLock};
 use crate::store::{Database, Disk, FatalHandler, RocksDisk, abort_process};
 
 /// The disk, network and other resources that a replica runs on. [`SigningLog::open`] builds them from directories and an

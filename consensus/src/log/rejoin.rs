@@ -10,17 +10,17 @@ use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::Enlistment;
-use crate::entry::StoredMembership;
-use crate::error_chain::format_error_chain;
-use crate::incarnation::RaftId;
+use crate::primitives::error_chain::format_error_chain;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::Raft;
 use crate::recovery::{
     IN_FLIGHT_TIMEOUT, Recovery, RecoveryStatus, RejoinConditions, RollCall, RollCallOutcome, RollCallResponse, StartRefusal,
     StoreBootHistory,
 };
 use crate::runtime;
+use crate::state::entry::StoredMembership;
 use crate::store::{ApplyProgress, Database, SharedState, StateMachine, SyncQueue};
+use crate::transport::admission::Enlistment;
 use crate::transport::{FrameRequest, FrameResponse, TransportClient, TransportState};
 
 /// The timeout for one replica's response to the roll call.

@@ -8,10 +8,11 @@ use openraft::ReadPolicy;
 use tokio::sync::mpsc;
 
 use super::{HoldError, SigningLog};
-use crate::holder::{HoldRefusal, HoldRequest};
 use crate::log_error::LogError;
-use crate::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest};
-use crate::{runtime, submission};
+use crate::runtime;
+use crate::state::holder::{HoldRefusal, HoldRequest};
+use crate::state::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest};
+use crate::state::submission;
 
 /// The timeout for one relayed request. No official node waits longer than this.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(3);

@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::close::SlotCloser;
-use crate::incarnation::Incarnation;
 use crate::membership::{MemberKind, MembershipRecord};
+use crate::primitives::incarnation::Incarnation;
+use crate::primitives::role::{LogIndex, Role, RoleAction, RoleEvent, Term};
 use crate::raft::{Raft, from_log_id};
-use crate::role::{LogIndex, Role, RoleAction, RoleEvent, Term};
 use crate::runtime::{self, JoinHandle};
 use crate::store::{ApplyProgress, SharedState, StateMachine};
 use crate::transport::{SetBy, TransportState};

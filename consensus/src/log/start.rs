@@ -25,30 +25,31 @@ use super::horizon::ClaimHorizon;
 use super::rejoin::RecoveryTask;
 use super::role_loop::RoleLoop;
 use super::{Inner, OpenError, SigningLog};
-use crate::admission::Enlistment;
-use crate::chain::ChainIndex;
 use crate::config::ConsensusConfig;
-use crate::entry::StoredMembership;
-use crate::halt::HaltSwitch;
-use crate::incarnation::RaftId;
 use crate::leadership::{
     LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled,
 };
+use crate::log::writer::CommandWriter;
 use crate::membership::{Member, MemberKind, founders};
+use crate::primitives::chain::ChainIndex;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::role::{Role, Term};
 use crate::raft::Raft;
 use crate::recovery::{Anchor, Recovery, StoreBootHistory};
-use crate::relayed::PendingRelay;
-use crate::release_info::ReleaseInfo;
-use crate::role::{Role, Term};
+use crate::runtime;
 use crate::state::ReplicatedState;
+use crate::state::entry::StoredMembership;
+use crate::state::relayed;
+use crate::state::relayed::PendingRelay;
 use crate::store::{
     ApplyProgress, Database, DurabilityTracker, FatalHandler, LogStore, RetiredMark, SharedState, StateMachine, SyncQueue,
 };
+use crate::transport::admission::Enlistment;
 use crate::transport::{
     ForwardedRequest, FrameServer, FrameServerParts, LocalProcess, RaftClientFactory, TransportClient, TransportState, greet,
 };
-use crate::writer::CommandWriter;
-use crate::{relayed, runtime};
 
 /// The capacity of the queue for requests that other replicas forward to this one. It is small because membership changes come
 /// one at a time.

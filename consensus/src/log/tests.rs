@@ -23,8 +23,8 @@ use ollin_guard::{Refusal, SetupPhase};
 use ollin_protocol::units::Slot;
 
 use super::*;
-use crate::directory::DirectoryError;
 use crate::membership::MemberChanged;
+use crate::store::directory::DirectoryError;
 use cluster::{Cluster, FLOOR, SECOND, attestation, bundle, duty_of, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -183,7 +183,8 @@ async fn elections_under_a_creation_only_delay_it() {
     let rivalry = async {
         let mut role = first.inner.role.clone();
         for wait in 0..12 {
-            let acts = tokio::time::timeout(SECOND, role.wait_for(|role| matches!(role, crate::role::Role::Active { .. })));
+            let acts =
+                tokio::time::timeout(SECOND, role.wait_for(|role| matches!(role, crate::primitives::role::Role::Active { .. })));
             if !matches!(acts.await, Ok(Ok(_))) {
                 return;
             }
@@ -498,7 +499,8 @@ async fn a_member_with_another_history_halts_and_the_others_close_the_slots_that
         let mut index = follower.inner.shared.chain.write();
         let last = index.last_position().unwrap();
         index.truncate_from(last.index);
-        index.push(crate::chain::Position { chain: crate::chain::EntryHash::from_bytes([9; 32]), ..last });
+        index
+            .push(crate::primitives::chain::Position { chain: crate::primitives::chain::EntryHash::from_bytes([9; 32]), ..last });
     }
     let outvoted = || follower.view().halted.filter(|reason| reason.contains("the logs diverge"));
     cluster::until(|| outvoted().is_some()).await;

@@ -1,14 +1,15 @@
-//! The execution of a rules version upgrade (safety rule R13). [`crate::rules::upgrade`] decides whether the upgrade is allowed.
+//! The execution of a rules version upgrade (safety rule R13). [`crate::primitives::rules::upgrade`] decides whether the upgrade is allowed.
 
 use std::time::Duration;
 
 use super::{CreateError, SigningLog};
 use crate::log_error::{LogError, UpgradeError};
 use crate::membership::rule::MembershipContext;
-use crate::rules::upgrade::{MAX_REPORT_AGE_MS, UpgradeContext, UpgradePlan, plan};
-use crate::rules::{RulesVersion, UpgradeRefusal, Upgraded};
+use crate::primitives::rules::upgrade::{MAX_REPORT_AGE_MS, UpgradeContext, UpgradePlan, plan};
+use crate::primitives::rules::{RulesVersion, UpgradeRefusal, Upgraded};
+use crate::runtime;
+use crate::state::submission;
 use crate::transport::{ForwardedRequest, FrameRequest, FrameResponse};
-use crate::{runtime, submission};
 
 /// The timeout for committing the `Upgrade` command.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

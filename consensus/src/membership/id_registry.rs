@@ -6,9 +6,9 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use crate::incarnation::RaftId;
 use crate::membership::MembershipRecord;
-use crate::rules::{RulesVersion, SupportedRules};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::{RulesVersion, SupportedRules};
 
 /// The maximum number of Raft id reservations kept. If a reservation is dropped before a store takes the id, the replica must be
 /// added again.
@@ -161,8 +161,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::incarnation::tests::raft_ids;
     use crate::membership::{Member, MemberKind};
+    use crate::primitives::incarnation::tests::raft_ids;
 
     fn membership(ids: &[u64]) -> MembershipRecord {
         let member = |id: u64| Member {
@@ -235,7 +235,7 @@ mod tests {
                         members.remove(usize::try_from(number).unwrap() % members.len());
                         roster.apply_membership(&before, &membership(&members), index);
                     }
-                    _ => roster = crate::checksummed::decode(&crate::checksummed::encode(&roster)).unwrap(),
+                    _ => roster = crate::primitives::checksummed::decode(&crate::primitives::checksummed::encode(&roster)).unwrap(),
                 }
                 prop_assert!(roster.is_consistent(&membership(&members)));
             }

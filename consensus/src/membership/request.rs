@@ -4,7 +4,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::MemberKind;
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 
 /// A request for one change to the cluster's membership. It identifies replicas by name, not by Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,7 +19,7 @@ use ollin_protocol::units::ReplicaId;
 
 use super::request::{MemberRefusal, MemberRequest};
 use super::{Member, MemberKind};
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 
 /// The maximum number of entries that a member may lag behind the leader. A learner that lags more is not promoted, and a voter
 /// that lags more does not count as available.

@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{DurableState, MemberBootHistories, StoreBootHistory};
-use crate::chain::ChainIndex;
-use crate::checksummed;
-use crate::incarnation::RaftId;
+use crate::primitives::chain::ChainIndex;
+use crate::primitives::checksummed;
+use crate::primitives::incarnation::RaftId;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// The size of the length prefix in front of an anchor record.
@@ -218,7 +218,7 @@ fn continues(store: &DurableState, log: &ChainIndex, anchor: &DurableState) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::{EntryHash, Position};
+    use crate::primitives::chain::{EntryHash, Position};
     use crate::recovery::durable_state::tests::promise;
 
     fn log(count: u64) -> ChainIndex {
@@ -337,7 +337,7 @@ mod tests {
     fn a_purged_log_still_continues_its_anchor() {
         let mut purged = log(5);
         let anchor = held(&log(3));
-        purged.purge(crate::chain::PurgedEntry { term: 1, index: 3, chain: purged.at(3).map(|at| at.chain) });
+        purged.purge(crate::primitives::chain::PurgedEntry { term: 1, index: 3, chain: purged.at(3).map(|at| at.chain) });
         assert!(continues(&held(&purged), &purged, &anchor));
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chain::{Position, TermIndex};
+use crate::primitives::chain::{Position, TermIndex};
 use crate::raft::VoteRecord;
 
 /// A replica's durable vote and last log entry. Other replicas rely on it never returning to an older vote and keeping its log up
@@ -69,8 +69,8 @@ impl fmt::Display for DurableState {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::chain::EntryHash;
-    use crate::incarnation::RaftId;
+    use crate::primitives::chain::EntryHash;
+    use crate::primitives::incarnation::RaftId;
 
     pub(crate) fn promise(term: u64, voted_for: u64, last: Option<(u64, u64)>) -> DurableState {
         let last = last.map(|(term, index)| Position { term, index, chain: EntryHash::default() });

@@ -8,10 +8,10 @@ use super::member_boot_history::KnownProcess;
 use super::{
     AnchorRecord, Continuity, DurableState, Marker, MemberBootHistories, MemberBootHistory, StoreBootHistory, continuity,
 };
-use crate::chain::{ChainIndex, EntryHash, Position};
-use crate::checksummed;
 use crate::fuzz::{check_sealed, with_checksum};
-use crate::incarnation::RaftId;
+use crate::primitives::chain::{ChainIndex, EntryHash, Position};
+use crate::primitives::checksummed;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::VoteRecord;
 
 /// Returns the bytes of a checksummed record that follow its version and checksum.

@@ -8,7 +8,7 @@ use nix::sys::statvfs::statvfs;
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-use crate::checksummed;
+use crate::primitives::checksummed;
 
 const FILE: &str = "replica.marker";
 

@@ -10,7 +10,7 @@ use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
 use super::{DurableState, SenderReport};
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 
 /// The maximum number of replaced processes remembered for each Raft id.
 const MAX_REPLACED_PROCESSES: usize = 64;

@@ -18,11 +18,11 @@ use tokio::sync::watch;
 
 use super::member_boot_history::{KnownProcess, MemberBootHistories, SenderCheck};
 use super::{Anchor, AnchorRecord, CloseDemands, DurableState, RecoveryStatus, RollCallResponse, write_or_remove};
-use crate::chain::TermIndex;
-use crate::entry::StoredMembership;
-use crate::incarnation::{Incarnation, RaftId};
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
+use crate::state::entry::StoredMembership;
 
 /// The longest time that a vote or acknowledgement from the previous process is assumed to stay in flight to a voter that has not
 /// answered the roll call.

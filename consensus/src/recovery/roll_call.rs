@@ -7,9 +7,9 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::{DurableState, MemberBootHistories, RecoveryStatus, StartRefusal, StoreBootHistory};
-use crate::chain::TermIndex;
-use crate::entry::StoredMembership;
-use crate::incarnation::{MemberLabel, RaftId};
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::{MemberLabel, RaftId};
+use crate::state::entry::StoredMembership;
 
 /// The number of terms to skip when rejoining without some voters, chosen so that no absent voter can have reached a higher term.
 /// At four elections a second, that would take three days.

@@ -9,7 +9,7 @@ use ollin_protocol::units::Slot;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::incarnation::Incarnation;
+use crate::primitives::incarnation::Incarnation;
 
 /// The recovery status of a process, which shows whether it can be trusted to still hold its votes and log entries. Every frame
 /// carries the sender's status.
@@ -95,7 +95,7 @@ impl CloseDemands {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
 
     #[test]
     fn a_demand_is_open_until_a_closing_names_its_very_process() {

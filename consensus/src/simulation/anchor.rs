@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ollin_planted::{Fault, planted};
 use parking_lot::Mutex;
 
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::{Anchor, AnchorRecord, DurableState};
 
 /// The anchor of one simulated machine. Clones share the same record.

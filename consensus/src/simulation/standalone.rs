@@ -3,9 +3,9 @@
 use ollin_guard::Duty;
 use ollin_protocol::signature::Signature;
 
-use crate::command::StateMachineReply;
-use crate::entry::{EntryBody, LogEntry};
-use crate::rules::SupportedRules;
+use crate::primitives::rules::SupportedRules;
+use crate::state::command::StateMachineReply;
+use crate::state::entry::{EntryBody, LogEntry};
 use crate::state::{EntryApplyError, ReplicatedState};
 
 /// A standalone state machine with the rules of a released binary. It needs no disk, peers or clock.
@@ -15,7 +15,7 @@ pub struct StandaloneState {
 }
 
 impl StandaloneState {
-    /// Applies `command` as the next log entry. The bytes are normally an encoded [`Envelope`](crate::command::Envelope), but
+    /// Applies `command` as the next log entry. The bytes are normally an encoded [`Envelope`](crate::state::command::Envelope), but
     /// need not be valid.
     ///
     /// # Errors

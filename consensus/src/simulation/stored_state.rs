@@ -8,8 +8,8 @@ use ollin_link::ClusterFile;
 use ollin_protocol::units::SigningRoot;
 
 use crate::config::ConsensusConfig;
-use crate::incarnation::RaftId;
 use crate::log::{OpenError, OpenedFiles};
+use crate::primitives::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::recovery::{Continuity, DurableState, StartRefusal, continuity};
 use crate::state::ReplicatedState;

@@ -8,8 +8,8 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::ReplicatedState;
 use super::holder_register::HolderRegister;
-use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgress};
-use crate::rules::RulesVersion;
+use crate::primitives::rules::RulesVersion;
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgress};
 
 /// The number of extra slots that floors and closed ranges cover when official nodes sign. It is the furthest that any official
 /// node builds ahead (safety rule R7).

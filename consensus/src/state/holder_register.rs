@@ -8,7 +8,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::holder::{Holder, HolderProgress, HolderToken};
+use crate::state::holder::{Holder, HolderProgress, HolderToken};
 
 /// The holders of the duties that official nodes have claimed. An entry is kept as long as its duty is bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

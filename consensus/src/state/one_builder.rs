@@ -14,7 +14,7 @@ use ollin_protocol::units::BlockIndex;
 
 use super::ReplicatedState;
 use super::holder_register::HolderRecord;
-use crate::holder::{HoldRequest, HolderProgress, NodeId};
+use crate::state::holder::{HoldRequest, HolderProgress, NodeId};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
 

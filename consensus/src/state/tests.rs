@@ -5,8 +5,8 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::*;
-use crate::attempt::{AttemptRefusal, AttemptRequest, Fees};
-use crate::incarnation::tests::incarnation;
+use crate::primitives::incarnation::tests::incarnation;
+use crate::state::attempt::{AttemptRefusal, AttemptRequest, Fees};
 
 const ATTESTER: Address = Address::repeat_byte(1);
 const ROOT: SigningRoot = SigningRoot::new(B256::repeat_byte(4));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use crate::chain::ChainIndex;
+use crate::primitives::chain::ChainIndex;
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, Recovery};
 

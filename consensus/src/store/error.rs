@@ -1,9 +1,9 @@
 //! Errors from opening and using a replica's store.
 
 use super::disk::DiskError;
-use crate::checksummed::ChecksummedError;
-use crate::entry::EntryError;
+use crate::primitives::checksummed::ChecksummedError;
 use crate::state::StateBytesError;
+use crate::state::entry::EntryError;
 
 /// An error from opening or using a replica's store. It is never worked around, because a replica with an untrustworthy store
 /// must not vote.

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use super::database::{BASE, COMMITTED, VOTE};
 use super::framing::{BLOCK_BYTES, HEADER_BYTES, find_recycled_record};
 use super::{Database, Disk, DiskBatch, StoreIdentity, StoreTable};
-use crate::chain::{EntryHash, PurgedEntry};
-use crate::checksummed;
-use crate::entry::LogEntry;
 use crate::fuzz::{log, state_after};
-use crate::incarnation::RaftId;
+use crate::primitives::chain::{EntryHash, PurgedEntry};
+use crate::primitives::checksummed;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::simulation::MemoryDisk;
+use crate::state::entry::LogEntry;
 
 /// One fuzzed table record. The variant selects which parts are made valid before it is written.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -17,10 +17,10 @@ use super::entry_cache::{EntryCache, bytes_of};
 use super::error::StoreError;
 use super::machine::SharedState;
 use super::sync::SyncQueue;
-use crate::chain::{ChainIndex, EntryHash, Position, PurgedEntry, TermIndex};
-use crate::entry::LogEntry;
-use crate::incarnation::RaftId;
+use crate::primitives::chain::{ChainIndex, EntryHash, Position, PurgedEntry, TermIndex};
+use crate::primitives::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
+use crate::state::entry::LogEntry;
 
 /// The number of bytes of entries after which a read for replication stops.
 const MAX_READ_BYTES: usize = 4 << 20;

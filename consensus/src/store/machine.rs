@@ -15,13 +15,13 @@ use tokio::sync::watch;
 use super::database::Database;
 use super::disk::DiskBatch;
 use super::sync::SyncQueue;
-use crate::chain::{ChainIndex, Position};
-use crate::entry::{EntryBody, LogEntry};
 use crate::failpoint;
-use crate::halt::HaltSwitch;
+use crate::primitives::chain::{ChainIndex, Position};
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::rules::SupportedRules;
 use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, SnapshotMeta, log_id};
-use crate::rules::SupportedRules;
 use crate::state::ReplicatedState;
+use crate::state::entry::{EntryBody, LogEntry};
 
 /// The applied state, shared behind a lock. A lock fits better than a channel to an owning task, because there is one writer and
 /// many short reads, none of them across an await.

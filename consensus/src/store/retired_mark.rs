@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use super::Database;
-use crate::halt::HaltSwitch;
-use crate::retired::Retired;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::retired::Retired;
 
 /// A handle for recording in the store that the cluster was retired. Clones refer to the same store.
 #[derive(Clone, Default)]

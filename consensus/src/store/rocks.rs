@@ -8,7 +8,7 @@ use rocksdb::{ColumnFamily, DB, Direction, IteratorMode, ReadOptions, WriteBatch
 use super::disk::{Disk, DiskBatch, DiskError, StoreTable, TableChange, TableRecord};
 use super::error::StoreError;
 use super::{framing, options};
-use crate::directory::{DirectoryLock, ReadLock, sync_directory};
+use crate::store::directory::{DirectoryLock, ReadLock, sync_directory};
 
 /// A RocksDB database with the lock on its directory. Dropping it closes the database and then releases the lock.
 pub(crate) struct RocksDisk {

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::database::Database;
 use super::durable::DurabilityTracker;
 use super::error::StoreError;
-use crate::error_chain::format_error_chain;
+use crate::primitives::error_chain::format_error_chain;
 use crate::raft::Raft;
 use crate::recovery::DurableState;
 use crate::{failpoint, runtime};

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::primitives::sample::Samples;
 use crate::runtime;
-use crate::sample::Samples;
 
 /// A tracker of the log's unfinished disk operations and recent sync times. Writers update it, and the watchdog and status
 /// reporting read it.

@@ -15,18 +15,18 @@ use parking_lot::RwLock;
 use tempfile::TempDir;
 
 use super::*;
-use crate::admission::Enlistment;
-use crate::chain::ChainIndex;
-use crate::checksummed::ChecksummedError;
-use crate::directory::DirectoryLock;
-use crate::entry::{EntryBody, LogEntry};
-use crate::halt::HaltSwitch;
-use crate::incarnation::RaftId;
+use crate::primitives::chain::ChainIndex;
+use crate::primitives::checksummed::ChecksummedError;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::SupportedRules;
 use crate::raft::{CommandBytes, Raft, RaftEntryOf, Vote, log_id};
 use crate::recovery::{Anchor, AnchorRecord, DurableState, Recovery};
-use crate::rules::SupportedRules;
 use crate::simulation::{MemoryAnchor, MemoryDisk};
 use crate::state::ReplicatedState;
+use crate::state::entry::{EntryBody, LogEntry};
+use crate::store::directory::DirectoryLock;
+use crate::transport::admission::Enlistment;
 
 const IDENTITY: StoreIdentity =
     StoreIdentity { cluster: [1; 16], name: ReplicaId::new(7), id: RaftId::new(7), token: None, enlisted: true };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::chain::TermIndex;
+use crate::primitives::chain::TermIndex;
 use crate::runtime::timeout;
 
 /// The longest time that an append waits for its predecessor. The predecessor may have been lost, in which case Raft must respond

@@ -12,15 +12,15 @@ use ollin_protocol::units::ReplicaId;
 use super::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
 use super::peers::TransportState;
 use super::validation;
-use crate::admission::CertificateReport;
-use crate::checksummed;
-use crate::incarnation::{Incarnation, MemberLabel, RaftId};
 use crate::membership::Member;
+use crate::primitives::checksummed;
+use crate::primitives::incarnation::{Incarnation, MemberLabel, RaftId};
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::retired::Retired;
 use crate::recovery::{RecoveryStatus, SenderReport};
-use crate::release_info::ReleaseInfo;
-use crate::retired::Retired;
 use crate::runtime::timeout;
 use crate::store::RetiredMark;
+use crate::transport::admission::CertificateReport;
 
 /// An error from a request to another replica.
 #[derive(Debug, thiserror::Error)]

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::incarnation::{Incarnation, RaftId};
-use crate::release_info::ReleaseInfo;
+use crate::primitives::incarnation::{Incarnation, RaftId};
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::sample::Samples;
 use crate::runtime;
-use crate::sample::Samples;
 
 /// The contact statistics for each member. The lock is held for one lookup or update.
 #[derive(Clone, Default)]

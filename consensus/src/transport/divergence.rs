@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ollin_planted::{Fault, planted};
 
-use crate::chain::TermIndex;
-use crate::incarnation::{Incarnation, RaftId};
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::{Incarnation, RaftId};
 
 /// A process whose log has diverged from this replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Divergence {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
 
     fn of_voters(configurations: &[&[u64]]) -> Divergence {
         let mut dissent = Divergence::default();

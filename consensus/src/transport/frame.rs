@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 
 use super::inline::InlineMessage;
 use super::permission::Permission;
-use crate::chain::{EntryHash, Position, TermIndex};
-use crate::checksummed::{self, ChecksummedError};
-use crate::entry::LogEntry;
-use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberRefusal, MemberRequest};
+use crate::primitives::chain::{EntryHash, Position, TermIndex};
+use crate::primitives::checksummed::{self, ChecksummedError};
+use crate::primitives::incarnation::{Incarnation, RaftId};
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::rules::{SupportedRules, UpgradeRefusal, Upgraded};
+use crate::primitives::seen_signature::SeenSignature;
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, RecoveryStatus, RollCallResponse, SenderReport};
-use crate::relayed::{RelayReceipt, RelayedRequest};
-use crate::release_info::ReleaseInfo;
-use crate::rules::{SupportedRules, UpgradeRefusal, Upgraded};
-use crate::seen_signature::SeenSignature;
+use crate::state::entry::LogEntry;
+use crate::state::relayed::{RelayReceipt, RelayedRequest};
 
 /// The version of the frame format. Appending a request variant does not need a new version, because an older release refuses
 /// only that request.

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::{TransportCallError, TransportClient};
 use super::frame::FrameRequest;
 use super::peers::TransportState;
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 use crate::runtime;
 
 const HELLO_INTERVAL: Duration = Duration::from_secs(1);

@@ -64,7 +64,7 @@ impl<'de> Visitor<'de> for RemainingBytesVisitor {
 mod tests {
     use super::super::frame::{FrameRequest, FrameResponse};
     use super::*;
-    use crate::checksummed::{from_bytes, to_bytes};
+    use crate::primitives::checksummed::{from_bytes, to_bytes};
 
     #[test]
     fn the_first_versions_stand_where_the_first_release_reads_them() {

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::chain::TermIndex;
-use crate::incarnation::RaftId;
 use crate::membership::Member;
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::RaftId;
 
 /// The term and index of the entry that set a membership, or `None` if the membership comes from the cluster file.
 pub(crate) type SetBy = Option<TermIndex>;

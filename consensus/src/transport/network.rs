@@ -23,12 +23,12 @@ use tokio::sync::watch;
 use super::client::{TransportCallError, TransportClient};
 use super::frame::{AppendRequestBody, Appended, FrameRefusal, FrameRequest, FrameResponse, TransferRefused, VoteRequestBody};
 use super::peers::TransportState;
-use crate::chain::TermIndex;
-use crate::entry::LogEntry;
-use crate::incarnation::RaftId;
 use crate::membership::Member;
+use crate::primitives::chain::TermIndex;
+use crate::primitives::incarnation::RaftId;
 use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
 use crate::runtime::{sleep, timeout};
+use crate::state::entry::LogEntry;
 
 /// The delay before retrying an unreachable replica.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);

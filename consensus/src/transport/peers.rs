@@ -15,13 +15,13 @@ use super::contact::Contacts;
 use super::divergence::Divergence;
 use super::frame::{FrameRefusal, ReplicaFrame};
 use super::known_members::{KnownMembers, SetBy};
-use crate::chain::{ChainIndex, EntryHash, Position, TermIndex};
-use crate::halt::HaltSwitch;
-use crate::incarnation::{Incarnation, MemberLabel, RaftId};
 use crate::membership::{Member, MembershipRecord};
+use crate::primitives::chain::{ChainIndex, EntryHash, Position, TermIndex};
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::{Incarnation, MemberLabel, RaftId};
+use crate::primitives::release_info::ReleaseInfo;
+use crate::primitives::rules::upgrade::MAX_REPORT_AGE_MS;
 use crate::recovery::{Recovery, SenderCheck, SenderReport};
-use crate::release_info::ReleaseInfo;
-use crate::rules::upgrade::MAX_REPORT_AGE_MS;
 use crate::runtime;
 
 /// The time after its last frame for which a process is assumed to be alive. Within this time, another process under the same
@@ -319,7 +319,7 @@ impl TransportState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
     use crate::raft::VoteRecord;
     use crate::recovery::DurableState;
 

@@ -76,7 +76,7 @@ mod tests {
 
     use super::super::fuzz::requests;
     use super::*;
-    use crate::seen_signature::SeenSignature;
+    use crate::primitives::seen_signature::SeenSignature;
 
     fn evidence() -> FrameRequest {
         let root = SigningRoot::new(B256::repeat_byte(1));

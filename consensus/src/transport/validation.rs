@@ -4,11 +4,11 @@
 use ollin_planted::{Fault, planted};
 
 use super::frame::{AppendRequestBody, Appended, FrameRequest, FrameResponse, ReplicaFrame};
-use crate::chain::{Position, TermIndex};
-use crate::entry::LogEntry;
-use crate::incarnation::RaftId;
+use crate::primitives::chain::{Position, TermIndex};
+use crate::primitives::incarnation::RaftId;
 use crate::raft::VoteRecord;
 use crate::recovery::DurableState;
+use crate::state::entry::LogEntry;
 
 /// The exclusive upper limit for terms and indexes in a frame. No real cluster reaches it, and larger values could be incremented
 /// until they overflow 64 bits.
@@ -122,7 +122,7 @@ fn promise(promise: &DurableState) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::EntryBody;
+    use crate::state::entry::EntryBody;
 
     const VOTE: VoteRecord = VoteRecord { term: 5, voted_for: RaftId::new(1), committed: true };
 

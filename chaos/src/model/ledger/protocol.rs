@@ -4,7 +4,7 @@
 use std::mem::take;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::attempt::AttemptLedger;
+use ollin_consensus::state::attempt::AttemptLedger;
 use ollin_consensus::{AttemptContent, AttemptRequest, Fees, NonceOutcome, PublisherState, RecordedAttempt};
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot};

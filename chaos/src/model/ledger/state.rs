@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use alloy_primitives::Address;
 use ollin_consensus::RecordedAttempt;
-use ollin_consensus::attempt::AttemptLedger;
+use ollin_consensus::state::attempt::AttemptLedger;
 use ollin_protocol::units::Slot;
 
 use super::action::LedgerReplica;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::chain::ChainIndex;
 use crate::config::ConsensusConfig;
-use crate::entry::StoredMembership;
-use crate::incarnation::RaftId;
 use crate::log::OpenError;
 use crate::membership::{Member, MembershipRecord};
+use crate::primitives::chain::ChainIndex;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::SupportedRules;
 use crate::recovery::{Anchor, AnchorRecord, Continuity, Recovery, StartRefusal, StoreBootHistory, continuity, write_or_remove};
-use crate::rules::SupportedRules;
+use crate::state::entry::StoredMembership;
 use crate::state::{ReplicatedState, StateBytesError};
 use crate::store::{Database, StoreError};
 use crate::transport::{FrameRefusal, LocalProcess, TransportCallError, TransportClient, TransportState};

@@ -7,9 +7,9 @@ use ollin_protocol::units::L1BlockNumber;
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
-use crate::seen_signature::SeenSignature;
-use crate::signature::UnrecordedSignature;
-use crate::signature::tests::signed;
+use crate::log::signature::UnrecordedSignature;
+use crate::log::signature::tests::signed;
+use crate::primitives::seen_signature::SeenSignature;
 use crate::{NonDutyMessage, Unaccounted};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -22,11 +22,11 @@ use tempfile::TempDir;
 use super::super::{ClaimRequest, OpenError, SigningLog};
 use crate::certificates::{self, NewReplica};
 use crate::config::ConsensusConfig;
-use crate::grant::Grant;
+use crate::log::grant::Grant;
+use crate::log::signature::tests::ATTESTER;
 use crate::membership::MemberKind;
+use crate::primitives::rules::SupportedRules;
 use crate::recovery::RecoveryStatus;
-use crate::rules::SupportedRules;
-use crate::signature::tests::ATTESTER;
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const FLOOR: u64 = 5;
@@ -296,7 +296,7 @@ pub(super) async fn durably_bound(log: &SigningLog, payload: &DutyPayload) {
 /// Waits until every entry that the replica has applied is on its disk.
 pub(super) async fn durable(log: &SigningLog) {
     let durable = || log.inner.shared.recovery.durable_state().place().map(|(_, index)| index);
-    until(|| durable() >= log.view().applied.map(crate::role::LogIndex::get)).await;
+    until(|| durable() >= log.view().applied.map(crate::primitives::role::LogIndex::get)).await;
 }
 
 /// Polls until `condition` is true. Panics after `WAIT_TIMEOUT`.

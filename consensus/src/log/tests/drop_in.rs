@@ -6,12 +6,12 @@ use ollin_protocol::units::BlockIndex;
 
 use super::cluster::{durable, eventually, until};
 use super::*;
-use crate::command::Command;
-use crate::grant::Grant;
-use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
+use crate::log::grant::Grant;
+use crate::log::signature::tests::signed;
 use crate::log_error::LogError;
-use crate::signature::tests::signed;
+use crate::state::command::Command;
 use crate::state::drop_in::tests::{binding, duty, execute, hold, root, word};
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
 
 /// Creates a cluster for official nodes of versions 5 and 6. Follows an operator's steps, and runs each step on a different
 /// replica.

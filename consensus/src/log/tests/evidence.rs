@@ -7,9 +7,9 @@ use ollin_protocol::units::L1BlockNumber;
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
-use crate::audit::AuditEvent;
-use crate::rules::RulesVersion;
-use crate::seen_signature::{NotReportable, SeenSignature};
+use crate::primitives::rules::RulesVersion;
+use crate::primitives::seen_signature::{NotReportable, SeenSignature};
+use crate::state::audit::AuditEvent;
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
 
@@ -118,7 +118,7 @@ async fn a_cluster_whose_attesters_are_all_frozen_reports_that_it_grants_nothing
 async fn a_signature_that_was_heard_by_gossip_freezes_its_attester_from_version_3_of_the_rules_on() {
     let payload = attestation(20, 2);
     let (duty, root) = (duty_of(&payload), payload.signing_root());
-    let signature = crate::signature::tests::signed(&root, 1);
+    let signature = crate::log::signature::tests::signed(&root, 1);
     let too_early = SeenSignature::from_gossip(RulesVersion::DROP_IN, duty, root, signature);
     assert_eq!(too_early, Err(NotReportable::Rules(RulesVersion::DROP_IN)), "an earlier release could not read the entry");
     let evidence = ForeignSignature { duty, root, seen: Sighting::Gossip };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ollin_link::Lane;
 
 use super::cluster::{self, Cluster, SECOND, attestation};
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 use crate::transport::FrameRequest;
 
 const ROUNDS: u64 = 200;

@@ -6,10 +6,10 @@ use ollin_link::{Lane, MAX_ENVELOPE_BYTES, Service};
 
 use super::cluster::new_attestations;
 use super::*;
-use crate::admission::CertificateReport;
-use crate::incarnation::RaftId;
 use crate::log_error::MemberError;
 use crate::membership::{MemberKind, MemberRefusal, MemberRequest};
+use crate::primitives::incarnation::RaftId;
+use crate::transport::admission::CertificateReport;
 use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
 
 const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
@@ -199,7 +199,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
         true,
         &healed.inner.shared.members()[&changed.raft_id].fingerprint,
     );
-    assert_eq!(testimony.standing, crate::admission::CertificateStatus::Member { id: changed.raft_id, open: false });
+    assert_eq!(testimony.standing, crate::transport::admission::CertificateStatus::Member { id: changed.raft_id, open: false });
     assert_eq!(leader.inner.state.read().roster().retirement(RaftId::new(victim.get())).unwrap().replica, victim);
     // If the store is wiped a second time, it must not take the same Raft id again.
     drop(healed);

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::cluster::{self, Cluster, SECOND, bundle, duty_of};
 use super::*;
-use crate::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, NonceOutcome};
+use crate::state::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, NonceOutcome};
 
 const PUBLISHER: Address = Address::repeat_byte(0xbb);
 

@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use super::cluster::{self, Cluster, SECOND, attestation, duty_of};
 use super::*;
-use crate::grant::Grant;
-use crate::signature::UnrecordedSignature;
-use crate::signature::tests::signed;
+use crate::log::grant::Grant;
+use crate::log::signature::UnrecordedSignature;
+use crate::log::signature::tests::signed;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn every_leader_releases_the_signature_that_was_recorded_first() {

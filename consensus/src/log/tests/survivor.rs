@@ -8,10 +8,10 @@ use ollin_link::{Fingerprint, Handler, ServeFuture, Wire, WireError, WireRequest
 
 use super::cluster::{Cluster, attestation, claim_one, duty_of, until};
 use super::*;
-use crate::incarnation::RaftId;
 use crate::membership::{Member, MemberKind, MemberRequest};
+use crate::offline::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor, recover_with};
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::RecoveryStatus;
-use crate::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor, recover_with};
 use crate::transport::{FrameRefusal, FrameRequest, TransportCallError};
 
 fn name(number: u64) -> ReplicaId {

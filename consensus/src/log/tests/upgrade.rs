@@ -4,7 +4,7 @@ use super::cluster::{Cluster, attestation, claim_one, until};
 use super::*;
 use crate::log_error::UpgradeError;
 use crate::membership::{MemberKind, MemberRequest};
-use crate::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
+use crate::primitives::rules::{RulesVersion, SupportedRules, UpgradeRefusal, Upgraded};
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)

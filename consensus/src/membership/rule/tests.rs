@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::incarnation::RaftId;
-use crate::incarnation::tests::raft_ids;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::incarnation::tests::raft_ids;
 
 fn name(number: u64) -> ReplicaId {
     ReplicaId::new(number)

@@ -1,8 +1,8 @@
 //! Tests of how `Recovery` tracks durable state, the anchor, and other replicas' reports.
 
 use super::*;
-use crate::incarnation::RaftId;
-use crate::incarnation::tests::incarnation;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::incarnation::tests::incarnation;
 use crate::recovery::durable_state::tests::promise;
 
 /// An in-memory anchor whose contents the test can inspect.

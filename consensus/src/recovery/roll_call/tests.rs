@@ -1,7 +1,7 @@
 use super::*;
-use crate::incarnation::RaftId;
-use crate::incarnation::tests::raft_ids;
 use crate::membership::{Member, MembershipRecord};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::incarnation::tests::raft_ids;
 use crate::raft::VoteRecord;
 use crate::recovery::MemberBootHistory;
 use crate::recovery::durable_state::tests::promise;

@@ -8,10 +8,10 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::command::{Command, StateMachineReply};
-use crate::holder::{BoundedText, Holder};
-use crate::non_duty_grant::{NonDutyGrant, NonDutyMessage};
-use crate::signature::tests::{ATTESTER, signed};
+use crate::log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
+use crate::log::signature::tests::{ATTESTER, signed};
+use crate::state::command::{Command, StateMachineReply};
+use crate::state::holder::{BoundedText, Holder};
 
 const NATIVE: Address = Address::repeat_byte(0xa2);
 

@@ -3,11 +3,11 @@ use std::collections::BTreeSet;
 use alloy_primitives::B256;
 
 use super::*;
-use crate::checksummed;
-use crate::command::Command;
-use crate::holder::Holder;
-use crate::signature::tests::signed;
+use crate::log::signature::tests::signed;
+use crate::primitives::checksummed;
+use crate::state::command::Command;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
+use crate::state::holder::Holder;
 
 const SLOT: u64 = 9;
 /// The maximum number of blocks that a node builds in the model.

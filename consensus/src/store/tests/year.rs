@@ -11,9 +11,9 @@ use ollin_guard::{Binding, Claim, Duty, DutyKind, GuardCommand};
 use ollin_protocol::units::{BlockIndex, L1BlockNumber, SigningRoot, Slot};
 
 use super::*;
-use crate::attempt::{AttemptContent, AttemptRequest, Fees, MinedAt, NonceOutcome};
-use crate::command::{Command, CommandEnvelope, ProposalId};
-use crate::incarnation::tests::incarnation;
+use crate::primitives::incarnation::tests::incarnation;
+use crate::state::attempt::{AttemptContent, AttemptRequest, Fees, MinedAt, NonceOutcome};
+use crate::state::command::{Command, CommandEnvelope, ProposalId};
 
 const MONTHS: u64 = 12;
 const MONTH_SLOTS: u64 = 36_500;

@@ -8,12 +8,12 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::entry::EntryBody;
 use crate::fuzz::member;
-use crate::halt::HaltSwitch;
-use crate::incarnation::RaftId;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::{DurableState, Recovery};
 use crate::simulation::MemoryDisk;
+use crate::state::entry::EntryBody;
 use crate::store::{Database, RetiredMark};
 use crate::transport::frame::ReplicaFrame;
 use crate::transport::peers::LocalProcess;

@@ -8,7 +8,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::ReplicaId;
 
 use super::FrameServer;
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::{RecoveryStatus, SenderReport, roll_call_response};
 use crate::transport::frame::{FrameRefusal, FrameRequest, FrameResponse, ReplicaFrame};
 use crate::transport::peers::SenderProcess;

@@ -9,7 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ollin_consensus::audit::file::AuditCheck;
+use ollin_consensus::state::audit::file::AuditCheck;
 use ollin_consensus::{ConsensusConfig, OperatorConfirmation, RecoveredCluster, default_anchor_directory, recover_from_survivor};
 use serde_json::json;
 

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use ollin_consensus::SigningLog;
-use ollin_consensus::audit::file::{self, Header};
-use ollin_consensus::audit::{AuditHead, AuditPage};
+use ollin_consensus::state::audit::file::{self, Header};
+use ollin_consensus::state::audit::{AuditHead, AuditPage};
 use tokio_util::sync::CancellationToken;
 
 /// The size in bytes at which a new segment file is started.
@@ -109,7 +109,12 @@ impl AuditFiles {
         Ok(())
     }
 
-    fn write(&mut self, record: &ollin_consensus::audit::AuditRecord, base: AuditHead, head: AuditHead) -> anyhow::Result<()> {
+    fn write(
+        &mut self,
+        record: &ollin_consensus::state::audit::AuditRecord,
+        base: AuditHead,
+        head: AuditHead,
+    ) -> anyhow::Result<()> {
         let limit = self.segment_bytes;
         let continues = |segment: &Segment| segment.head.count == record.number && segment.bytes < limit;
         if !self.open.as_ref().is_some_and(continues) {

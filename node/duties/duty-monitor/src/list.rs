@@ -3,7 +3,7 @@
 
 use alloy_primitives::Address;
 use ollin_consensus::Binding;
-use ollin_consensus::audit::AuditHead;
+use ollin_consensus::state::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
 use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty};

@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::{duty, execute, hold, open, record, word};
-use crate::checksummed;
-use crate::command::Command;
-use crate::holder::{HoldRequest, HolderToken};
+use crate::primitives::checksummed;
+use crate::state::command::Command;
+use crate::state::holder::{HoldRequest, HolderToken};
 use crate::state::{Family, ReplicatedState};
 
 const SLOT: u64 = 9;

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use ollin_consensus::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
+use ollin_consensus::state::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
 use ollin_duty_monitor::audit_file::segments;
 use ollin_guard::interchange::Interchange;
 use serde::Serialize;

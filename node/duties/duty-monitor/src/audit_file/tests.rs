@@ -1,8 +1,8 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::audit::file::{AuditCheck, AuditGap, AuditSummary};
-use ollin_consensus::audit::{AuditEvent, AuditRecord};
+use ollin_consensus::state::audit::file::{AuditCheck, AuditGap, AuditSummary};
+use ollin_consensus::state::audit::{AuditEvent, AuditRecord};
 use ollin_guard::DutyKind;
 use ollin_protocol::units::{SigningRoot, Slot};
 use tempfile::TempDir;

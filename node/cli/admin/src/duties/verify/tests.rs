@@ -3,8 +3,8 @@
 use std::fs;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::audit::file::{Header, record_line};
-use ollin_consensus::audit::{AuditEvent, AuditHead, AuditRecord};
+use ollin_consensus::state::audit::file::{Header, record_line};
+use ollin_consensus::state::audit::{AuditEvent, AuditHead, AuditRecord};
 use ollin_guard::{DutyKind, Guard, GuardCommand};
 use ollin_protocol::units::{SigningRoot, Slot};
 

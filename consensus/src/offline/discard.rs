@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ollin_protocol::units::ReplicaId;
 
-use crate::directory::{DirectoryError, DirectoryLock};
+use crate::store::directory::{DirectoryError, DirectoryLock};
 use crate::store::{Database, RocksDisk};
 
 /// An error from discarding a store.

@@ -6,12 +6,12 @@ use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
-use crate::checksummed::{self, ChecksummedError};
-use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
-use crate::incarnation::{Incarnation, RaftId};
 use crate::membership::{EnlistRefusal, EnlistToken};
-use crate::rules::RulesVersion;
+use crate::primitives::checksummed::{self, ChecksummedError};
+use crate::primitives::incarnation::{Incarnation, RaftId};
+use crate::primitives::rules::RulesVersion;
+use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
 
 /// The version of the command encoding. This build proposes and applies no other version.
 const VERSION: u8 = 4;
@@ -175,7 +175,7 @@ impl CommandEnvelope {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
 
     fn envelope() -> CommandEnvelope {
         let origin = ProposalId { process: incarnation(1, u64::MAX), sequence: 3 };

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::event::{self, AuditEvent, AuditRecord, GuardSummary};
-use crate::checksummed;
+use crate::primitives::checksummed;
 
 /// The maximum number of audit records kept in the replicated state. It covers a few hours on a busy cluster.
 pub const MAX_RECORDS: usize = 1_024;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::SupportedRules;
+use crate::primitives::rules::SupportedRules;
 
 /// The maximum number of characters kept from another replica's version string. The string is limited because it is shown on a
 /// public status page.

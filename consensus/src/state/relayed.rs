@@ -6,8 +6,8 @@ use ollin_protocol::units::SigningRoot;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::chain::Position;
-use crate::holder::{HoldRefusal, HoldRequest, HolderToken};
+use crate::primitives::chain::Position;
+use crate::state::holder::{HoldRefusal, HoldRequest, HolderToken};
 
 /// The maximum number of relayed requests that can wait in the leader's queue. The same number can be in progress.
 pub(crate) const RELAY_QUEUE_CAPACITY: usize = 1024;

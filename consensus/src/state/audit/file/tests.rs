@@ -3,7 +3,7 @@ use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, Sighting,
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 
 use super::*;
-use crate::audit::{AuditEvent, AuditTrail, MAX_RECORDS};
+use crate::state::audit::{AuditEvent, AuditTrail, MAX_RECORDS};
 
 const ALICE: Address = Address::repeat_byte(0xa1);
 const BOB: Address = Address::repeat_byte(0xb0);

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-use crate::chain::{EntryHash, TermIndex};
-use crate::checksummed::{self, ChecksummedError};
 use crate::membership::MembershipRecord;
+use crate::primitives::chain::{EntryHash, TermIndex};
+use crate::primitives::checksummed::{self, ChecksummedError};
 
 /// The version of [`EntryBody`]'s encoding and of the stored entry format.
 const VERSION: u8 = 1;
@@ -26,7 +26,7 @@ pub(crate) struct LogEntry {
 pub(crate) enum EntryBody {
     /// The entry is the no-op that a new leader writes first.
     Blank,
-    /// The entry holds an encoded [`crate::command::Envelope`]. It is decoded only when applied, so that the proposer's exact
+    /// The entry holds an encoded [`crate::state::command::Envelope`]. It is decoded only when applied, so that the proposer's exact
     /// bytes are stored and hashed.
     Command(Bytes),
     /// The entry changes the cluster's membership.
@@ -121,9 +121,9 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::incarnation::RaftId;
-    use crate::incarnation::tests::raft_ids;
     use crate::membership::Member;
+    use crate::primitives::incarnation::RaftId;
+    use crate::primitives::incarnation::tests::raft_ids;
 
     fn entries() -> Vec<LogEntry> {
         let member = Member { address: "127.0.0.1:1".to_owned(), fingerprint: [3; 32], ..Member::default() };

@@ -31,17 +31,17 @@ use ollin_link::{ClusterFile, ReplicaAddress, Wire};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
 
-use crate::admission::CertificateStatus;
-use crate::audit::AuditHead;
-use crate::audit::file::{AuditCheck, AuditFault};
 use crate::config::ConsensusConfig;
-use crate::incarnation::RaftId;
 use crate::log::SigningLogParts;
 use crate::membership::{Member, MemberKind, MembershipRecord};
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::role::LogIndex;
 use crate::recovery::{DurableState, StartRefusal, continuity};
-use crate::role::LogIndex;
 use crate::runtime;
+use crate::state::audit::AuditHead;
+use crate::state::audit::file::{AuditCheck, AuditFault};
 use crate::store::{Database, StoreIdentity};
+use crate::transport::admission::CertificateStatus;
 use crate::transport::{CertificateReportError, request_certificate_report};
 
 pub use error::RecoverError;
@@ -326,7 +326,7 @@ impl Survivor<'_> {
     fn put_in_place(&self, fresh: &Path) -> Result<(), RecoverError> {
         let rename = || -> io::Result<()> {
             fs::rename(fresh, self.path)?;
-            crate::directory::sync_directory(self.path.parent().unwrap_or(Path::new(".")))
+            crate::store::directory::sync_directory(self.path.parent().unwrap_or(Path::new(".")))
         };
         rename().map_err(|source| RecoverError::ClusterFile { path: self.path.to_owned(), source })
     }

@@ -5,7 +5,7 @@ use ollin_protocol::signature::{Signature, recover};
 use ollin_protocol::units::SigningRoot;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::RulesVersion;
+use crate::primitives::rules::RulesVersion;
 
 /// A duty, a root, and the signature of the duty's attester over that root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,16 +18,16 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{mpsc, watch};
 
-use crate::command::{CommandEnvelope, ProposalId, StateMachineReply};
-use crate::incarnation::RaftId;
 use crate::log_error::LogError;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::role::{Role, Term};
 use crate::raft::{CommandBytes, Raft};
-use crate::relayed::PendingRelay;
-use crate::role::{Role, Term};
 use crate::runtime;
 use crate::state::AppliedCommand;
+use crate::state::command::{CommandEnvelope, ProposalId, StateMachineReply};
+use crate::state::relayed::PendingRelay;
+use crate::state::submission::Submission;
 use crate::store::{ApplyProgress, SharedState, StateMachine};
-use crate::submission::Submission;
 use crate::transport::{TransportClient, TransportState};
 
 /// The maximum size of one encoded command, in bytes. It allows for the guard's payload limit plus the list of duties.
@@ -196,7 +196,7 @@ mod tests {
     use ollin_guard::GuardReply;
 
     use super::*;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::tests::incarnation;
 
     #[test]
     fn the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal() {

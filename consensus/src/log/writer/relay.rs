@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use ollin_link::Lane;
 
 use super::CommandWriter;
-use crate::chain::Position;
-use crate::holder::HoldRefusal;
 use crate::log_error::LogError;
-use crate::relayed::{RelayReceipt, RelayedRequest};
+use crate::primitives::chain::Position;
 use crate::runtime;
+use crate::state::holder::HoldRefusal;
+use crate::state::relayed::{RelayReceipt, RelayedRequest};
 use crate::transport::{FrameRequest, FrameResponse};
 
 /// The pause before a relayed request is sent again, to the same leader or its successor.

@@ -83,6 +83,6 @@ pub(crate) mod tests {
 
     #[test]
     fn an_incarnation_is_stored_and_sent_as_its_two_numbers() {
-        assert_eq!(crate::checksummed::to_bytes(&incarnation(57, 300)), [57, 0xac, 2]);
+        assert_eq!(crate::primitives::checksummed::to_bytes(&incarnation(57, 300)), [57, 0xac, 2]);
     }
 }

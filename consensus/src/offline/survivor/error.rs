@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use ollin_link::ClusterFileError;
 use ollin_protocol::units::ReplicaId;
 
-use crate::audit::AuditHead;
-use crate::audit::file::AuditFault;
-use crate::directory::DirectoryError;
-use crate::incarnation::RaftId;
 use crate::log::OpenError;
+use crate::primitives::incarnation::RaftId;
 use crate::recovery::StartRefusal;
 use crate::state::EntryApplyError;
+use crate::state::audit::AuditHead;
+use crate::state::audit::file::AuditFault;
 use crate::store::StoreError;
+use crate::store::directory::DirectoryError;
 
 /// An error from recovering a cluster from a surviving replica. See [`super::recover_from_survivor`] for which errors can leave
 /// changes behind.

@@ -5,12 +5,12 @@ use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot};
 
-use crate::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
-use crate::command::{Command, StateMachineReply};
-use crate::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
-use crate::incarnation::RaftId;
 use crate::membership::{EnlistRefusal, EnlistToken};
-use crate::rules::RulesVersion;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::RulesVersion;
+use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
+use crate::state::command::{Command, StateMachineReply};
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
 
 /// A command whose reply is converted to a `T`.
 pub(crate) struct Submission<T> {

@@ -13,11 +13,12 @@ use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::SigningRoot;
 
-use crate::grant::Grant;
+use crate::log::grant::Grant;
+use crate::log::writer::CommandWriter;
 use crate::log_error::{CommandError, LogError};
-use crate::relayed::RelayedRequest;
-use crate::writer::CommandWriter;
-use crate::{runtime, submission};
+use crate::runtime;
+use crate::state::relayed::RelayedRequest;
+use crate::state::submission;
 
 /// An error for a signature that is not the attester's signature over the granted root.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::RecoverError;
-use crate::admission;
-use crate::chain::{ChainIndex, EntryHash, Position};
-use crate::command::{Command, CommandEnvelope, ProposalId};
-use crate::entry::{EntryBody, LogEntry};
-use crate::incarnation::Incarnation;
 use crate::membership::{Member, MembershipRecord};
+use crate::primitives::chain::{ChainIndex, EntryHash, Position};
+use crate::primitives::incarnation::Incarnation;
 use crate::raft::VoteRecord;
 use crate::state::ReplicatedState;
+use crate::state::command::{Command, CommandEnvelope, ProposalId};
+use crate::state::entry::{EntryBody, LogEntry};
 use crate::store::{Database, StoreIdentity};
+use crate::transport::admission;
 
 /// A survivor's state with every log entry applied. This includes entries not known to be committed, because the lost quorum may
 /// have committed them.
@@ -104,10 +104,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::StateMachineReply;
     use crate::fuzz::{member, membership};
-    use crate::incarnation::RaftId;
-    use crate::incarnation::tests::incarnation;
+    use crate::primitives::incarnation::RaftId;
+    use crate::primitives::incarnation::tests::incarnation;
+    use crate::state::command::StateMachineReply;
 
     const ATTESTER: Address = Address::repeat_byte(1);
     const IDENTITY: StoreIdentity =

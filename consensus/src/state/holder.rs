@@ -12,7 +12,7 @@ use ollin_protocol::payload::{DutyPayload, OpaquePayload};
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::RulesVersion;
+use crate::primitives::rules::RulesVersion;
 
 /// The name that an official node sets in `VALIDATOR_HA_NODE_ID`. The length limit matches the column in the official node's
 /// database table.

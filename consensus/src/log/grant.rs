@@ -10,8 +10,8 @@ use ollin_protocol::payload::{BundlePayload, DutyPayload};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
 
-use crate::attempt::RecordedAttempt;
-use crate::writer::CommandWriter;
+use crate::log::writer::CommandWriter;
+use crate::state::attempt::RecordedAttempt;
 
 /// A permission to sign one root for one duty. A process gets it only after its own claim is committed. See
 /// [`crate::SigningLog::claim`].

@@ -8,7 +8,7 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::{RulesVersion, SupportedRules};
-use crate::incarnation::RaftId;
+use crate::primitives::incarnation::RaftId;
 
 /// The maximum age of a member's report of its supported rules versions, in milliseconds. An older report is ignored, because the
 /// member's binary may have been replaced since.

@@ -12,12 +12,12 @@ use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::chain::TermIndex;
-use crate::error_chain::format_error_chain;
-use crate::halt::HaltSwitch;
-use crate::incarnation::RaftId;
 use crate::membership::{EnlistToken, Member, Retirement};
-use crate::rules::{RulesVersion, SupportedRules};
+use crate::primitives::chain::TermIndex;
+use crate::primitives::error_chain::format_error_chain;
+use crate::primitives::halt::HaltSwitch;
+use crate::primitives::incarnation::RaftId;
+use crate::primitives::rules::{RulesVersion, SupportedRules};
 use crate::runtime;
 use crate::state::ReplicatedState;
 use crate::store::{Database, StoreError, StoreIdentity};
