@@ -78,7 +78,7 @@ impl Fleet {
         }
         let cluster = certificates::create(&directory.join("certificates"), &announced)?;
         let keystore = keystore(directory, shape.attesters)?;
-        // // The heartbeat interval of the one-region timer profile is too short for such a round trip.
+        // The heartbeat interval of the one-region timer profile is too short for such a round trip.
         let multi_region = shape.round_trip > Duration::from_millis(15);
         let member = |(id, port): (u64, u16)| {
             let spec = BenchReplicaSpec {

@@ -34,7 +34,7 @@ pub(crate) fn cpu_time(pid: u32) -> Result<Duration> {
 /// Returns the CPU time of a process and of all its descendants, including descendants that have exited.
 pub(crate) fn cpu_time_with_children(pid: u32) -> Result<Duration> {
     let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    // // A process may exit after it was listed, so read errors are ignored.
+    // A process may exit after it was listed, so read errors are ignored.
     let all: BTreeMap<u32, Statistics> = pids.filter_map(|pid| Some((pid, Statistics::read(pid).ok()?))).collect();
     let descends =
         |from: u32| std::iter::successors(Some(from), |pid| Some(all.get(pid)?.parent)).take(all.len()).any(|one| one == pid);
@@ -50,7 +50,7 @@ struct Statistics {
 impl Statistics {
     fn read(pid: u32) -> Result<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // // The second field is the process name, which may contain spaces and parentheses. Parsing starts after it, at the
+        // The second field is the process name, which may contain spaces and parentheses. Parsing starts after it, at the
         // third field.
         let fields: Vec<&str> = stat.rsplit_once(") ").context("a process's statistics")?.1.split(' ').collect();
         let field = |number: usize| anyhow::Ok(fields.get(number - 3).context("a process's statistics")?.parse::<u64>()?);

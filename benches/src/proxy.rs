@@ -31,7 +31,7 @@ impl DelayProxy {
         thread::spawn(move || {
             for near in listener.incoming() {
                 let Ok(near) = near else { continue };
-                // // If the target refuses the connection, the client's connection is closed too, as it would be without the
+                // If the target refuses the connection, the client's connection is closed too, as it would be without the
                 // proxy.
                 let Ok(far) = TcpStream::connect(target) else { continue };
                 if forward(&near, &far, delay, &counter).is_err() {

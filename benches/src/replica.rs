@@ -130,7 +130,7 @@ impl BenchReplica {
             let acts = self.log.role().borrow().active_term().is_some();
             if acts && !self.keep.load(Ordering::Relaxed) {
                 let deadline = Instant::now() + REQUEST_TIMEOUT;
-                // // Errors are ignored, because neither command matters if this replica has just lost leadership.
+                // Errors are ignored, because neither command matters if this replica has just lost leadership.
                 drop(self.log.raise_watermark(Slot::new(slot.saturating_sub(KEPT_SLOTS)), deadline).await);
                 drop(self.log.drop_payloads(Slot::new(slot.saturating_sub(3)), deadline).await);
             }
@@ -267,7 +267,7 @@ impl BenchReplica {
             if self.log.view().leader.is_some_and(|leader| leader.get() != old && leader != self.log.replica()) {
                 return Ok(BenchResponse::Succeed { leads: false });
             }
-            // // A change of this replica's role wakes the loop at once. Another replica's election is noticed by polling every 5
+            // A change of this replica's role wakes the loop at once. Another replica's election is noticed by polling every 5
             // ms.
             drop(tokio::time::timeout(Duration::from_millis(5), role.changed()).await);
         }

@@ -34,11 +34,11 @@ pub(crate) async fn serve(
         };
         match command {
             Some(AdminCommand::Leadership { order, reply }) => {
-                // // A hand-over may wait for a safe moment in the slot. It runs in its own task, so that a request that cancels
+                // A hand-over may wait for a safe moment in the slot. It runs in its own task, so that a request that cancels
                 // or repeats it is not blocked.
                 let (log, leadership) = (log.clone(), leadership.clone());
                 tokio::spawn(async move {
-                    // // The client may have disconnected. The status still shows the outcome.
+                    // The client may have disconnected. The status still shows the outcome.
                     let _ = reply.send(execute_leadership_request(&log, &leadership, order).await);
                 });
             }
@@ -47,19 +47,19 @@ pub(crate) async fn serve(
                 if let Err(refused) = &outcome {
                     tracing::warn!(reason = %refused, "cluster not created");
                 }
-                // // The client may have disconnected. The log and the status still show the outcome.
+                // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(outcome);
             }
             Some(AdminCommand::Duties { request, reply }) => {
                 let _ = reply.send(duties::handle(&sources, request).await);
             }
             Some(AdminCommand::Upgrade { reply }) => {
-                // // The client may have disconnected. The log and the status still show the outcome.
+                // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(upgrade(log).await);
             }
             Some(AdminCommand::ChangeMembers { change, reply }) => {
                 let outcome = members::change(log, &leadership, change).await;
-                // // The client may have disconnected. The log and the status still show the outcome.
+                // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(outcome);
             }
             None => return,

@@ -30,10 +30,10 @@ pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     telemetry::init(&settings.log)?;
-    // // One thread is enough. A companion only forwards bytes, which takes less time than waking a second thread.
+    // One thread is enough. A companion only forwards bytes, which takes less time than waking a second thread.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ended = runtime.block_on(serve(&settings));
-    // // Do not wait for blocking tasks, because a DNS lookup of a replica's name may still hang.
+    // Do not wait for blocking tasks, because a DNS lookup of a replica's name may still hang.
     runtime.shutdown_background();
     ended
 }

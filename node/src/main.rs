@@ -36,7 +36,7 @@ use ollin_config::NodeConfig;
 use ollin_text::secret;
 
 fn main() -> ExitCode {
-    // // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
+    // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
@@ -57,7 +57,7 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
         eprint!("{}", secret::hide_arguments(&error.to_string()));
     } else {
-        // // If standard output cannot be written, there is nowhere to report the error.
+        // If standard output cannot be written, there is nowhere to report the error.
         let _ = error.print();
     }
     let is_status = std::env::args_os().nth(1).is_some_and(|command| command == "status");
@@ -80,7 +80,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             let (http, p2p) = (side_runtime("http")?, config.p2p.as_ref().map(|_| side_runtime("p2p")).transpose()?);
             let ended =
                 runtime()?.block_on(start::run(config, http.handle().clone(), p2p.as_ref().map(|p2p| p2p.handle().clone())));
-            // // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
+            // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
             p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
             if ended? == start::ShutdownReason::Restart {
                 return Err(restart_process().into());
@@ -121,13 +121,13 @@ fn report_outcome<E: Into<anyhow::Error>>(
 /// fails. A reset of the admin key is not repeated, because that would invalidate the key that the operator was just shown.
 fn restart_process() -> std::io::Error {
     match std::env::current_exe() {
-        // // After a package upgrade, Linux appends " (deleted)" to the running program's path. The new binary is at the path
+        // After a package upgrade, Linux appends " (deleted)" to the running program's path. The new binary is at the path
         // without that suffix.
         Ok(program) => std::process::Command::new(
             program.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map_or(program.as_path(), std::path::Path::new),
         )
         .args(std::env::args_os().skip(1).filter(|argument| !argument.to_string_lossy().starts_with("--reset-admin-api-key")))
-        // // The settings file may also request a reset of the admin key. This variable overrides the file.
+        // The settings file may also request a reset of the admin key. This variable overrides the file.
         .env("AZTEC_RESET_ADMIN_API_KEY", "false")
         .exec(),
         Err(error) => error,

@@ -76,9 +76,9 @@ struct ShutdownHandles {
 /// Returns the error that prevented the start, or the error of the task that failed.
 pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -> anyhow::Result<ShutdownReason> {
     log_config_warnings(&config);
-    // // Install the signal handlers first, so that no stop signal is lost while startup waits, even as process 1 of a container.
+    // Install the signal handlers first, so that no stop signal is lost while startup waits, even as process 1 of a container.
     let mut signals = Signals::listen()?;
-    // // Check now whether another process uses the data directory. Otherwise the error would come from whichever store is opened
+    // Check now whether another process uses the data directory. Otherwise the error would come from whichever store is opened
     // first.
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
@@ -117,7 +117,7 @@ impl ReplicaRuntime {
         look: FirstL1Connection,
         signals: &mut Signals,
     ) -> anyhow::Result<ShutdownReason> {
-        // // Start the fitness reports at once, so that the other replicas stop relying on the last report from before this
+        // Start the fitness reports at once, so that the other replicas stop relying on the last report from before this
         // restart.
         let reports = HealthReports::new(self.log.clone());
         spawn(
@@ -198,7 +198,7 @@ impl ReplicaRuntime {
         spawn(tasks, "status", ok(status.feed.run(shutdown.clone())));
         let audit = AuditFiles::open(config.data_directory.join("audit"), log.view().cluster_id, config.cluster.replica.get())?;
         spawn(tasks, "audit", audit.run(log.clone(), shutdown.clone()));
-        // // Exit if Raft stops. A full replica's other tasks would fail too, but a witness has none, and its lost vote must not
+        // Exit if Raft stops. A full replica's other tasks would fail too, but a witness has none, and its lost vote must not
         // go unnoticed.
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1)));

@@ -118,7 +118,7 @@ impl StatusFeed {
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
-        // // Run the three loops concurrently, so that an unresponsive L1 does not delay the status.
+        // Run the three loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
@@ -134,7 +134,7 @@ impl StatusFeed {
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 _ = tick.tick() => {}
-                // // A change of role is shown at once, without waiting for the next tick.
+                // A change of role is shown at once, without waiting for the next tick.
                 Ok(()) = role.changed() => {}
             }
             self.gather();
@@ -152,7 +152,7 @@ impl StatusFeed {
         if let Some(archiver) = archiver {
             self.note_landed(archiver);
         }
-        // // Work on a slot starts before its first L1 block, so the current leader is credited with the slot of the next L1
+        // Work on a slot starts before its first L1 block, so the current leader is credited with the slot of the next L1
         // block.
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
@@ -184,14 +184,14 @@ impl StatusFeed {
         if let Some(tip) = archiver.tip.slot.filter(|slot| !self.landed.contains_key(slot))
             && let Some(store) = self.archiver().cloned()
         {
-            // // Check every recent slot, because the archiver may have read several checkpoints in one pass over L1.
+            // Check every recent slot, because the archiver may have read several checkpoints in one pass over L1.
             for slot in self.released.keys().copied().chain([tip]) {
                 if let Ok(SlotLookup::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
                     self.landed.insert(slot, checkpoint.l1_block);
                 }
             }
         }
-        // // Forget the slots whose checkpoints a reorg or a prune has removed.
+        // Forget the slots whose checkpoints a reorg or a prune has removed.
         self.landed.retain(|landed, _| archiver.tip.slot.is_some_and(|tip| *landed <= tip));
         while self.landed.len() > RECENT_SLOTS {
             self.landed.pop_first();

@@ -128,7 +128,7 @@ impl EtcdClient {
         let stream = TcpStream::connect(&authority).await?;
         stream.set_nodelay(true)?;
         let (send, connection) = Builder::new(TokioExecutor::new()).handshake(TokioIo::new(stream)).await?;
-        // // The connection's task ends when the last request sender is dropped.
+        // The connection's task ends when the last request sender is dropped.
         tokio::spawn(async move { drop(connection.await) });
         Ok(Self { send, authority, next: Arc::default(), value: vec![7; value_bytes].into() })
     }
@@ -153,7 +153,7 @@ impl EtcdClient {
     }
 
     async fn call<R: Message + Default>(&self, path: &str, message: &impl Message) -> Result<R> {
-        // // A gRPC frame begins with a compression flag and the length of its message.
+        // A gRPC frame begins with a compression flag and the length of its message.
         let mut frame = vec![0];
         frame.extend(u32::try_from(message.encoded_len())?.to_be_bytes());
         message.encode(&mut frame)?;

@@ -48,7 +48,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
         section.line("Nothing is measured without official validators.");
         return Ok(section);
     }
-    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(measure(setting, &mut section))?;
     Ok(section)

@@ -157,7 +157,7 @@ fn instruction(code: &mut Assembler, opcode: Opcode) -> &mut Assembler {
         Opcode::Add | Opcode::Sub | Opcode::Mul | Opcode::FieldDiv => code.op(opcode, &[FIELDS + 1, FIELDS, FIELDS]),
         Opcode::Eq | Opcode::Lt | Opcode::Lte | Opcode::Sload => code.op(opcode, &[FIELDS, FIELDS + 1, OUT]),
         Opcode::Div | Opcode::Shl | Opcode::Shr => code.op(opcode, &[INTEGERS, INTEGERS + 1, OUT]),
-        // // The gas of bitwise opcodes grows with the operand width but their time does not, so one-bit operands give the most
+        // The gas of bitwise opcodes grows with the operand width but their time does not, so one-bit operands give the most
         // work per gas.
         Opcode::And | Opcode::Or | Opcode::Xor => code.op(opcode, &[FALSE, FALSE, OUT]),
         Opcode::Not => code.op(opcode, &[INTEGERS, OUT]),
@@ -165,7 +165,7 @@ fn instruction(code: &mut Assembler, opcode: Opcode) -> &mut Assembler {
         Opcode::Set => code.set(OUT, Tag::Field, GENERATOR_Y),
         Opcode::GetEnvVar | Opcode::SuccessCopy | Opcode::ReturndataSize => code.op(opcode, &[OUT]),
         Opcode::CalldataCopy | Opcode::ReturndataCopy => code.op(opcode, &[SIZE, ZERO, OUT]),
-        // // A jump instruction is five bytes long, so this jumps to the next instruction.
+        // A jump instruction is five bytes long, so this jumps to the next instruction.
         Opcode::Jump | Opcode::InternalCall => code.with(opcode, &[], here + 5),
         Opcode::InternalReturn => {
             code.with(Opcode::InternalCall, &[], here + 10).with(Opcode::Jump, &[], here + 11).op(opcode, &[])

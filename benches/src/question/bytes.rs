@@ -27,7 +27,7 @@ struct ByteTotals {
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let mut fleet = Fleet::start(&setting.path("bytes"), FleetConfig { counts_bytes: true, ..FleetConfig::default() })?;
     let leader = fleet.wait_until_settled()?;
-    // // Measure the heartbeat traffic of an idle cluster first, so that it can be subtracted.
+    // Measure the heartbeat traffic of an idle cluster first, so that it can be subtracted.
     let before = totals(&mut fleet)?;
     std::thread::sleep(Duration::from_secs(setting.repetitions(5)));
     let idle = totals(&mut fleet)?;

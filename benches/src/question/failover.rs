@@ -35,7 +35,7 @@ fn measure_failover(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64>
     for id in &others {
         fleet.send(*id, &BenchRequest::Succeed { old })?;
     }
-    // // Vary the moment of the failure over two heartbeat intervals, in steps that do not line up with the heartbeats.
+    // Vary the moment of the failure over two heartbeat intervals, in steps that do not line up with the heartbeats.
     std::thread::sleep(Duration::from_micros(turn * 7_919 % 60_000));
     let struck = Instant::now();
     fleet.signal(old, signal)?;

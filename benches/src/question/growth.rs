@@ -44,7 +44,7 @@ struct GrowthResults {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let sizes = SIZES.map(|(megabytes, pending)| (setting.repetitions(megabytes), setting.repetitions(pending)));
@@ -77,7 +77,7 @@ async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> R
 
     let (leader, template) = (world.replica(leader)?, test_transaction(world.l1_info().rollup_version, 0));
     let mut transfers = (1..).map(|number| transfer(&template, number));
-    // // New blocks keep removing transfers from the pool, so send more until the pool has reached its target size.
+    // New blocks keep removing transfers from the pool, so send more until the pool has reached its target size.
     while let Some(lacking) = pending
         .checked_sub(leader.public().with_long_timeout().call("node_getPendingTxCount", json!([])).await?)
         .filter(|lacking| *lacking > 0)

@@ -29,7 +29,7 @@ struct ChainSyncTimes {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
 }
@@ -38,7 +38,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let mut world = World::start(RollupProfile::Demo, Prover::Off, &setting.path("history")).await?;
     let filled = setting.repetitions(50);
     let height = make_chain(&mut world, filled).await?;
-    // // The first sync is a warm-up, because the blob server prepares each blob on the first request for it.
+    // The first sync is a warm-up, because the blob server prepares each blob on the first request for it.
     measure_replica(&mut world, 1, height).await?;
     let ours = measure_replica(&mut world, 2, height).await?;
 

@@ -43,7 +43,7 @@ enum Keys {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
 }
@@ -72,7 +72,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let subjects = subjects(&mut official.signer, &direct, &companion.access)?;
 
     let mut rounds = Rounds::default();
-    // // The bursts run last, because a burst can make the companion switch away from the replica that the direct connections
+    // The bursts run last, because a burst can make the companion switch away from the replica that the direct connections
     // use.
     for (callers, pause) in [(1, PAUSE), (BURST, Duration::ZERO)] {
         let load = setting.load(callers);

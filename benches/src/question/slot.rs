@@ -25,7 +25,7 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     let leader = fleet.wait_until_settled()?;
     for slot in 0..setting.repetitions(SLOTS) {
         ours.push(fleet.sign_slot(leader, ATTESTERS)?);
-        // // The reference systems are slow, so they run only five times, as in the other benchmarks.
+        // The reference systems are slow, so they run only five times, as in the other benchmarks.
         if slot < setting.repetitions(5) {
             if let Some(etcd) = &etcd {
                 etcds.push(elapsed_us(&etcd.load(ONCE)?));

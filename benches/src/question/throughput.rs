@@ -51,7 +51,7 @@ struct ThroughputResults {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(compare(setting))
 }
@@ -125,7 +125,7 @@ async fn measure(world: &World, nodes: &[MeasuredNode], setting: &BenchSettings)
     for (_, node) in (0..setting.repetitions(PROBES)).zip(nodes.iter().cycle()) {
         probes.push(time_to_proposed(&node.rpc, &traffic::build_tx(world, |_| ())).await?);
     }
-    // // Wait for the start of a slot, so that Ollin and the official sequencer are measured alike.
+    // Wait for the start of a slot, so that Ollin and the official sequencer are measured alike.
     let first_slot = world.clock().slot_now() + 1;
     world.wait_for_slot_end(first_slot - 1).await?;
 

@@ -107,7 +107,7 @@ fn grants(
     verdicts: Vec<Verdict>,
 ) -> Option<Vec<Result<Grant, Refusal>>> {
     if closing_is_demanded && !planted(Fault::GrantBeforeClosing) {
-        // // Since the claim was proposed, a replica has become doubtful and may have forgotten a claim. Nothing is granted until
+        // Since the claim was proposed, a replica has become doubtful and may have forgotten a claim. Nothing is granted until
         // the slots that have begun are closed (safety rule R7).
         return None;
     }

@@ -128,7 +128,7 @@ impl DropIn {
     /// A connection may be broken in one direction only. The leader must therefore both answer this replica's request and have
     /// sent it entries or heartbeats recently.
     pub async fn probe(&self, deadline: Instant) -> Option<Instant> {
-        // // Without a family, the leader may run an older release that cannot take relayed requests, so skip the request.
+        // Without a family, the leader may run an older release that cannot take relayed requests, so skip the request.
         // Official nodes then connect only to get the error about the missing setup.
         if self.family().is_some() {
             self.catch_up(deadline).await.ok()?;

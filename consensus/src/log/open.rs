@@ -63,7 +63,7 @@ impl OpenedFiles {
     pub(crate) fn new(config: &ConsensusConfig, cluster: &ClusterFile) -> Result<Self, OpenError> {
         let lock = DirectoryLock::take(&config.data_directory)?;
         if let Err(copied) = check_marker(config) {
-            // // If this is another replica's store, report that instead. It may be intact and only misplaced, so the operator
+            // If this is another replica's store, report that instead. It may be intact and only misplaced, so the operator
             // must not be advised to discard it as a copy.
             let disk = RocksDisk::open(&config.data_directory, lock).ok();
             if let Some((database, _)) = disk.and_then(|disk| Database::open(Box::new(disk)).ok()) {
@@ -109,7 +109,7 @@ impl SigningLog {
         let closed = database.closed();
         let opened = start(config, VerifiedParts { cluster, database, index, wire, anchor, fatal }).await;
         if opened.is_err() {
-            // // Tasks that were already spawned take a moment to end, so wait until they have released the store.
+            // Tasks that were already spawned take a moment to end, so wait until they have released the store.
             wait_until_closed(closed).await;
         }
         opened

@@ -130,7 +130,7 @@ async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<Id
     shared.contacts.note_program(me.incarnation(), ReleaseInfo::own(config.rules));
     let client = TransportClient::new(shared.clone(), Arc::clone(&wire), RetiredMark::new(&database));
 
-    // // Halt only if the retired cluster is the configured one. A store without a Raft id may since have been given another
+    // Halt only if the retired cluster is the configured one. A store without a Raft id may since have been given another
     // cluster's `cluster.json`.
     if let Some(retired) = database.retired()?.filter(|retired| retired.cluster == id) {
         halt.halt(retired.to_string());
@@ -144,7 +144,7 @@ async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<Id
     {
         halt.halt(refusal.to_string());
     }
-    // // The anchor is used only now, because until the check for a second process it might have belonged to a running one. A
+    // The anchor is used only now, because until the check for a second process it might have belonged to a running one. A
     // halted process leaves the anchor unchanged: if the wrong store is here by mistake, the right store still needs it.
     let anchor = anchor.filter(|_| !halt.is_halted());
     let descent = AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
@@ -330,21 +330,21 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         max_payload_entries: 64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
-        // // The threshold must exceed the number of entries between snapshots. Otherwise a follower could still count as lagging
+        // The threshold must exceed the number of entries between snapshots. Otherwise a follower could still count as lagging
         // after it has installed a snapshot.
         replication_lag_threshold: config.snapshot_every.saturating_mul(2),
-        // // With the default snapshot interval this keeps at least the last 10,000 entries, so that replicas can compare their
+        // With the default snapshot interval this keeps at least the last 10,000 entries, so that replicas can compare their
         // hash chains (safety rule R2).
         max_in_snapshot_log_to_keep: config.snapshot_every.saturating_mul(2),
-        // // Send an entry to the followers while the leader's own disk is still syncing it.
+        // Send an entry to the followers while the leader's own disk is still syncing it.
         broadcast_submitted_on_append: Some(true),
-        // // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
+        // Pre-vote keeps a replica that was partitioned from deposing a healthy leader when it reconnects.
         enable_pre_vote: Some(true),
-        // // A restarted leader must win a new election, whatever its disk records (safety rule R1). The log store enforces this
+        // A restarted leader must win a new election, whatever its disk records (safety rule R1). The log store enforces this
         // too.
         enable_leader_restore: Some(planted(Fault::LeaderByMemory)),
         allow_log_reversion: Some(false),
-        // // Elections stay off until recovery has established whether this replica has lost any state (safety rule R6).
+        // Elections stay off until recovery has established whether this replica has lost any state (safety rule R6).
         enable_elect: false,
         ..Config::default()
     };

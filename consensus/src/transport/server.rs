@@ -117,7 +117,7 @@ impl FrameServer {
 
     /// Connects the server to the running Raft instance. Raft's messages are served from then on.
     pub(crate) fn attach(&self, raft: RaftHandle) {
-        // // This is called once, at startup. A second call would keep the first handle, which refers to the same Raft instance.
+        // This is called once, at startup. A second call would keep the first handle, which refers to the same Raft instance.
         drop(self.inner.raft.set(raft));
     }
 
@@ -189,12 +189,12 @@ impl FrameServer {
         entries: &[LogEntry],
     ) -> Result<(), FrameRefusal> {
         let Some(applied) = self.inner.state.read().applied() else { return Ok(()) };
-        // // Skip a leader whose term is below this replica's stored vote, because Raft rejects it anyway. No applied entry has a
+        // Skip a leader whose term is below this replica's stored vote, because Raft rejects it anyway. No applied entry has a
         // term above that vote.
         if vote.term < self.inner.shared.recovery.durable_state().term() || planted(Fault::AppliedEntryTaken) {
             return Ok(());
         }
-        // // Terms never decrease along a log. A matching log therefore has the applied entry's term at the applied index, and no
+        // Terms never decrease along a log. A matching log therefore has the applied entry's term at the applied index, and no
         // higher term before it.
         let differs = |(term, index): &TermIndex| {
             *index < applied.index && *term > applied.term || *index == applied.index && *term != applied.term
@@ -232,7 +232,7 @@ impl FrameServer {
         if follows {
             self.inner.turns.wait_for(prev).await;
         }
-        // // The first poll puts the request into Raft's queue. Only after that may the next append proceed.
+        // The first poll puts the request into Raft's queue. Only after that may the next append proceed.
         let mut answer = pin!(raft.append_entries(request));
         let at_once = poll!(answer.as_mut());
         self.inner.turns.advance(last);
@@ -252,7 +252,7 @@ impl FrameServer {
                 Ok(FrameResponse::Append(Appended::Conflict))
             }
             AppendEntriesResponse::HigherVote(vote) => Ok(FrameResponse::Append(Appended::HigherVote((&vote).into()))),
-            // // This is not expected, because openraft accepts either all entries of a request or none.
+            // This is not expected, because openraft accepts either all entries of a request or none.
             AppendEntriesResponse::PartialSuccess(_) => {
                 Err(FrameRefusal::Request { reason: "the entries were taken in part".to_owned() })
             }
@@ -267,7 +267,7 @@ impl FrameServer {
     ) -> Result<FrameResponse, FrameRefusal> {
         let from = sender.raft_id;
         match request {
-            // // `receive` has already answered these requests, so they never get here.
+            // `receive` has already answered these requests, so they never get here.
             FrameRequest::Hello | FrameRequest::RollCall | FrameRequest::TakePart | FrameRequest::Identify => {
                 Ok(FrameResponse::Hello)
             }
@@ -371,7 +371,7 @@ impl Handler for FrameServer {
 
     fn connection_ended(&self, sender: &Fingerprint) {
         if let Some(member) = self.inner.shared.member_with(sender) {
-            // // If the queue is full, it already reports broken connections, so this report can be dropped.
+            // If the queue is full, it already reports broken connections, so this report can be dropped.
             let _ = self.inner.broken.try_send(member);
         }
     }
@@ -394,7 +394,7 @@ impl Handler for FrameServer {
         Box::pin(async move {
             let frame = match ReplicaFrame::<FrameRequest>::decode(frame) {
                 Ok(frame) => frame,
-                // // Reply with this replica's frame version, so that the sender can name it in its error message.
+                // Reply with this replica's frame version, so that the sender can name it in its error message.
                 Err(FrameError::Version { .. }) => return Some(Bytes::from_static(&[FRAME_VERSION])),
                 Err(FrameError::Body(_)) => return None,
             };

@@ -51,7 +51,7 @@ impl AdminContext {
             return Err(refused("file", other.to_string()));
         }
         let family = self.family(order)?;
-        // // Check now what the signing log would refuse later, because the family is written first and cannot be changed
+        // Check now what the signing log would refuse later, because the family is written first and cannot be changed
         // afterwards.
         if view.phase != SetupPhase::Open {
             return Err(refused(
@@ -80,7 +80,7 @@ impl AdminContext {
 
     pub(super) async fn release(&self, attester: Address, last_slot: Option<Slot>) -> Result<AttesterChanged, CommandRefused> {
         let last_slot = match (last_slot, self.begun_slot(Usage::Native).await) {
-            // // Refuse a slot far in the future. A release cannot be undone, and its last slot becomes the floor of the cluster
+            // Refuse a slot far in the future. A release cannot be undone, and its last slot becomes the floor of the cluster
             // that takes over the key.
             (Some(last_slot), Ok(begun)) if last_slot > begun.saturating_add(self.slots_per_day()) => {
                 let message = format!(
@@ -94,7 +94,7 @@ impl AdminContext {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| from_command_error(&error))?;
         tracing::warn!(%attester, %last_slot, "attester released");
-        // // The reported end time must also cover the floors, because up to a floor the attester may have signed duties that the
+        // The reported end time must also cover the floors, because up to a floor the attester may have signed duties that the
         // log does not hold.
         let own_floor =
             self.log.attesters().into_iter().find(|(address, _)| *address == attester).and_then(|(_, standing)| standing.floor);

@@ -63,7 +63,7 @@ impl AdminContext {
         let by_present = present.and_then(|now| ollin_clock::last_begun_slot(&chain.rollup.schedule(), now, now));
         let begun = match (self.begun_by_l1().await, by_present) {
             (Ok(by_l1), _) => by_l1.max(by_present.unwrap_or_default()),
-            // // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
+            // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
             (Err(_), Some(by_present)) if self.log.view().phase == SetupPhase::Open => by_present,
             (Err(refused), _) => return Err(refused),
         };

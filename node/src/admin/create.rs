@@ -83,7 +83,7 @@ impl AdminContext {
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
         let view = self.log.view();
-        // // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
+        // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
         let floor = view.floor.unwrap_or(floor);
         tracing::info!(%floor, attesters = attesters.len(), "cluster created");
         let database = family.map(|_| database_name(&view.cluster_id));
@@ -113,7 +113,7 @@ impl AdminContext {
     fn binding_to_create(&self, bound: Option<Binding>, order: &CreateRequest) -> Result<Binding, CommandRefused> {
         match bound {
             Some(bound) => match order.drop_in.iter().find(|attester| bound.attesters.get(*attester) != Some(&Usage::DropIn)) {
-                // // Name the rollup that this replica reads. If the log is bound to another rollup, it then refuses, and no
+                // Name the rollup that this replica reads. If the log is bound to another rollup, it then refuses, and no
                 // floor from the wrong slots is written.
                 None => self.binding(bound.attesters),
                 Some(attester) => {

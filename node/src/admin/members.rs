@@ -43,7 +43,7 @@ pub(super) async fn change(
     loop {
         let error = match log.change_members(order.clone()).await {
             Ok(MemberChanged { replica, raft_id, index, voters, already, warnings }) => {
-                // // After a hand-over, an earlier attempt of this call may have succeeded and lost its response. Do not report
+                // After a hand-over, an earlier attempt of this call may have succeeded and lost its response. Do not report
                 // that as "already done".
                 let already = already && hand_overs == 0;
                 return Ok(MembersChanged { replica, raft_id: raft_id.get(), index, voters, already, handed_over_to, warnings });
@@ -69,7 +69,7 @@ fn next(order: &MemberRequest, error: &MemberError, hand_overs: u32, in_time: bo
         {
             MemberChangeStep::HandOver
         }
-        // // These errors are temporary after a hand-over, because a new leader has not yet had contact with every member.
+        // These errors are temporary after a hand-over, because a new leader has not yet had contact with every member.
         MemberError::NotLeader { .. }
         | MemberError::Unknown { .. }
         | MemberError::Refused(MemberRefusal::UnderWay | MemberRefusal::Lags { .. } | MemberRefusal::QuorumLost { .. })
@@ -100,7 +100,7 @@ async fn hand_over(leadership: &LeaderPolicyHandle, error: &MemberError) -> Resu
 
 /// Converts the error into a refusal for the client. The message also mentions a hand-over that took place before the error.
 fn to_refusal(log: &SigningLog, error: &MemberError, handed_over_to: Option<ReplicaId>) -> CommandRefused {
-    // // A replica that is being removed may halt before the response reaches it. In that case, report the reason for the halt.
+    // A replica that is being removed may halt before the response reaches it. In that case, report the reason for the halt.
     let halted = log.view().halted.filter(|_| matches!(error, MemberError::NotLeader { .. } | MemberError::Unknown { .. }));
     let of_log = || from_log_error(error, MemberRefusal::code, "the change may have been made, look at the members");
     let CommandRefused { code, message } = halted.map_or_else(of_log, |halted| refused("halted", halted));
@@ -150,7 +150,7 @@ mod tests {
             }
             assert_eq!(next(order, &leads(ONE), MAX_HAND_OVERS, true), MemberChangeStep::Fail, "{order:?}");
         }
-        // // A request to heal the leader causes no hand-over, because a leader's store needs no healing.
+        // A request to heal the leader causes no hand-over, because a leader's store needs no healing.
         assert_eq!(next(&MemberRequest::Renew { replica: ONE }, &leads(ONE), 0, true), MemberChangeStep::Fail);
     }
 

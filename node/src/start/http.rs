@@ -41,7 +41,7 @@ impl HttpPorts {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
-        // // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
+        // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
         // fails.
         if let Some(fresh) = key.fresh() {
             print_admin_key(fresh);

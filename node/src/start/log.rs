@@ -42,7 +42,7 @@ pub(super) fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusC
     consensus.set_timers(cluster.timers);
     consensus.snapshot_every = cluster.snapshot_every;
     consensus.rules = config.rules;
-    // // A replica with L1 settings does not stand for election until the tasks that a leader needs are running.
+    // A replica with L1 settings does not stand for election until the tasks that a leader needs are running.
     consensus.campaigns = config.l1.is_none();
     consensus.anchor_directory = cluster.anchor_directory.clone().or_else(ollin_consensus::default_anchor_directory);
     Ok(consensus)

@@ -23,7 +23,7 @@ impl OfficialPortsHandle {
     /// the server closes one of its idle connections.
     pub(super) async fn drain(self) {
         self.stop.cancel();
-        // // An error only means that the task of the ports has ended already.
+        // An error only means that the task of the ports has ended already.
         let _ = self.drained.await;
     }
 }
@@ -51,7 +51,7 @@ impl Engines<'_> {
         let serving = OfficialPortsHandle { stop: stop.clone(), drained };
         spawn(self.tasks, "ports for official nodes", async move {
             shutdown.run_until_cancelled(ports.run(parts, stop.clone())).await;
-            // // After a requested drain, stay alive until shutdown. Otherwise the ports ended unexpectedly, and returning lets
+            // After a requested drain, stay alive until shutdown. Otherwise the ports ended unexpectedly, and returning lets
             // the supervisor notice.
             if stop.is_cancelled() && done.send(()).is_ok() {
                 shutdown.cancelled().await;

@@ -78,7 +78,7 @@ impl RollupConnector {
     /// Otherwise it is when the log is bound to a rollup other than `read`.
     pub(super) async fn wait_until_restart_needed(&self, log: &SigningLog, read: Option<RollupId>) {
         let Some(read) = read else { return self.until_l1_answers(log).await };
-        // // Wait for the binding, because a replica that joins a cluster receives it only through replication.
+        // Wait for the binding, because a replica that joins a cluster receives it only through replication.
         let mut applied = log.applied();
         while bound(log).is_none() && applied.changed().await.is_ok() {}
         match bound(log).filter(|bound| *bound != read) {

@@ -66,7 +66,7 @@ pub(super) async fn supervise(
     mut anew: watch::Receiver<bool>,
 ) -> anyhow::Result<ShutdownReason> {
     tokio::select! {
-        // // A stop signal takes priority over a restart and over a failed task.
+        // A stop signal takes priority over a restart and over a failed task.
         biased;
         () = signals.wait() => {}
         Ok(_) = anew.wait_for(|anew| *anew) => return Ok(ShutdownReason::Restart),

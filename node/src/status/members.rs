@@ -45,7 +45,7 @@ pub(super) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
                 format!("replica {id} runs, and has not stored entry {index}: see `ollin status` there and at the leader"),
             ),
         });
-    // // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
+    // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
     // outdated.
     moved
         .chain(short)

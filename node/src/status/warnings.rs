@@ -16,7 +16,7 @@ impl StatusFeed {
         let mut warnings = Vec::new();
         let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
         if view.halted.is_some() {
-            // // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
+            // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
             // no warning.
         } else if view.phase != SetupPhase::Open {
             warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());

@@ -63,7 +63,7 @@ impl UnpackedFixture {
     /// their anchors. Nothing else that they stored is changed.
     pub(crate) fn adapt_to_this_host(&self) {
         for replica in REPLICAS {
-            // // The marker identifies the original directory. Without it, the replica writes a new marker for this copy at
+            // The marker identifies the original directory. Without it, the replica writes a new marker for this copy at
             // startup.
             fs::remove_file(self.data(replica).join("consensus/replica.marker")).unwrap();
             for anchor in fs::read_dir(self.path(&format!("anchor-{replica}"))).unwrap() {

@@ -49,7 +49,7 @@ const MINED_BODIES: [usize; 2] = [15, 18];
 #[test]
 fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
     let kept = UnpackedFixture::unpack_from(FIXTURE);
-    // // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
+    // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
     // log, so do the same here.
     let mut exported = kept.exported();
     exported.raise_stop_lines(Slot::new(446));

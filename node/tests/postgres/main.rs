@@ -97,7 +97,7 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
     let (duty, root) = interchange.duties().iter().next().unwrap();
     assert_eq!((interchange.duties().len(), duty.slot, *root), (1, Slot::new(9), eip191(B256::repeat_byte(9))));
 
-    // // Every write must now fail: the signer's, the owner's even after it grants itself access again, and a superuser's.
+    // Every write must now fail: the signer's, the owner's even after it grants itself access again, and a superuser's.
     let next = row(13, B256::repeat_byte(13), false);
     let (written, refusal) = server.psql("signer", &next);
     assert!(!written && refusal.contains("permission denied"), "{refusal}");
@@ -113,7 +113,7 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
         let (written, refusal) = server.psql(role, &statements);
         assert!(!written && refusal.contains("was taken over by an Ollin cluster"), "{role}, {statements}: {refusal}");
     }
-    // // Repeating the import gives the same file, so an operator can rerun a command that was interrupted after its commit.
+    // Repeating the import gives the same file, so an operator can rerun a command that was interrupted after its commit.
     let again = directory.path().join("again.json");
     let imported = import(&server.url("aztec"), &again);
     assert!(imported.status.success(), "{}", said(&imported));

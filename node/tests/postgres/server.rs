@@ -22,7 +22,7 @@ pub(crate) struct PostgresTestServer {
 
 impl Drop for PostgresTestServer {
     fn drop(&mut self) {
-        // // Stop the server with SIGINT, because SIGKILL would leak its shared memory.
+        // Stop the server with SIGINT, because SIGKILL would leak its shared memory.
         let pid = nix::unistd::Pid::from_raw(self.child.id().try_into().unwrap());
         let _gone = nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT);
         let _ended = self.child.wait();

@@ -9,7 +9,7 @@ use tokio::process::Child;
 
 use crate::host::OperatorShell;
 
-// // These ports are below the kernel's ephemeral range, so that no other process is given one while its replica is down.
+// These ports are below the kernel's ephemeral range, so that no other process is given one while its replica is down.
 pub(crate) const PUBLIC: u16 = 21_080;
 pub(crate) const ADMIN: u16 = 21_880;
 pub(crate) const UNUSED: u16 = 21_999;
@@ -36,7 +36,7 @@ impl LoopbackCluster {
             .with("AZTEC_PORT", PUBLIC)
             .with("AZTEC_ADMIN_PORT", ADMIN)
             .with("AZTEC_ADMIN_API_KEY_HASH", hex::encode(Sha256::digest(ADMIN_KEY)))
-            // // Use the longer timeouts, because test machines are slow and shared.
+            // Use the longer timeouts, because test machines are slow and shared.
             .with("OLLIN_TIMER_PROFILE", "multi-region");
         Self { shared, number, anchors: tempfile::tempdir_in("/dev/shm").unwrap() }
     }

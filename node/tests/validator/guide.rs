@@ -34,7 +34,7 @@ async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid
     (1..=3).for_each(|id| rows.fill(&format!("HOST_{id}"), cluster.address(id)));
     let in_time = async |row: String| until(&row, async || host.run(&row).await, |ran| ran.exit == 0).await;
     let confirming = async |row: String| host.run_with_input(&row, "yes\nyes\n").await.assert_exit(0);
-    // // Make the rollup's initial attester exit, so that every committee consists of this cluster's attester.
+    // Make the rollup's initial attester exit, so that every committee consists of this cluster's attester.
     let first = &l1.info().validators[0];
     host.write("first.key", first.private_key);
     stranger.run_json(&format!("sequencer exit {} --key-file first.key --yes", first.address)).await;

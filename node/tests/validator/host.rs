@@ -83,7 +83,7 @@ impl OperatorShell {
 
     pub(crate) async fn run_with_input(&self, line: &str, typed: &str) -> FinishedCommand {
         let mut child = self.command(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // // A write error is ignored, because a command that reads no input may have exited already.
+        // A write error is ignored, because a command that reads no input may have exited already.
         let _ = child.stdin.take().unwrap().write_all(typed.as_bytes()).await;
         let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output()).await.expect(line).unwrap();
         let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());

@@ -119,7 +119,7 @@ async fn printed_calldata_exits(l1: &DevL1, host: &OperatorShell, attester: Addr
     let call = &plan["transactions"][0];
     host.run(&format!("sequencer exit {attester} --print")).await.assert_contains(call["data"].as_str().unwrap());
     assert_eq!(status(host, attester).await["state"], "validating");
-    // // Send the printed calldata through anvil, which acts as the operator's external wallet.
+    // Send the printed calldata through anvil, which acts as the operator's external wallet.
     let transaction = json!({"from": plan["from"], "to": call["to"], "data": call["data"], "gas": "0x200000"});
     relay::ask(l1, "eth_sendTransaction", json!([transaction])).await;
     let look = async || host.run(&format!("sequencer status {attester}")).await;

@@ -34,7 +34,7 @@ impl Tables {
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         for (family, files) in &self.0 {
-            // // RocksDB removes the paths that it ingests, so pass hard links and keep the originals for the next replica.
+            // RocksDB removes the paths that it ingests, so pass hard links and keep the originals for the next replica.
             let links: Vec<PathBuf> = files.iter().map(|file| file.with_extension("link")).collect();
             files.iter().zip(&links).try_for_each(|(file, link)| std::fs::hard_link(file, link))?;
             match db.cf_handle(family) {

@@ -50,7 +50,7 @@ impl AnchorCheck<'_> {
         }
         let stale = |error| OpenError::Raft { reason: format!("a stale anchor can neither be written nor removed: {error}") };
         if let Continuity::Proven(AnchorRecord { successions, .. }) = continuity {
-            // // The anchor lists both the previous and the new boot nonce, because this process may crash before the store
+            // The anchor lists both the previous and the new boot nonce, because this process may crash before the store
             // records the new one.
             let left_by = descent.last().into_iter().chain([me.boot]).collect();
             let word = AnchorRecord { promise: store, left_by, successions };

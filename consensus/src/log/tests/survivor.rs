@@ -84,7 +84,7 @@ async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_sto
     let (mut cluster, _) = stopped().await;
     let recovered = recover(&cluster, 3, &[1, 2]).await.unwrap();
     let survivor = cluster.start(name(3)).await.unwrap();
-    // // A lost replica comes back with its old store and its old cluster.json.
+    // A lost replica comes back with its old store and its old cluster.json.
     let old = cluster.start(name(1)).await.unwrap();
     until(|| old.view().halted.is_some()).await;
     let reason = old.view().halted.unwrap();
@@ -94,7 +94,7 @@ async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_sto
     assert_eq!(survivor.view().halted, None);
     drop(old);
     cluster.kill(name(1)).await;
-    // // Stop the survivor, so that after a restart the old replica can know of the retirement only from its own store.
+    // Stop the survivor, so that after a restart the old replica can know of the retirement only from its own store.
     drop(survivor);
     cluster.kill(name(3)).await;
     let old = cluster.start(name(1)).await.unwrap();
@@ -121,11 +121,11 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
     let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
     assert!(matches!(error, TransportCallError::Unreachable { .. }), "another certificate at its address: {error}");
     assert!(!shared.halt.is_halted());
-    // // A replica of an unrelated cluster is refused but not halted, because that cluster was never retired.
+    // A replica of an unrelated cluster is refused but not halted, because that cluster was never retired.
     let (client, shared) = intruder::intruder([0xee; 16], 3, cluster.config(3).cluster_directory, members.clone());
     intruder::refused(&client, 3, FrameRequest::Hello).await;
     assert!(!shared.halt.is_halted(), "{:?}", shared.halt.reason());
-    // // A member of the retired cluster that reaches the real survivor is refused and halts.
+    // A member of the retired cluster that reaches the real survivor is refused and halts.
     let (client, shared) = intruder::intruder(id, 2, files(), members);
     let error = intruder::refused(&client, 3, FrameRequest::Hello).await;
     let by = |refused: &FrameRefusal| matches!(refused, FrameRefusal::RetiredCluster { by } if hex::encode(by) == recovered.cluster_id);
@@ -149,7 +149,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     hex::decode_to_slice(&own.fingerprint, &mut fingerprint).unwrap();
     let order = MemberRequest::Add { replica: name(1), address: own.address.clone(), fingerprint, kind: MemberKind::Full };
     survivor.change_members(order).await.unwrap();
-    // // With the old cluster.json the replica halts, and the reason explains how to get the new file.
+    // With the old cluster.json the replica halts, and the reason explains how to get the new file.
     let old_file = cluster.start(name(1)).await.unwrap();
     until(|| old_file.view().halted.is_some()).await;
     let reason = old_file.view().halted.unwrap();
@@ -161,7 +161,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
     let joined = cluster.start(name(1)).await.unwrap();
     until(|| joined.bound(&duty_of(&ours)).is_some()).await;
     assert!(joined.view().raft_id > survivor.view().raft_id);
-    // // Replica 1's store records that the old cluster was retired. That must not keep it from being the survivor of its current
+    // Replica 1's store records that the old cluster was retired. That must not keep it from being the survivor of its current
     // cluster.
     cluster.change(MemberRequest::Promote { replica: name(1) }).await;
     until(|| joined.view().members.iter().filter(|member| member.voter).count() == 2).await;
@@ -201,7 +201,7 @@ async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_
     copy.data_directory = cluster.saved(name(3));
     let refused = recover_from_survivor(&copy, &confirmed(&[1, 2]), None).await.unwrap_err();
     assert_eq!(refused.code(), "copied", "{refused}");
-    // // An older copy of the store is refused too, even when it is restored into the original directory.
+    // An older copy of the store is refused too, even when it is restored into the original directory.
     cluster.start(name(1)).await.unwrap();
     cluster.start(name(3)).await.unwrap();
     claim_one(&cluster.leader().await, &attestation(11, 1)).await.unwrap();

@@ -41,12 +41,12 @@ impl FrameServer {
         permission::require(member.kind, &frame.body)?;
         let is_hello = matches!(frame.body, FrameRequest::Hello);
         if frame.from == shared.me.raft_id {
-            // // A starting process sends a hello to its own address, to find out whether another process with its Raft id runs
+            // A starting process sends a hello to its own address, to find out whether another process with its Raft id runs
             // there.
             return if is_hello { Ok(FrameResponse::Hello) } else { Err(FrameRefusal::Sender) };
         }
         if matches!(frame.body, FrameRequest::Identify) {
-            // // A halted replica refuses the identity check, so that it is not mistaken for a working member.
+            // A halted replica refuses the identity check, so that it is not mistaken for a working member.
             return shared.halt.reason().map_or(Ok(FrameResponse::Hello), |reason| Err(self.halted(reason)));
         }
         if let SenderProcess::Other { boot } = shared.record_contact(frame.sender()) {
@@ -56,7 +56,7 @@ impl FrameServer {
         if let Some(position) = &frame.last {
             shared.compare(frame.sender(), position)?;
         }
-        // // A halted replica refuses every request, so that it is not mistaken for a working member.
+        // A halted replica refuses every request, so that it is not mistaken for a working member.
         if let Some(reason) = shared.halt.reason() {
             return Err(self.halted(reason));
         }
@@ -139,7 +139,7 @@ impl FrameServer {
         if confirmed {
             return Ok(());
         }
-        // // The member may have moved to a new address while this replica was down. The other replicas would know that address.
+        // The member may have moved to a new address while this replica was down. The other replicas would know that address.
         shared.note_stranger();
         Err(FrameRefusal::Unconfirmed { raft_id: frame.from })
     }

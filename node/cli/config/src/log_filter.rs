@@ -88,7 +88,7 @@ fn targets(module: &str) -> Option<Vec<String>> {
     if module.starts_with("ollin") || LIBRARIES.contains(&module) {
         return Some(vec![renamed::current_path(module)]);
     }
-    // // The official node treats `sequencer:publisher` as part of `sequencer`, so only the text before the colon selects the
+    // The official node treats `sequencer:publisher` as part of `sequencer`, so only the text before the colon selects the
     // module.
     let head = module.split(':').next().unwrap_or(module);
     let known = MODULES.iter().find(|(name, _)| *name == head);

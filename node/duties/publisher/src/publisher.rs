@@ -142,7 +142,7 @@ impl Publisher {
                 changed = applied.changed() => if changed.is_err() { return },
                 changed = role.changed() => {
                     if changed.is_err() { return }
-                    // // In a new term, derive all progress from the log again. Losing and regaining the lease within one term
+                    // In a new term, derive all progress from the log again. Losing and regaining the lease within one term
                     // changes nothing.
                     let term = role.borrow().active_term();
                     if term.is_some() && term != self.term {
@@ -173,7 +173,7 @@ impl Publisher {
             return;
         };
         if let Some(job) = self.job.take_if(|job| view.tip.slot.is_some_and(|tip| tip >= job.slot)) {
-            // // The archiver has read the checkpoint from L1, so the slot is done even if no replica has seen the receipt.
+            // The archiver has read the checkpoint from L1, so the slot is done even if no replica has seen the receipt.
             self.concluded = Some(job.slot);
         }
         if self.job.as_ref().is_some_and(|job| job.slot != slot) {
@@ -184,7 +184,7 @@ impl Publisher {
             return;
         }
         if self.read_on_l1 == Some(slot) {
-            // // The archiver had read this slot's checkpoint, but a reorg has removed it. There may still be time to send it
+            // The archiver had read this slot's checkpoint, but a reorg has removed it. There may still be time to send it
             // again (rule R22).
             tracing::warn!(%slot, "the slot's checkpoint is gone from L1: publishing it again");
             (self.read_on_l1, self.concluded) = (None, None);
@@ -194,7 +194,7 @@ impl Publisher {
             return;
         }
         if self.job.is_none() {
-            // // Limit the rate of retries. Each try writes to the log, which wakes this loop again at once.
+            // Limit the rate of retries. Each try writes to the log, which wakes this loop again at once.
             if self.not_ready_at.is_some_and(|at| at.elapsed() < POLL_BACKOFF) {
                 return;
             }
@@ -216,7 +216,7 @@ impl Publisher {
             Ok(PublishPollOutcome::PollAgain) => {}
             Ok(PublishPollOutcome::WaitForL1) => job.rest(head.hash, self.log.publisher_state(job.publisher)),
             Err(error) => {
-                // // For an unresolved nonce, do not wait for the next L1 block. The receipt appears shortly after the
+                // For an unresolved nonce, do not wait for the next L1 block. The receipt appears shortly after the
                 // transaction count rises, not with a new block.
                 if !matches!(error, PublishStepError::Unresolved { .. }) {
                     job.rest(head.hash, self.log.publisher_state(job.publisher));
@@ -276,7 +276,7 @@ impl Publisher {
         let (proofs, material) = (self.proofs().await, self.sign_bundle(duty).await?);
         let archiver = self.archiver.clone();
         let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
-        // // Build the blobs on a blocking thread, because the runtime's threads also send Raft's heartbeats.
+        // Build the blobs on a blocking thread, because the runtime's threads also send Raft's heartbeats.
         let blobs = tokio::task::spawn_blocking(make).await??;
         Ok(PublishJob::new(publisher, material, blobs))
     }
@@ -395,7 +395,7 @@ impl Publisher {
                     None => first_nonce::fetch(&self.l1, publisher).await?,
                 };
                 match (self.record(job, head, nonce, open).await, newest) {
-                    // // Only the fee bump is too expensive. Resend the newest recorded attempt, because L1's mempools may have
+                    // Only the fee bump is too expensive. Resend the newest recorded attempt, because L1's mempools may have
                     // dropped it.
                     (Err(error), Some(newest)) if error.is_too_expensive() && newest.request.slot == job.slot => {
                         self.resume(job, head, newest).await?;

@@ -79,7 +79,7 @@ pub(super) async fn rollup(patient @ DoctorFixture { l1, host, .. }: &DoctorFixt
 }
 
 pub(super) async fn blobs(patient @ DoctorFixture { l1, host, cluster, .. }: &DoctorFixture) {
-    // // The development L1 has no beacon chain, so serve mock beacon responses.
+    // The development L1 has no beacon chain, so serve mock beacon responses.
     let beacon = async |is_syncing: bool, chain_id: &str| {
         let documents = json!({
             "/eth/v1/node/syncing": {"data": {"is_syncing": is_syncing}},

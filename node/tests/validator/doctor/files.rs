@@ -22,7 +22,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
     let unread = host.with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_SECRET_FILE", "no-secrets");
     patient.expect_diagnoses(&unread, &[Diagnosis::PortsRefused]).await.assert_contains("no-secrets");
 
-    // // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
+    // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
     let modest = DiskRequirements { max_sync_time: Duration::MAX, recommended_free_bytes: 0, min_free_bytes: 0 };
     let nowhere = format!("{}:{UNUSED}", cluster.ip(1)).parse().unwrap();
     for (disk, ailment) in [

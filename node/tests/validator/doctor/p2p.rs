@@ -41,7 +41,7 @@ pub(super) async fn key_ports_and_peers(patient @ DoctorFixture { host, cluster,
         .assert_omits(damaged)
         .assert_omits("nobody_to_dial");
 
-    // // The sockets bound above and this mock status simulate a replica that has joined the network.
+    // The sockets bound above and this mock status simulate a replica that has joined the network.
     let warning = json!({"code": "no_peers", "message": "the replica's own words"});
     let status = json!({"replica": {"id": 1}, "p2p": {"in_use": true, "peers": 0}, "warnings": [warning]});
     let port = relay::documents(json!({"/cluster/status": status})).await;

@@ -54,7 +54,7 @@ impl Publisher {
             };
             let wanted = request(next_fees_for(gas_limit, &market, &earlier, caps)?);
             let Err(poor) = require_funds(&wanted, blobs, balance) else { return Ok(wanted) };
-            // // The account cannot pay the full offer. If the attester has another account, fail so that it is tried. Otherwise
+            // The account cannot pay the full offer. If the attester has another account, fail so that it is tried. Otherwise
             // cut the margin for rising prices down to what the balance covers.
             if self.keystore.publishers_of(&job.material.duty.attester).len() > 1 {
                 return Err(poor.into());
@@ -65,14 +65,14 @@ impl Publisher {
             Ok::<_, PublishStepError>(least)
         };
         let bundle = priced(AttemptContent::Bundle { duty: job.material.duty }, gas_limit, &self.config.caps).await;
-        // // Cancelling to save fees needs time for two L1 blocks: one for the cancellation, and one for the bundle.
+        // Cancelling to save fees needs time for two L1 blocks: one for the cancellation, and one for the bundle.
         let after_next = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration.saturating_mul(2));
         let is_dear = match &bundle {
             Ok(bundle) => market.is_far_below(&bundle.fees) && after_next < self.schedule.slot_end(job.slot),
             Err(error) => error.is_too_expensive(),
         };
         let request = if is_dear && !open.is_empty() && open.iter().all(|attempt| attempt.request.slot < job.slot) {
-            // // Attempts of earlier slots have doubled this nonce's fees until outbidding them with a bundle is unaffordable or
+            // Attempts of earlier slots have doubled this nonce's fees until outbidding them with a bundle is unaffordable or
             // wasteful. Use up the nonce with a cancellation, so that the bundle pays market fees at the next nonce.
             match priced(AttemptContent::Cancellation, CANCELLATION_GAS, &self.config.caps.for_cancellation()).await {
                 Ok(cancellation) => {
@@ -85,7 +85,7 @@ impl Publisher {
             bundle?
         };
         let grant = self.log.record_attempt(request, self.deadline()).await?;
-        // // Forget the gas estimate, so that the next attempt is simulated again. L1's state may have changed by then.
+        // Forget the gas estimate, so that the next attempt is simulated again. L1's state may have changed by then.
         job.gas_limit = None;
         let recorded = grant.attempt();
         tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = ?recorded.request.fees, "attempt recorded");
@@ -101,7 +101,7 @@ impl Publisher {
             AttemptContent::Cancellation if grant.attempt().holds_blobs => Some(sidecar::of_zeros(self.proofs().await)),
             AttemptContent::Cancellation => None,
         };
-        // // The process may have been paused since the attempt was recorded. Never start sending a transaction for a slot that
+        // The process may have been paused since the attempt was recorded. Never start sending a transaction for a slot that
         // has ended.
         if ollin_clock::now().as_secs() >= self.schedule.slot_end(job.slot) {
             return Err(PublishStepError::SlotOver);
@@ -110,7 +110,7 @@ impl Publisher {
         let since = waits_since(head.timestamp, ollin_clock::now().as_secs(), self.schedule.ethereum_slot_duration);
         match self.l1.send_raw(&transaction.raw(blobs).map_err(SignError::from)?).await {
             Ok(_) | Err(SendError::AlreadyKnown) => job.sent(nonce, number, since),
-            // // L1's mempool may hold a newer attempt, or the nonce may be spent although one endpoint reported it as free. The
+            // L1's mempool may hold a newer attempt, or the nonce may be spent although one endpoint reported it as free. The
             // next poll finds out which.
             Err(error @ (SendError::Underpriced(_) | SendError::NonceTooLow(_))) => {
                 job.sent(nonce, number, since);
