@@ -31,6 +31,7 @@ pub(crate) type Vote = openraft::type_config::alias::VoteOf<Raft>;
 pub(crate) type RaftEntryOf = openraft::type_config::alias::EntryOf<Raft>;
 pub(crate) type Membership = openraft::Membership<RaftId, Member>;
 pub(crate) type RaftMembership = openraft::type_config::alias::StoredMembershipOf<Raft>;
+pub(crate) type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, bytes::Bytes>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft>;
 
 /// An encoded command.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
+use ollin_text::comma_separated;
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 
@@ -76,14 +77,14 @@ impl SlotCloser {
         let Some(slot) = self.horizon.last_slot_to_close(highest, begun, runtime::now()) else {
             if !self.has_warned.swap(true, Ordering::Relaxed) {
                 let own = self.horizon.latest().map(Slot::get);
-                tracing::warn!(?demands, own, %begun, "waiting to close slots: the clock, L1 and the other replicas do not agree on the current slot");
+                tracing::warn!(demands = demanders(&demands), own, %begun, "waiting to close slots: the clock, L1 and the other replicas do not agree on the current slot");
             }
             return;
         };
         let me = self.shared.me;
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let origin = ProposalId { process: me.incarnation(), sequence };
-        tracing::warn!(%slot, %term, ?demands, "closing the slots that have begun: a replica may have lost claims");
+        tracing::warn!(%slot, %term, demands = demanders(&demands), "closing the slots that have begun: a replica may have lost claims");
         let bytes = CommandEnvelope { origin, command: Command::Close { slot, settles: demands } }.encode();
         let (responder, answer) = ProgressResponder::<Raft, ClientWriteResult<Raft>>::complete_only();
         let write = self.raft.write(CommandBytes(Bytes::from(bytes))).with_leader(term.get()).responder(responder);
@@ -94,4 +95,9 @@ impl SlotCloser {
         // The result is ignored, because the caller reads the applied state to see whether the slots were closed.
         drop(runtime::timeout(CLOSE_TIMEOUT, answer).await);
     }
+}
+
+/// Lists the Raft ids of the processes that demand a closing.
+fn demanders(demands: &[Incarnation]) -> String {
+    comma_separated(demands.iter().map(|process| process.raft_id))
 }

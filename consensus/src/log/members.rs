@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ollin_guard::SetupPhase;
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_text::comma_separated;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError};
@@ -93,7 +94,7 @@ impl SigningLog {
                             changed = self.execute_member_request(&order) => changed,
                         };
                         if let Err(error) = &changed {
-                            tracing::warn!(?order, %error, "members not changed");
+                            tracing::warn!(%order, %error, "members not changed");
                         }
                         drop(answer.send(changed));
                     }
@@ -173,7 +174,7 @@ impl SigningLog {
         failpoint::reach("members-changed", Slot::new(0)).await;
         let (raft_id, replica) = subject;
         let voters = self.voter_names();
-        tracing::info!(?order, raft_id = raft_id.get(), index, ?voters, "members changed");
+        tracing::info!(%order, raft_id = raft_id.get(), index, voters = comma_separated(&voters), "members changed");
         Ok(MemberChanged { replica, raft_id, index, voters, already: false, warnings })
     }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ollin_link::Lane;
 use ollin_planted::{Fault, planted};
+use ollin_text::comma_separated;
 use tokio_util::sync::CancellationToken;
 
 use crate::primitives::error_chain::format_error_chain;
@@ -139,8 +140,8 @@ impl RecoveryTask {
                     self.recovery.set_missing(missing);
                     if said.is_none_or(|said| runtime::elapsed(said) >= WAITING_LOG_INTERVAL) {
                         tracing::info!(
-                            missing = ?self.recovery.missing().values().map(|name| name.get()).collect::<Vec<_>>(),
-                            ?refusals,
+                            missing = comma_separated(self.recovery.missing().values()),
+                            refusals = comma_separated(&refusals),
                             "recovering: these replicas have not answered since this process started"
                         );
                         said = Some(runtime::now());
@@ -198,13 +199,17 @@ impl RecoveryTask {
             self.recovery.doubt(self.shared.me.incarnation());
             tracing::warn!(
                 term,
-                ?awaited,
-                ?unheard,
+                awaited = comma_separated(awaited.iter().map(|(id, (_, index))| format!("entry {index} of Raft id {id}"))),
+                unheard = comma_separated(unheard.iter()),
                 "this replica has rejoined, and demands that the slots that have begun are closed"
             );
         } else {
             recovery.become_whole().map_err(|error| error.to_string())?;
-            tracing::info!(term, ?awaited, "this replica has rejoined: all other voters answered the roll call");
+            tracing::info!(
+                term,
+                awaited = comma_separated(awaited.iter().map(|(id, (_, index))| format!("entry {index} of Raft id {id}"))),
+                "this replica has rejoined: all other voters answered the roll call"
+            );
         }
         let gave_up = !planted(Fault::CampaignWhileBehind) && self.catch_up(terms).await;
         recovery.set_target(None);
@@ -237,7 +242,7 @@ impl RecoveryTask {
                 gave_up = true;
                 self.recovery.doubt(self.shared.me.incarnation());
                 tracing::warn!(
-                    ?target,
+                    target = target.map(|(term, index)| format!("entry {index} of term {term}")),
                     "no longer waiting for entries from replicas declared down: the slots that have begun will be closed"
                 );
             }

@@ -57,6 +57,21 @@ pub enum MemberRequest {
     },
 }
 
+impl std::fmt::Display for MemberRequest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Add { replica, address, kind: MemberKind::Full, .. } => write!(f, "add replica {replica} at {address}"),
+            Self::Add { replica, address, kind: MemberKind::Witness, .. } => write!(f, "add witness {replica} at {address}"),
+            Self::Renew { replica } => write!(f, "give replica {replica} a new Raft id"),
+            Self::Promote { replica } => write!(f, "promote replica {replica}"),
+            Self::Demote { replica } => write!(f, "demote replica {replica}"),
+            Self::Remove { replica } => write!(f, "remove replica {replica}"),
+            Self::Replace { old, new } => write!(f, "replace replica {old} by replica {new}"),
+            Self::Move { replica, address } => write!(f, "move replica {replica} to {address}"),
+        }
+    }
+}
+
 impl MemberRequest {
     /// Returns the replica that loses its vote through this request, if any. If that replica is the leader, it must hand over
     /// first.

@@ -104,7 +104,7 @@ impl CampaignConditions {
 
 /// The Raft handle, generic over the state machine so that this module does not depend on the store. The store depends on this
 /// module.
-type RaftHandle<Machine> = openraft::Raft<Raft, Machine>;
+type RaftWithMachine<Machine> = openraft::Raft<Raft, Machine>;
 
 impl Recovery {
     /// Creates the state of a newly started process, which begins as recovering. `own` is the vote and last entry found on its
@@ -321,7 +321,7 @@ impl Recovery {
     }
 
     /// Sets whether the leader policy wants this replica to campaign. It campaigns only once recovery also permits it.
-    pub(crate) fn set_campaigns(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, wanted: bool) {
+    pub(crate) fn set_campaigns(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, wanted: bool) {
         let mut campaigns = self.inner.campaigns.lock();
         campaigns.wanted = Some(wanted);
         raft.runtime_config().elect(campaigns.enabled());
@@ -329,7 +329,7 @@ impl Recovery {
 
     /// Handles a vote request from a candidate whose log ends at `last`. If that log is shorter than this replica's, campaigning
     /// is enabled even if the leader policy has turned it off.
-    pub(crate) fn on_vote_request(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, last: Option<TermIndex>) {
+    pub(crate) fn on_vote_request(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, last: Option<TermIndex>) {
         if last < self.durable_state().place() {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.outranked = Some(runtime::now());
@@ -337,7 +337,7 @@ impl Recovery {
         }
     }
 
-    pub(crate) fn permit_campaigns(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>) -> io::Result<()> {
+    pub(crate) fn permit_campaigns(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>) -> io::Result<()> {
         {
             let mut campaigns = self.inner.campaigns.lock();
             campaigns.may = true;
@@ -391,7 +391,7 @@ impl Recovery {
 
     /// Raises this replica's term to `term` by durably voting for nobody. The previous process may already have voted in that
     /// term.
-    pub(crate) async fn raise_vote(&self, raft: &RaftHandle<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
+    pub(crate) async fn raise_vote(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
         let promise = self.durable_state();
         if promise.term() >= term || planted(Fault::TermNotRaised) {
             return Ok(());

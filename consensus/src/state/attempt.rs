@@ -44,6 +44,16 @@ pub struct Fees {
     pub max_fee_per_blob_gas: u128,
 }
 
+impl std::fmt::Display for Fees {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { max_fee_per_gas, max_priority_fee_per_gas, max_fee_per_blob_gas } = self;
+        write!(
+            f,
+            "{max_fee_per_gas} wei per gas, {max_priority_fee_per_gas} as priority fee, {max_fee_per_blob_gas} per blob gas"
+        )
+    }
+}
+
 /// A request to record an L1 transaction that the leader wants to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AttemptRequest {

@@ -19,15 +19,13 @@ use crate::failpoint;
 use crate::primitives::chain::{ChainIndex, Position};
 use crate::primitives::halt::HaltSwitch;
 use crate::primitives::rules::SupportedRules;
-use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, SnapshotMeta, log_id};
+use crate::raft::{ApplyReply, LogId, Raft, RaftMembership, RaftSnapshot, SnapshotMeta, log_id};
 use crate::state::ReplicatedState;
 use crate::state::entry::{EntryBody, LogEntry};
 
 /// The applied state, shared behind a lock. A lock fits better than a channel to an owning task, because there is one writer and
 /// many short reads, none of them across an await.
 pub(crate) type SharedState = Arc<RwLock<ReplicatedState>>;
-
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
 
 /// Watch channels that let tasks wait for the state machine to advance.
 #[derive(Clone, Debug)]
@@ -73,7 +71,7 @@ pub(crate) struct SnapshotBuilder {
 /// The reason why a received snapshot must not be installed.
 #[derive(Debug, thiserror::Error)]
 enum SnapshotRefused {
-    #[error("the snapshot is of {found:?}, announced as {announced:?}")]
+    #[error("the snapshot ends at {}, but was announced to end at {}", describe(.found.as_ref()), describe(.announced.as_ref()))]
     Misplaced { found: Option<LogId>, announced: Option<LogId> },
     #[error("the snapshot and the local log hold different histories at entry {index} of term {term}")]
     Diverged { term: u64, index: u64 },
@@ -208,4 +206,10 @@ impl RaftSnapshotBuilder<Raft> for SnapshotBuilder {
         self.snapshots.store(meta.last_log_id, &bytes).await?;
         Ok(Snapshot { meta, snapshot: bytes })
     }
+}
+
+/// Names the last entry of a snapshot for a message.
+fn describe(last: Option<&LogId>) -> String {
+    last.map(crate::raft::from_log_id)
+        .map_or_else(|| "no entry".to_owned(), |(term, index)| format!("entry {index} of term {term}"))
 }

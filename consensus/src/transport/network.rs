@@ -26,7 +26,7 @@ use super::peers::TransportState;
 use crate::membership::Member;
 use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::RaftId;
-use crate::raft::{LogId, Raft, RaftEntryOf, Vote, VoteRecord, from_log_id, log_id};
+use crate::raft::{LogId, Raft, RaftEntryOf, RaftSnapshot, Vote, VoteRecord, from_log_id, log_id};
 use crate::runtime::{sleep, timeout};
 use crate::state::entry::LogEntry;
 
@@ -48,7 +48,6 @@ const BATCHING_DELAY: Duration = Duration::from_millis(1);
 /// every append to a replica catching up over a slow connection would arrive too late.
 const MAX_BYTES_IN_FLIGHT: usize = 64 << 10;
 
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, Bytes>;
 type RpcOutcome<T> = Result<T, RPCError<Raft>>;
 /// A stream of responses to pipelined appends.
 type AppendResponses<'s> = BoxStream<'s, RpcOutcome<StreamAppendResult<Raft>>>;

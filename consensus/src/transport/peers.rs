@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use ollin_link::{Fingerprint, Services};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_text::comma_separated;
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 
@@ -294,11 +295,11 @@ impl TransportState {
         let here = own.map_or_else(|| "unknown".to_owned(), |chain| chain.to_string());
         let other = self.label(peer.raft_id);
         if prevails {
-            let dissenters: Vec<u64> = self.diverged_replicas().into_iter().map(ReplicaId::get).collect();
+            let dissenters = comma_separated(self.diverged_replicas());
             let name = self.me.name;
             return self.halt.halt(format!(
                 "the logs diverge: entry {index} of term {term} has chain {here} here and another one at {other}, and no quorum can \
-                 share this history (replicas that contradict it: {dissenters:?}). If the others go on, stop this one, lay the store aside \
+                 share this history (replicas that contradict it: {dissenters}). If the others go on, stop this one, lay the store aside \
                  (`ollin cluster discard --data-directory DIRECTORY --confirm {name}`), start it, and bring it back as a new member: \
                  `ollin cluster heal {name}`"
             ));

@@ -62,6 +62,12 @@ fn invalid(message: String) -> Error {
     Error::new(ErrorKind::InvalidData, message)
 }
 
+/// Joins values with commas for a message or a log field. An empty list becomes `none`.
+pub fn comma_separated(values: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+    let texts: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    if texts.is_empty() { "none".to_owned() } else { texts.join(", ") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -82,7 +82,9 @@ impl RollupConnector {
         let mut applied = log.applied();
         while bound(log).is_none() && applied.changed().await.is_ok() {}
         match bound(log).filter(|bound| *bound != read) {
-            Some(bound) => tracing::warn!(?bound, ?read, "the cluster is bound to another rollup: restarting to read it"),
+            Some(bound) => {
+                tracing::warn!(bound = %bound.address, read = %read.address, "the cluster is bound to another rollup: restarting to read it")
+            }
             None => std::future::pending().await,
         }
     }
@@ -139,7 +141,8 @@ impl RollupConnector {
         };
         if self.has_signer_port && votes.governance.and(votes.slashing).is_none() {
             tracing::warn!(
-                ?votes,
+                governance = votes.governance.map(tracing::field::display),
+                slashing = votes.slashing.map(tracing::field::display),
                 "L1 does not name both contracts that count votes: the signer port refuses votes for a missing one"
             );
         }

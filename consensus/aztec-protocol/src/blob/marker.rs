@@ -40,6 +40,16 @@ pub struct TxStartMarker {
     pub contract_class_log_length: u16,
 }
 
+impl std::fmt::Display for TxStartMarker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} fields, revert code {}, ", self.num_blob_fields, self.revert_code)?;
+        write!(f, "{} note hashes, {} nullifiers, ", self.num_note_hashes, self.num_nullifiers)?;
+        write!(f, "{} messages to L1, {} public data writes, ", self.num_l2_to_l1_messages, self.num_public_data_writes)?;
+        write!(f, "{} private logs of {} fields, ", self.num_private_logs, self.private_logs_length)?;
+        write!(f, "{} fields of public logs, {} of a class log", self.public_logs_length, self.contract_class_log_length)
+    }
+}
+
 /// The blob field that directly follows a block's last transaction.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_end_marker.ts`.

@@ -93,7 +93,7 @@ pub enum EffectError {
     Padding,
     /// The transaction's start marker declares lengths that differ from the decoded data. The official decoder does not check
     /// this.
-    #[error("the transaction's marker declares {announced:?}, but its data gives {found:?}")]
+    #[error("the transaction's marker declares ({announced}), but its data gives ({found})")]
     Marker {
         /// The marker that was read from the blob.
         announced: TxStartMarker,

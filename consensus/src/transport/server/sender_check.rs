@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ollin_link::Fingerprint;
 use ollin_planted::{Fault, planted};
-use ollin_protocol::units::ReplicaId;
+use ollin_text::comma_separated;
 
 use super::FrameServer;
 use crate::primitives::incarnation::RaftId;
@@ -81,8 +81,8 @@ impl FrameServer {
                 return Err(FrameRefusal::NotServing { reason: "its store has no Raft id yet".to_owned() });
             }
             if shared.recovery.status() == RecoveryStatus::Recovering && !planted(Fault::AnswersWhileRecovering) {
-                let missing: Vec<u64> = shared.recovery.missing().into_values().map(ReplicaId::get).collect();
-                let reason = format!("recovering, it waits for the answers of replicas {missing:?}");
+                let missing = comma_separated(shared.recovery.missing().into_values());
+                let reason = format!("recovering, it waits for the answers of replicas {missing}");
                 return Err(FrameRefusal::NotServing { reason });
             }
             self.admit_sender(&frame).await?;

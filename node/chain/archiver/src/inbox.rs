@@ -23,7 +23,7 @@ pub enum InboxFault {
         checkpoint: CheckpointNumber,
     },
     /// The message's index leaves a gap within a tree, or is not higher than the previous index.
-    #[error("message {index} cannot follow message {previous:?}")]
+    #[error("message {index} cannot {}", previous.map_or_else(|| "be the first".to_owned(), |last| format!("follow message {last}")))]
     Order {
         /// The index of the message.
         index: u64,

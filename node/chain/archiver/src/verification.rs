@@ -15,6 +15,7 @@ use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::tree::in_hash;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockIndex, BlockNumber};
+use ollin_text::comma_separated;
 use ollin_world_state::{ApplyEffectError, BlockSealError, ClosedBlock, Fork, SealedBlock, StateReadError, StateView};
 
 use crate::fault::CheckpointFault;
@@ -194,7 +195,7 @@ impl CheckpointVerifier {
         let hashes: Vec<B256> = built.commitments.iter().map(BlobCommitment::versioned_hash).collect();
         require_equal("the epoch's out hash", found.epoch_out_hash, expected.epoch_out_hash)?;
         require_equal("its mana", found.total_mana_used, expected.total_mana_used)?;
-        require_equal("its blobs", format!("{:?}", self.versioned_blob_hashes), format!("{hashes:?}"))?;
+        require_equal("its blobs", comma_separated(self.versioned_blob_hashes.iter()), comma_separated(&hashes))?;
         require_equal("the hash of its blobs", found.blobs_hash, expected.blobs_hash)?;
         require_equal("the hash of its block headers", found.block_headers_hash, expected.block_headers_hash)?;
         require_equal("its header", found.hash(), expected.hash())?;

@@ -258,11 +258,13 @@ fn show(value: &DynSolValue) -> String {
         DynSolValue::Address(address) => address.to_string(),
         DynSolValue::Bytes(bytes) => format!("0x{}", hex::encode(bytes)),
         DynSolValue::String(text) => text.escape_debug().to_string(),
-        DynSolValue::Function(_)
-        | DynSolValue::Array(_)
-        | DynSolValue::FixedArray(_)
-        | DynSolValue::Tuple(_)
-        | DynSolValue::CustomStruct { .. } => format!("{value:?}"),
+        DynSolValue::Function(function) => function.to_string(),
+        DynSolValue::Array(items)
+        | DynSolValue::FixedArray(items)
+        | DynSolValue::Tuple(items)
+        | DynSolValue::CustomStruct { tuple: items, .. } => {
+            format!("({})", items.iter().map(show).collect::<Vec<_>>().join(", "))
+        }
     };
     match text.char_indices().nth(MAX_ARGUMENT_CHARACTERS) {
         Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()),

@@ -79,7 +79,7 @@ pub enum ApplyEffectError {
     #[error("nullifier {0} is already present")]
     DuplicateNullifier(Fr),
     /// The transaction has more than the allowed 64 note hashes or 64 nullifiers.
-    #[error("a transaction has more than 64 leaves in the {0:?} tree")]
+    #[error("a transaction has more than 64 leaves in the {0} tree")]
     TooMany(Tree),
     /// The state cannot be read.
     #[error(transparent)]
@@ -91,7 +91,7 @@ pub enum ApplyEffectError {
 pub enum BlockSealError {
     /// The tree has no free leaves left. Its size is limited by its height, and by the four bytes in which a snapshot stores the
     /// size.
-    #[error("the {0:?} tree is full")]
+    #[error("the {0} tree is full")]
     Full(Tree),
     /// The state cannot be read.
     #[error(transparent)]

@@ -23,6 +23,18 @@ pub enum Tree {
     Archive,
 }
 
+impl std::fmt::Display for Tree {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Nullifier => "nullifier",
+            Self::NoteHash => "note hash",
+            Self::PublicData => "public data",
+            Self::L1ToL2Message => "L1-to-L2 message",
+            Self::Archive => "archive",
+        })
+    }
+}
+
 impl Tree {
     /// All five trees, ordered by their ids in the official node.
     pub const ALL: [Self; 5] = [Self::Nullifier, Self::NoteHash, Self::PublicData, Self::L1ToL2Message, Self::Archive];

@@ -92,7 +92,10 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
         None => {
             let answer = send_request(admin, &DutiesRequest::Export { attesters: attesters.clone() }).await?;
             let DutiesResponse::Exported(file) = answer else {
-                return Err(anyhow!("unexpected response from the replica: {answer:?}").into());
+                return Err(anyhow!(
+                    "the replica did not answer with an export: check that it runs the same release as this command"
+                )
+                .into());
             };
             file
         }

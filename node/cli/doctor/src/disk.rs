@@ -25,9 +25,11 @@ pub(crate) fn examine(directory: &Path, needs: &DiskRequirements) -> Vec<CheckRe
         Ok(Err(error)) => {
             vec![Diagnosis::DiskUnwritable.with_message(format!("{} cannot be written: {error}", directory.display()))]
         }
-        Err(_) => vec![
-            Diagnosis::DiskSlow.with_message(format!("{} does not answer within {DISK_CHECK_TIMEOUT:?}", directory.display())),
-        ],
+        Err(_) => vec![Diagnosis::DiskSlow.with_message(format!(
+            "{} does not answer within {} s",
+            directory.display(),
+            DISK_CHECK_TIMEOUT.as_secs()
+        ))],
     }
 }
 
@@ -49,7 +51,8 @@ fn measure(directory: &Path, needs: &DiskRequirements) -> io::Result<Vec<CheckRe
     if statfs(nearest)?.filesystem_type() == TMPFS_MAGIC {
         return Ok(vec![space, Diagnosis::DiskVolatile.with_message(format!("{} is in memory", directory.display()))]);
     }
-    let sync = format!("a sync takes {took:.1?}, the timers allow {:?}", needs.max_sync_time);
+    let sync =
+        format!("a sync takes {:.1} ms, the timers allow {} ms", took.as_secs_f64() * 1e3, needs.max_sync_time.as_millis());
     Ok(vec![
         space,
         if took > needs.max_sync_time { Diagnosis::DiskSlow.with_message(sync) } else { CheckResult::ok("disk", sync) },

@@ -51,7 +51,12 @@ impl L1View {
         }
         match proposable {
             Ok(proposable) if proposable.slot == slot && proposable.checkpoint == checkpoint => {}
-            Ok(other) => return Err(TransientError::NotProposable(format!("{other:?}"))),
+            Ok(other) => {
+                let (next_slot, next_checkpoint) = (other.slot, other.checkpoint);
+                let reason =
+                    format!("L1 expects checkpoint {next_checkpoint} in slot {next_slot}, not {checkpoint} in slot {slot}");
+                return Err(TransientError::NotProposable(reason));
+            }
             Err(error) if error.revert().is_some() => return Err(TransientError::NotProposable(error.to_string())),
             Err(error) => return Err(error.into()),
         }

@@ -13,6 +13,7 @@ use ollin_l1::{FoundEvents, L1};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
+use ollin_text::comma_separated;
 
 /// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the check is off there by
 /// default.
@@ -78,7 +79,12 @@ impl DoppelgangerCheck<'_> {
             self.check_gossip(begun.saturating_sub(slots))?;
         }
         let Some(l1) = l1.filter(|_| slots > 0 && !self.accepts(AT_WORK)) else {
-            tracing::warn!(slots, readable = l1.is_some(), accepted = ?self.accept, "attesters are bound without listening for their keys on L1");
+            tracing::warn!(
+                slots,
+                readable = l1.is_some(),
+                accepted = comma_separated(self.accept.iter()),
+                "attesters are bound without listening for their keys on L1"
+            );
             return Ok(());
         };
         let heard =

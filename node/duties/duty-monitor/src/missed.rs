@@ -36,7 +36,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use evaluation::{FinishedSlot, missed_native_duties};
+use evaluation::{FinishedSlot, json_name, missed_native_duties};
 pub use file::read_missed;
 use file::{MissedDutyFile, merge_by_reason};
 use observation::{ClusterObservation, ObservationLog};
@@ -338,11 +338,11 @@ impl MissedDutyRecorder {
         for duty in &missed {
             let MissedDuty { slot, kind, attesters, count, reason, detail, .. } = duty;
             if *reason == MissReason::LedElsewhere {
-                tracing::debug!(%slot, ?kind, ?reason, detail, "duty missed");
+                tracing::debug!(%slot, kind = json_name(kind), reason = json_name(reason), detail, "duty missed");
             } else {
-                tracing::warn!(%slot, ?kind, attesters = attesters.len(), ?reason, detail, "duty missed");
+                tracing::warn!(%slot, kind = json_name(kind), attesters = attesters.len(), reason = json_name(reason), detail, "duty missed");
             }
-            metrics::counter!("ollin_duties_missed_total", "reason" => evaluation::reason_name(*reason)).increment(*count);
+            metrics::counter!("ollin_duties_missed_total", "reason" => json_name(*reason)).increment(*count);
         }
         self.file.record(slots, missed)?;
         self.feed.send_replace(Arc::new(self.file.view(self.sources.log.replica())));

@@ -123,7 +123,7 @@ pub enum TransactionError {
     #[error("the bundle is for slot {bundle}, but the attempt is for slot {attempt}")]
     Slot { bundle: Slot, attempt: Slot },
     /// The root computed from the bundle differs from the root recorded with the attempt.
-    #[error("the bundle's root is {computed}, but the recorded root is {recorded:?}")]
+    #[error("the bundle's root is {computed}, but the recorded root is {}", recorded.map_or_else(|| "missing".to_owned(), |root| root.to_string()))]
     Root { computed: SigningRoot, recorded: Option<SigningRoot> },
     /// The signature over the attestations and their signers was not made by the proposer.
     #[error("the signature over attestations and signers is by {found}, expected {expected}")]

@@ -52,19 +52,25 @@ pub enum WaitReason {
 }
 
 /// The reason why the sequencer does no more work on a slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum LeaveReason {
     /// The slot belongs to another proposer.
+    #[error("the slot belongs to another proposer")]
     NotOurs,
     /// The bundle is claimed, so the publisher takes over.
+    #[error("the bundle is already claimed")]
     BundleClaimed,
     /// L1 already has a checkpoint for this slot or a later slot.
+    #[error("L1 already has a checkpoint for this slot or a later one")]
     Landed,
     /// Nothing was claimed before the deadline for starting the slot.
+    #[error("the deadline for starting the slot has passed")]
     TooLateToStart,
     /// The slot is over.
+    #[error("the slot is over")]
     SlotOver,
     /// Too few transactions arrived, and empty checkpoints are disabled.
+    #[error("too few transactions arrived, and empty checkpoints are off")]
     NothingToBuild,
 }
 

@@ -17,7 +17,7 @@ pub enum SlotOutcome {
     #[error("bundle claimed")]
     BundleClaimed,
     /// [`crate::decide::decide`] chose to do no more work on the slot.
-    #[error("left: {0:?}")]
+    #[error("skipped: {0}")]
     Left(LeaveReason),
     /// The slot was given up after its claim, because L1's inputs changed or re-execution did not reproduce the payload.
     #[error("given up: {0}")]

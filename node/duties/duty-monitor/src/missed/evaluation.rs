@@ -72,9 +72,9 @@ pub(super) fn missed_native_duties(facts: &FinishedSlot) -> Vec<MissedDuty> {
     }
 }
 
-/// Returns the reason's name as it appears in JSON, metrics and text output.
-pub(super) fn reason_name(reason: MissReason) -> String {
-    serde_json::to_value(reason).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
+/// Returns the name of a reason or of a kind of duty as it appears in JSON, metrics and text output.
+pub(super) fn json_name(value: impl serde::Serialize) -> String {
+    serde_json::to_value(value).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
 impl FinishedSlot {

@@ -88,7 +88,7 @@ impl Publisher {
         // Forget the gas estimate, so that the next attempt is simulated again. L1's state may have changed by then.
         job.gas_limit = None;
         let recorded = grant.attempt();
-        tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = ?recorded.request.fees, "attempt recorded");
+        tracing::info!(slot = %job.slot, nonce, attempt = recorded.number, fees = %recorded.request.fees, "attempt recorded");
         metrics::counter!("ollin_attempts_total").increment(1);
         failpoint::reach("attempt-recorded", job.slot).await;
         self.send(job, head, grant).await
