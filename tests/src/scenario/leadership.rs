@@ -4,10 +4,10 @@
 mod drain;
 mod fit_again;
 mod hung_disk;
+mod leader_loses_l1;
 mod sigterm;
 mod timers;
 mod transfer;
-mod unfit;
 
 use std::time::Duration;
 
@@ -24,10 +24,10 @@ const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) use drain::run_scenario as play_drain;
 pub(super) use fit_again::run_scenario as play_cured;
 pub(super) use hung_disk::run_scenario as play_hung_disk;
+pub(super) use leader_loses_l1::run_scenario as play_unfit;
 pub(super) use sigterm::run_scenario as play_sigterm;
 pub(super) use timers::run_scenario as play_timers;
 pub(super) use transfer::run_scenario as play_transfer;
-pub(super) use unfit::run_scenario as play_unfit;
 
 /// Returns the ids of the two replicas other than `leader`.
 pub(super) fn others(world: &World, leader: u64) -> Result<[u64; 2]> {

@@ -1,7 +1,7 @@
 //! Lists the scenarios, which are end-to-end tests on real processes, and runs them in order. Consecutive scenarios that need the
 //! same setup share one `World`, which is a test cluster with its L1.
 
-mod adoption;
+mod address_change;
 mod blocks;
 mod bytecode;
 mod cold_restart;
@@ -9,13 +9,16 @@ mod commands;
 mod companion;
 mod contracts;
 mod dead_endpoint;
-mod duties;
+mod drop_in_migration;
 mod failover;
 mod fee_spike;
 mod follow;
+mod foreign_signer;
 mod hostile_checkpoints;
 mod hostile_wallets;
 mod input_changed;
+mod key_migration;
+mod l1_stall;
 mod leader_kill;
 mod leader_removal;
 mod leadership;
@@ -24,13 +27,11 @@ mod members;
 mod memory;
 mod metrics;
 mod missed;
-mod moved;
 mod official_history;
 mod official_keys;
 mod official_move;
 mod official_nodes;
 mod official_signer;
-mod page;
 mod parent_lost;
 mod pause;
 mod peer;
@@ -40,21 +41,20 @@ mod ports;
 mod prune;
 mod random_kills;
 mod rates;
-mod refusals;
 mod reorg;
-mod rogue;
+mod restored_stores;
 mod rolling;
 mod silent_signer;
 mod slots;
+mod start_refusals;
 mod status;
-mod stores;
+mod status_page;
 mod survivor;
 mod swap;
 mod tips;
 mod upgrade;
 mod validators;
 mod wallet;
-mod withheld;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -112,7 +112,8 @@ pub enum ScenarioName {
     /// The memory and CPU time of idle and leading replicas are measured.
     Memory,
     /// The status page renders in a browser and follows a failover.
-    Page,
+    #[value(alias = "page")]
+    StatusPage,
     /// `ollin status` gives the right exit codes and reasons.
     Status,
     /// The leader is killed at every failpoint of a slot.
@@ -126,7 +127,8 @@ pub enum ScenarioName {
     /// L1's base fee rises above the fee cap of the pending transaction in the middle of a slot.
     FeeSpike,
     /// L1 includes no transaction for the rest of a slot. The next slot must still land.
-    Withheld,
+    #[value(alias = "withheld")]
+    L1Stall,
     /// An unreachable L1 endpoint is listed before the working endpoint.
     DeadEndpoint,
     /// `ollin cluster transfer` moves leadership while the cluster builds slots.
@@ -136,22 +138,27 @@ pub enum ScenarioName {
     /// The leader receives SIGTERM in the middle of a slot.
     Sigterm,
     /// The leader alone loses its connection to L1, and must hand over.
-    Unfit,
+    #[value(alias = "unfit")]
+    LeaderLosesL1,
     /// The leader becomes unfit through a wrong clock, and then through a stalled archiver. It may lead again after each fault is
     /// fixed.
-    Cured,
+    #[value(alias = "cured")]
+    FitAgain,
     /// A disk sync of the leader's signing log hangs.
     HungDisk,
     /// A replica's network latency, and then a disk, is too slow for Raft's timers.
     Timers,
     /// A replica restarts at a new address, and is unreachable until `ollin cluster move` is run.
-    Moved,
+    #[value(alias = "moved")]
+    AddressChange,
     /// All replicas are killed at once and restarted.
     ColdRestart,
     /// Someone else signs with the attester's key while the cluster is down. The cluster must freeze the attester.
-    Rogue,
+    #[value(alias = "rogue")]
+    ForeignSigner,
     /// Replicas must refuse to start with an invalid setup, and report why.
-    Refusals,
+    #[value(alias = "refusals")]
+    StartRefusals,
     /// Every operator command is checked for its help text, its JSON output and its refusal.
     Commands,
     /// A shallow L1 reorg removes a checkpoint that has just landed.
@@ -173,7 +180,8 @@ pub enum ScenarioName {
     /// keystore.
     OfficialKeys,
     /// Replicas' stores are rolled back or swapped, and machines restart while one replica is permanently lost.
-    Stores,
+    #[value(alias = "stores")]
+    RestoredStores,
     /// The leader is killed at every failpoint of a membership change.
     MemberKills,
     /// Replicas are added, promoted, demoted, removed, replaced and healed while the cluster builds slots.
@@ -185,7 +193,8 @@ pub enum ScenarioName {
     /// The cluster holds all four attesters of a committee. Later one attester's signer stops responding.
     Committee,
     /// Attesters move from one cluster to another through an exported file of their duties.
-    Duties,
+    #[value(alias = "duties")]
+    KeyMigration,
     /// L1 prunes the chain because nobody proves it, and the cluster continues from the proven tip.
     Prune,
     /// A running cluster of Ollin's first release is upgraded to the current build, one replica at a time.
@@ -210,7 +219,8 @@ pub enum ScenarioName {
     OfficialMove,
     /// Attesters of official nodes join a cluster that only signs. Covers imports, public chains, a new rollup and an
     /// unresponsive L1.
-    Adoption,
+    #[value(alias = "adoption")]
+    DropInMigration,
     /// A node signs through its companion while replicas fail. Also covers wrong settings and bad input at the companion.
     Companion,
     /// Our cluster and an official validator work in one committee.
@@ -229,36 +239,39 @@ impl ScenarioName {
     /// the same result can share a test cluster.
     fn l1(self) -> (RollupProfile, Prover) {
         match self {
-            Self::Committee | Self::Duties | Self::OfficialNodes | Self::Peer | Self::Contracts | Self::HostileCheckpoints => {
-                (RollupProfile::Committee, Prover::Off)
-            }
-            Self::Adoption | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
+            Self::Committee
+            | Self::KeyMigration
+            | Self::OfficialNodes
+            | Self::Peer
+            | Self::Contracts
+            | Self::HostileCheckpoints => (RollupProfile::Committee, Prover::Off),
+            Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Tips => (RollupProfile::Demo, Prover::On),
             Self::Slots
             | Self::Memory
-            | Self::Page
+            | Self::StatusPage
             | Self::Status
             | Self::Failover
             | Self::RandomKills
             | Self::Pause
             | Self::InputChanged
             | Self::FeeSpike
-            | Self::Withheld
+            | Self::L1Stall
             | Self::DeadEndpoint
             | Self::Transfer
             | Self::Drain
             | Self::Sigterm
-            | Self::Unfit
-            | Self::Cured
+            | Self::LeaderLosesL1
+            | Self::FitAgain
             | Self::HungDisk
             | Self::Timers
             | Self::Rolling
             | Self::Blocks
-            | Self::Moved
+            | Self::AddressChange
             | Self::ColdRestart
-            | Self::Rogue
-            | Self::Refusals
+            | Self::ForeignSigner
+            | Self::StartRefusals
             | Self::Commands
             | Self::Follower
             | Self::OfficialKeys
@@ -272,7 +285,7 @@ impl ScenarioName {
             | Self::PortFaults
             | Self::Companion
             | Self::OfficialMove
-            | Self::Stores
+            | Self::RestoredStores
             | Self::Members
             | Self::Upgrade
             | Self::Survivor
@@ -339,7 +352,7 @@ impl ScenarioName {
             Self::PortFaults => |site, _| Box::pin(port_faults::run_scenario(site)),
             Self::OfficialNodes => |site, request| Box::pin(official_nodes::run_scenario(site, request.form)),
             Self::OfficialMove => |site, _| Box::pin(official_move::run_scenario(site)),
-            Self::Adoption => |site, _| Box::pin(adoption::run_scenario(site)),
+            Self::DropInMigration => |site, _| Box::pin(drop_in_migration::run_scenario(site)),
             Self::Companion => |site, _| Box::pin(companion::run_scenario(site)),
             _ => return None,
         })
@@ -355,26 +368,26 @@ impl ScenarioName {
             Self::Slots => slots::run_scenario(world, request.form.pick(5, 20)).await,
             Self::Committee => slots::run_committee(world, request.form.pick(2, 8)).await,
             Self::Memory => memory::run_scenario(world).await,
-            Self::Page => page::run_scenario(world).await,
+            Self::StatusPage => status_page::run_scenario(world).await,
             Self::Status => status::run_scenario(world).await,
             Self::Failover => failover::run_scenario(world, request.seed, request.form.pick(1, 2)).await,
             Self::RandomKills => random_kills::run_scenario(world, request.seed, request.form.pick(2, 10)).await,
             Self::Pause => pause::run_scenario(world).await,
             Self::InputChanged => input_changed::run_scenario(world).await,
             Self::FeeSpike => fee_spike::run_scenario(world).await,
-            Self::Withheld => withheld::run_scenario(world).await,
+            Self::L1Stall => l1_stall::run_scenario(world).await,
             Self::DeadEndpoint => dead_endpoint::run_scenario(world).await,
             Self::Transfer => leadership::play_transfer(world, request.seed, request.form.pick(3, 10)).await,
             Self::Drain => leadership::play_drain(world).await,
             Self::Sigterm => leadership::play_sigterm(world).await,
-            Self::Unfit => leadership::play_unfit(world).await,
-            Self::Cured => leadership::play_cured(world).await,
+            Self::LeaderLosesL1 => leadership::play_unfit(world).await,
+            Self::FitAgain => leadership::play_cured(world).await,
             Self::HungDisk => leadership::play_hung_disk(world).await,
             Self::Timers => leadership::play_timers(world).await,
-            Self::Moved => moved::run_scenario(world).await,
+            Self::AddressChange => address_change::run_scenario(world).await,
             Self::ColdRestart => cold_restart::run_scenario(world).await,
-            Self::Rogue => rogue::run_scenario(world).await,
-            Self::Refusals => refusals::run_scenario(world).await,
+            Self::ForeignSigner => foreign_signer::run_scenario(world).await,
+            Self::StartRefusals => start_refusals::run_scenario(world).await,
             Self::Commands => commands::run_scenario(world).await,
             Self::Follower => follow::run_scenario(world, request.form.pick(1, 10)).await,
             Self::OfficialKeys => official_keys::run_scenario(world).await,
@@ -385,14 +398,14 @@ impl ScenarioName {
             Self::OfficialHistory => {
                 official_history::run_scenario(world, request.form.pick(5, 20), request.form.pick(2, 10)).await
             }
-            Self::Stores => stores::run_scenario(world).await,
+            Self::RestoredStores => restored_stores::run_scenario(world).await,
             Self::Members => members::run_scenario(world).await,
             Self::Upgrade => upgrade::run_scenario(world).await,
             Self::Survivor => survivor::run_scenario(world).await,
             Self::MemberKills => member_kills::run_scenario(world).await,
             Self::Reorg => reorg::run_scenario(world).await,
             Self::ParentLost => parent_lost::run_scenario(world).await,
-            Self::Duties => duties::run_scenario(world).await,
+            Self::KeyMigration => key_migration::run_scenario(world).await,
             Self::Prune => prune::run_scenario(world).await,
             Self::Rolling => rolling::run_scenario(world).await,
             Self::Blocks => blocks::run_scenario(world, request).await,
@@ -406,7 +419,7 @@ impl ScenarioName {
             | Self::PortFaults
             | Self::OfficialNodes
             | Self::OfficialMove
-            | Self::Adoption
+            | Self::DropInMigration
             | Self::Companion => {
                 bail!("{} makes its own clusters", self.cli_name())
             }

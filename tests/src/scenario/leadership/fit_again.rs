@@ -35,7 +35,7 @@ struct ControlledReplica {
 }
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("cured", &["what is wrong", "to another leader", "why"]);
+    let mut outcome = ScenarioOutcome::new("fit-again", &["what is wrong", "to another leader", "why"]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let patient = ControlledReplica::restart(world, others(world, leader)?[0]).await?;
     may_lead(world, &mut outcome, leader, patient.id).await?;

@@ -15,7 +15,7 @@ use crate::wait::until;
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("moved", &[]);
+    let mut outcome = ScenarioOutcome::new("address-change", &[]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let [mover, follower] = others(world, leader)?;
     let ports = world.replica(mover)?.ports();

@@ -20,7 +20,7 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(15);
 const QUIET_SLOTS: u64 = 2;
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("unfit", &["what", "value"]);
+    let mut outcome = ScenarioOutcome::new("leader-loses-l1", &["what", "value"]);
     let good = world.l1_info().rpc_url.clone();
     let target = format!("{}:{}", good.host_str().context("L1 has no host")?, good.port().context("L1 has no port")?);
     let mut proxies = Vec::new();

@@ -25,7 +25,7 @@ const VERIFY_TIMEOUT: Duration = Duration::from_secs(20);
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("duties", &["step", "exit", "says"]);
+    let mut outcome = ScenarioOutcome::new("key-migration", &["step", "exit", "says"]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let attesters: Vec<String> = world.l1_info().validators.iter().map(|one| one.address.to_string()).collect();
     let file = world.directory().join("duties.json").display().to_string();

@@ -25,7 +25,7 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOTS_TO_LAND: u32 = 6;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("rogue", &["step", "exit", "says"]);
+    let mut outcome = ScenarioOutcome::new("foreign-signer", &["step", "exit", "says"]);
     world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let attester = world.l1_info().validators.first().context("no attesters")?.address;
     let ids: Vec<u64> = world.replicas().iter().map(crate::replica::ReplicaProcess::id).collect();

@@ -16,7 +16,7 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 const EMPTY_ADDRESS: &str = "0x00000000000000000000000000000000DeaDBeef";
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("refusals", &["case", "exit", "says"]);
+    let mut outcome = ScenarioOutcome::new("start-refusals", &["case", "exit", "says"]);
     bad_keystore(world, &mut outcome).await?;
     let fresh = |case: &str, change: &[(&str, String)]| isolated_recipe(world, case, change);
     check_refused(

@@ -13,7 +13,7 @@ use crate::wait::until;
 use crate::world::World;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("withheld", &["slot", "L1 block"]);
+    let mut outcome = ScenarioOutcome::new("l1-stall", &["slot", "L1 block"]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     // For this failpoint, `bring_to` pauses L1 mining before the transaction is sent.
     let slot = hold_leader_at(world, leader, Failpoint::AttemptSent).await?;

@@ -34,7 +34,7 @@ const LIST_RESOURCES_SCRIPT: &str = "return performance.getEntriesByType('resour
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let browser = Browser::start(world.directory()).await?;
-    let mut outcome = ScenarioOutcome::new("page", &[]);
+    let mut outcome = ScenarioOutcome::new("status-page", &[]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let viewer = world.replicas().iter().find(|replica| replica.id() != leader).context("a cluster of one")?;
     let url = viewer.public().url().to_owned();

@@ -35,7 +35,7 @@ pub(super) struct AdoptionFixture<'a> {
 impl<'a> AdoptionFixture<'a> {
     pub(super) async fn new(site: &'a TestChain) -> Result<Self> {
         let (l1, postgres) = (Rpc::new(site.l1_info().rpc_url.as_str())?.with_long_timeout(), PostgresServer::start().await?);
-        Ok(Self { site, l1, rollup: site.rollup, postgres, outcome: ScenarioOutcome::new("adoption", &[]) })
+        Ok(Self { site, l1, rollup: site.rollup, postgres, outcome: ScenarioOutcome::new("drop-in-migration", &[]) })
     }
 
     pub(super) async fn switch_to_sepolia(&mut self) -> Result<()> {

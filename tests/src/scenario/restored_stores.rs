@@ -18,7 +18,7 @@ use crate::world::World;
 const MAX_RECOVERY_SLOTS: u32 = 5;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
-    let mut outcome = ScenarioOutcome::new("stores", &["command", "exit", "Raft id", "voters"]);
+    let mut outcome = ScenarioOutcome::new("restored-stores", &["command", "exit", "Raft id", "voters"]);
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let shown = status(world, leader).await?;
     let followers: [u64; 2] = others(&shown, leader).try_into().ok().context("three voters")?;
