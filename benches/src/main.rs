@@ -7,14 +7,14 @@
 //!    benchmark.
 //! 2. The benchmark starts a `Fleet`, a cluster of child processes. Each child is this program again, and runs the real signing
 //!    log (RocksDB and mutual TLS) and the real keystore.
-//! 3. The `Fleet` sends an `Order` to the leader as one line of JSON. Tasks inside the leader's process then claim and sign
+//! 3. The `Fleet` sends a `BenchRequest` to the leader as one line of JSON. Tasks inside the leader's process then claim and sign
 //!    duties, as the sequencer and the validator do, and the leader returns the latency of each call.
 //! 4. The same load runs against the reference systems: the Linux distribution's etcd, and the official signer from npm on the
 //!    distribution's PostgreSQL.
 //! 5. The lower bound on a claim's latency (one disk sync plus one round trip) is measured in the same round as the figures that
 //!    are compared with it.
-//! 6. `Rounds` takes the median of each figure over all rounds. A `Section` formats the result as Markdown, which is printed and
-//!    can be written to `docs/benchmarks.md`.
+//! 6. `Rounds` takes the median of each figure over all rounds. A `ReportSection` formats the result as Markdown, which is
+//!    printed and can be written to `docs/benchmarks.md`.
 
 #![allow(clippy::print_stdout, reason = "a program that prints figures")]
 

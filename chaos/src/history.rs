@@ -52,7 +52,7 @@ impl OutletHistory {
     /// Reads every file in `directory` as an outlet record.
     ///
     /// # Errors
-    /// Returns a [`EvidenceReadError`] if an entry is not a complete outlet record, or if the directory holds no record.
+    /// Returns an [`EvidenceReadError`] if an entry is not a complete outlet record, or if the directory holds no record.
     pub fn read(directory: &Path) -> Result<Self, EvidenceReadError> {
         let mut history = Self::default();
         for path in files_of(directory)? {

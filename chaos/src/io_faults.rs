@@ -58,7 +58,7 @@ pub(crate) struct ScriptedRunArguments {
     /// granted earlier.
     #[arg(long)]
     role: Option<SubjectRole>,
-    /// A delay or snapshot corruption to inject: `write:SYNC_DURATION:MS`, `sync:SYNC_DURATION:MS` or `snapshot:BYTE:BIT`.
+    /// A delay or snapshot corruption to inject: `write:SYNC:MS`, `sync:SYNC:MS` or `snapshot:BYTE:BIT`.
     #[arg(long, requires = "role")]
     mishap: Option<ScriptedFault>,
 }

@@ -1,8 +1,8 @@
 //! A model of the signing log that is small enough for a model checker to visit every state.
 //!
-//! The model has three voters and two competing payloads for a duty. A [`ModelConfig`] selects the faults that may occur. [`exhaust`]
-//! visits every state and checks the invariants S1, S2 and S3 (`docs/reliability.md`). If a [`ModelRule`] is dropped, it finds a
-//! counterexample, which is saved as a [`Counterexample`].
+//! The model has three voters and two competing payloads for a duty. A [`ModelConfig`] selects the faults that may occur.
+//! [`exhaust`] visits every state and checks the invariants S1, S2 and S3 (`docs/reliability.md`). If a [`ModelRule`] is dropped,
+//! it finds a counterexample, which is saved as a [`Counterexample`].
 //!
 //! [`ledger`] does the same for the transactions sent to L1. `docs/testing.md#models` describes what is modelled and what is not.
 

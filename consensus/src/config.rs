@@ -56,7 +56,8 @@ impl RaftTimers {
     /// The timers for replicas that are up to 160 ms apart.
     pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);
 
-    /// Returns the longest time from a leader's last heartbeat to a follower's campaign: the lease, and then the election timeout.
+    /// Returns the longest time from a leader's last heartbeat to a follower's campaign: the lease, and then the election
+    /// timeout.
     pub const fn longest_time_to_election(self) -> Duration {
         self.election_timeout_max.saturating_mul(2)
     }

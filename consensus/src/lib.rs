@@ -11,16 +11,16 @@
 //!    it for.
 //! 2. `claim` validates the request and computes the signing root from the payload. It rejects a slot beyond the horizon, which
 //!    is the latest slot that may be claimed at this time.
-//! 3. The `Writer` encodes the duties, the root and the payload as one command, and tags it with this process's identity and a
-//!    sequence number. It proposes the command to Raft, but only while this replica is the active leader.
+//! 3. The `CommandWriter` encodes the duties, the root and the payload as one command, and tags it with this process's identity
+//!    and a sequence number. It proposes the command to Raft, but only while this replica is the active leader.
 //! 4. Raft replicates the entry. Each replica's `LogStore` syncs the entry to disk before acknowledging it, and the entry commits
 //!    once a quorum has done so.
-//! 5. Every replica's `StateMachine` applies the entry through `State::apply`, and the guard returns a `Verdict` for each duty.
-//!    It binds an unbound duty to the root, grants the same root again, and refuses a different root. It also refuses a duty in a
-//!    closed slot or of a frozen attester, among other cases.
-//! 6. The `Writer` waits until this process has applied the entry, and checks by the tag that the verdicts belong to its own
-//!    command. After a timeout or a change of term the outcome is [`LogError::Unknown`]. The caller must then sign nothing, but
-//!    may claim the same payload again.
+//! 5. Every replica's `StateMachine` applies the entry through `ReplicatedState::apply`, and the guard returns a `Verdict` for
+//!    each duty. It binds an unbound duty to the root, grants the same root again, and refuses a different root. It also refuses
+//!    a duty in a closed slot or of a frozen attester, among other cases.
+//! 6. The `CommandWriter` waits until this process has applied the entry, and checks by the tag that the verdicts belong to its
+//!    own command. After a timeout or a change of term the outcome is [`LogError::Unknown`]. The caller must then sign nothing,
+//!    but may claim the same payload again.
 //! 7. `claim` checks each positive verdict against this replica's applied state. The duty must be bound to the requested root,
 //!    and no later entry may forbid signing it. No grant is made while a replica may have forgotten a claim and the affected
 //!    slots are not closed yet.
@@ -37,8 +37,8 @@
 //! - Everything that is granted is in the log with its payload, so that the next leader can finish it byte for byte.
 //! - If a signer might not produce the same signature twice, its signature is recorded in the log before it leaves the process.
 //!   Only the first signature recorded for a duty is ever used (see [`UnrecordedSignature`]).
-//! - Applying an entry (`State::apply`) is a pure function of the log. It depends on no clock, randomness, configuration or map
-//!   order.
+//! - Applying an entry (`ReplicatedState::apply`) is a pure function of the log. It depends on no clock, randomness,
+//!   configuration or map order.
 //! - Every entry extends a hash chain. Replicas compare the chain in every message, and a replica whose log has diverged halts.
 //! - Bytes from the disk or the network change nothing if they are damaged, foreign, oversized or of an unknown version.
 //!

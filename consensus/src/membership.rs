@@ -1,10 +1,10 @@
 //! Cluster membership, including replica names, Raft ids and the rules for changing members.
 //!
 //! A replica's *name* (`ReplicaId`) is the number that an operator gave it in `cluster.json`. Its *Raft id* is separate and is
-//! never reused. The initial members' ids equal their names. Every later id is reserved in the log (`RaftIdRegistry::reserve`) and can be
-//! taken by only one store (`RaftIdRegistry::enlist`). A replica whose store was lost, rolled back or cloned therefore returns under the
-//! same name with a new Raft id. The votes and acknowledgements of its old store are never attributed to the new store (safety
-//! rules R6 and R8).
+//! never reused. The initial members' ids equal their names. Every later id is reserved in the log (`RaftIdRegistry::reserve`)
+//! and can be taken by only one store (`RaftIdRegistry::enlist`). A replica whose store was lost, rolled back or cloned therefore
+//! returns under the same name with a new Raft id. The votes and acknowledgements of its old store are never attributed to the
+//! new store (safety rules R6 and R8).
 //!
 //! The pure function `rule::plan` decides on every change from the leader's view of the cluster. `SigningLog::change_members`
 //! then carries out one change at a time by joint consensus.

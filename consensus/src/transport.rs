@@ -3,7 +3,7 @@
 //! A certificate signed by the cluster's CA is enough to open a connection, but no more. A frame is served only if the
 //! certificate's fingerprint matches the membership's record for the frame's sender. Likewise, a client accepts only the
 //! certificate that the membership records for the replica that it dials. A member's kind determines which requests it may make
-//! (see `Right`).
+//! (see `Permission`).
 
 pub(crate) mod admission;
 mod append_order;

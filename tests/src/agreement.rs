@@ -70,8 +70,8 @@ pub async fn compare_all(
     compare(world, official, QueryBatch { what, questions, read: std::convert::identity }, outcome).await
 }
 
-/// Compares the responses to requests that were recorded from a wallet, like `all`, but ignores their `l1` fields. The requests
-/// cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
+/// Compares the responses to requests that were recorded from a wallet, like `compare_all`, but ignores their `l1` fields. The
+/// requests cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
 ///
 /// # Errors
 /// When a node does not answer.

@@ -37,7 +37,8 @@ sol! {
     event PrunedPending(uint256 provenCheckpointNumber, uint256 pendingCheckpointNumber);
 }
 
-/// The L1 account from which scenarios publish invalid checkpoints that no node can sync. [`L1RollupReader::landed`] leaves them out.
+/// The L1 account from which scenarios publish invalid checkpoints that no node can sync. [`L1RollupReader::landed`] leaves them
+/// out.
 pub const HOSTILE_PUBLISHER: Address = Address::repeat_byte(0xba);
 
 /// A prune on L1, in which the rollup contract dropped the checkpoints that were not proven in time.

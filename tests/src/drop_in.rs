@@ -1,9 +1,9 @@
 //! Test support for drop-in mode, in which replicas only sign for official nodes through their database port and signer port.
 //!
-//! A [`TestChain`] is a development L1 that can host any number of [`DropInCluster`]s. [`SignerClient`] imitates the signer of an official node of
-//! either family. It shares no SQL statements or EIP-712 typed data with the code under test. [`OfficialSignerScript`] runs the real signer of
-//! Aztec 4.1.2. A [`SigningSetup`] configures that signer, or a whole official node, with the settings printed in the manual (see
-//! [`manual`]).
+//! A [`TestChain`] is a development L1 that can host any number of [`DropInCluster`]s. [`SignerClient`] imitates the signer of an
+//! official node of either family. It shares no SQL statements or EIP-712 typed data with the code under test.
+//! [`OfficialSignerScript`] runs the real signer of Aztec 4.1.2. A [`SigningSetup`] configures that signer, or a whole official
+//! node, with the settings printed in the manual (see [`manual`]).
 
 mod access;
 mod client;

@@ -21,7 +21,7 @@ pub enum MonotonicClock {
 pub struct FakeClock(PathBuf);
 
 impl FakeClock {
-    /// Configures `replica` to load libfaketime from its next start on. Its clock stays correct until `turn` is called.
+    /// Configures `replica` to load libfaketime from its next start on. Its clock stays correct until `set_offset` is called.
     ///
     /// # Errors
     /// When libfaketime is not installed.

@@ -3,10 +3,11 @@
 //!
 //! A scenario runs in these steps:
 //!
-//! 1. The harness starts a [`world::World`], which is a development L1 and three [`replica::Replica`] processes with their own
-//!    directories.
+//! 1. The harness starts a [`world::World`], which is a development L1 and three [`replica::ReplicaProcess`] processes with their
+//!    own directories.
 //! 2. The scenario (see [`scenario`]) injects a fault. For example, it pauses the leader at a [`failpoint`] and kills it.
-//! 3. The scenario observes the replicas' status ports and L1 (see [`chain`]), and records its checks in a [`report::Outcome`].
+//! 3. The scenario observes the replicas' status ports and L1 (see [`chain`]), and records its checks in a
+//!    [`report::ScenarioOutcome`].
 //! 4. The [`judge`] module passes every outlet record and the checkpoints on L1 to the oracles of `ollin-chaos`.
 //! 5. The [`report`] module prints the results.
 //!

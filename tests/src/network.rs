@@ -4,8 +4,8 @@
 //! A broken link drops packets silently, as a real network does, and resets no connection. The link is broken by a neighbour
 //! (ARP) entry with an unused MAC address, so no packet filter is needed.
 //!
-//! The harness must itself run in a private network namespace (see [`is_private_namespace`]). It then neither sees nor changes the machine's
-//! network, and everything it sets up disappears when its processes exit.
+//! The harness must itself run in a private network namespace (see [`is_private_namespace`]). It then neither sees nor changes
+//! the machine's network, and everything it sets up disappears when its processes exit.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,7 +1,7 @@
 //! Sets up a committee in which Ollin replicas and official validators share one p2p network.
 //!
-//! Our replicas hold the first two of the four keys. A checkpoint needs three attestations, so each one on L1 proves that one side has
-//! executed and attested the other's blocks.
+//! Our replicas hold the first two of the four keys. A checkpoint needs three attestations, so each one on L1 proves that one
+//! side has executed and attested the other's blocks.
 
 mod listener;
 

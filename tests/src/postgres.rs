@@ -39,7 +39,8 @@ impl PostgresServer {
         Self::start_empty(None).await
     }
 
-    /// Starts an empty server that syncs every commit, with its data below `parent`. The user `postgres` must be able to enter `parent`.
+    /// Starts an empty server that syncs every commit, with its data below `parent`. The user `postgres` must be able to enter
+    /// `parent`.
     pub async fn start_durable(parent: &Path) -> Result<Self> {
         Self::start_empty(Some(parent)).await
     }

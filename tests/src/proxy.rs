@@ -55,7 +55,7 @@ impl TcpProxy {
         self.address
     }
 
-    /// Closes all open connections, and closes new connections immediately until `mend` is called.
+    /// Closes all open connections, and closes new connections immediately until `restore` is called.
     pub fn cut(&self) {
         self.state.send_modify(|state| state.cut = true);
     }

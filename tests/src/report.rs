@@ -81,7 +81,7 @@ impl ScenarioOutcome {
         self.goals.push(Check { what: what.into(), passed });
     }
 
-    /// Turns the optional checks recorded with `goal` into required checks.
+    /// Turns the optional checks recorded with `optional_check` into required checks.
     pub fn require_optional_checks(&mut self) {
         self.checks.append(&mut self.goals);
     }

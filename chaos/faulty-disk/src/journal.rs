@@ -1,9 +1,9 @@
 //! The format of the journal, the file that records every change to a watched file. A record is a header line, the bytes written
 //! (if any) and a newline.
 //!
-//! The header is `OUTCOME OPERATION PATH NUMBER WAL_LENGTH_FIELD [PATH]`. `OUTCOME` is `ok` or `failed`. Paths have the form
+//! The header is `OUTCOME OPERATION PATH NUMBER LENGTH [PATH]`. `OUTCOME` is `ok` or `failed`. Paths have the form
 //! `NAME/relative/path`, where `NAME` identifies the watched directory. `NUMBER` is the offset of a write or the new length of a
-//! file. `WAL_LENGTH_FIELD` counts the bytes that follow. The last path is the target of a rename.
+//! file. `LENGTH` counts the bytes that follow. The last path is the target of a rename.
 
 /// One journal record, which describes one operation on a watched file.
 pub(crate) struct JournalRecord<'a> {

@@ -12,9 +12,9 @@
 //! A write takes these steps:
 //!
 //! 1. The program calls `write`, which the dynamic linker resolves to the replacement in `calls`.
-//! 2. The `Layer` checks whether the descriptor belongs to a watched file. If not, the call goes straight to the kernel.
-//! 3. The configured `Fault` decides whether this call fails, or writes only half of its bytes.
-//! 4. The write is made, and a `Record` with its outcome and bytes is appended to the journal.
+//! 2. The `Interposer` checks whether the descriptor belongs to a watched file. If not, the call goes straight to the kernel.
+//! 3. The configured `InjectedDiskFault` decides whether this call fails, or writes only half of its bytes.
+//! 4. The write is made, and a `JournalRecord` with its outcome and bytes is appended to the journal.
 //!
 //! Each call is made and recorded under one lock, so the journal lists the changes in the order in which they happened. The
 //! library makes raw system calls and never calls the symbols that it replaces.

@@ -13,8 +13,8 @@ use crate::mutation::mutate;
 use crate::random::Random;
 use crate::settings::FuzzSettings;
 
-/// The number of executions in a default, short run, unless `SHORT_RUN_DURATION` passes first. Every machine tries the same sequence of inputs,
-/// but a slow machine may not finish it.
+/// The number of executions in a default, short run, unless `SHORT_RUN_DURATION` passes first. Every machine tries the same
+/// sequence of inputs, but a slow machine may not finish it.
 const SHORT_RUN_EXECUTIONS: u64 = 20_000;
 const SHORT_RUN_DURATION: Duration = Duration::from_millis(1000);
 /// The minimum number of executions in a short run, even if a busy machine exceeds the time limit.

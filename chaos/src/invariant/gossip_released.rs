@@ -6,8 +6,9 @@ use crate::{GossipLine, LineOrigin, OutletHistory, Violation};
 
 /// Checks that every gossip line has an earlier keystore line with the same duty, root and signature.
 ///
-/// The keystore line may be any replica's, because a follower gossips what its leader has signed. `history` must therefore hold the
-/// records of all replicas. Over only some of them, [`one_root`](super::one_root) still finds gossip that contradicts a keystore line.
+/// The keystore line may be any replica's, because a follower gossips what its leader has signed. `history` must therefore hold
+/// the records of all replicas. Over only some of them, [`one_root`](super::one_root) still finds gossip that contradicts a
+/// keystore line.
 pub fn gossip_released(history: &OutletHistory) -> Vec<Violation> {
     let mut releases: BTreeMap<_, Vec<&LineOrigin>> = BTreeMap::new();
     for (origin, signature) in history.signatures() {

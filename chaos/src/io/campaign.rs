@@ -116,8 +116,8 @@ struct Worker {
     seed: u64,
     workshop: Sandbox,
     changes: Vec<FileChange>,
-    /// The modelled disk after the first `made` entries of `changes`. It is kept so that each crash need not replay the recording
-    /// from the start.
+    /// The modelled disk after the first `applied_changes` entries of `changes`. It is kept so that each crash need not replay
+    /// the recording from the start.
     disk: FileSystemModel,
     applied_changes: usize,
     end: FileSystemImage,
@@ -186,7 +186,8 @@ impl Campaign {
         fault.map_or(Ok(()), Err)
     }
 
-    /// Creates a worker whose fault-free run has the sequence of file operations in `shape`, retrying up to `MAX_RECORDING_TRIES` times.
+    /// Creates a worker whose fault-free run has the sequence of file operations in `shape`, retrying up to `MAX_RECORDING_TRIES`
+    /// times.
     ///
     /// Runs can differ because RocksDB deletes obsolete files on a background thread, whose timing varies.
     fn same_worker(

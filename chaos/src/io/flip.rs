@@ -6,8 +6,8 @@ use super::image::FileSystemImage;
 use super::journal::FileKind;
 use super::scripted_run::Bit;
 
-/// The block size of a RocksDB write-ahead log, in bytes. `WAL_HEADER_BYTES` below is the size of a record header: checksum (4), length
-/// (2), type (1).
+/// The block size of a RocksDB write-ahead log, in bytes. `WAL_HEADER_BYTES` below is the size of a record header: checksum (4),
+/// length (2), type (1).
 const WAL_BLOCK_BYTES: usize = 32_768;
 const WAL_HEADER_BYTES: usize = 7;
 /// The byte range of the length field within the header of a write-ahead log record.

@@ -57,7 +57,7 @@ pub struct RunDirectories {
     pub memory: PathBuf,
 }
 
-/// A fault that the scripted run injects itself, without failing a system call. Its text form is `write:SYNC_DURATION:MS`, `sync:SYNC_DURATION:MS`
+/// A fault that the scripted run injects itself, without failing a system call. Its text form is `write:SYNC:MS`, `sync:SYNC:MS`
 /// or `snapshot:BYTE:BIT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptedFault {

@@ -12,7 +12,7 @@ pub(super) const S2: &str = "S2 write-ahead";
 /// The display name of the invariant that [`no_forgetting`] checks.
 pub(super) const S3: &str = "S3 no forgetting";
 
-/// The display name of the invariant about L1 attempts, which [`super::ledger::State`] checks.
+/// The display name of the invariant about L1 attempts, which [`super::ledger::LedgerState`] checks.
 pub(super) const S4: &str = "S4 one live attempt";
 /// The names of all invariants, as written in counterexample files.
 pub(super) const ALL: [&str; 4] = [S1, S2, S3, S4];

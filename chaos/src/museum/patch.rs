@@ -1,4 +1,5 @@
-//! Builds the guard or the signing log with a fault patched in. The patch goes into a copy, so the checkout never holds a broken rule.
+//! Builds the guard or the signing log with a fault patched in. The patch goes into a copy, so the checkout never holds a broken
+//! rule.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -80,7 +81,8 @@ impl PatchedWorkspace {
     }
 }
 
-/// Returns true for a patch of `ollin-consensus`, whose first build takes minutes. Quick and sampled runs leave these patches out.
+/// Returns true for a patch of `ollin-consensus`, whose first build takes minutes. Quick and sampled runs leave these patches
+/// out.
 pub(crate) fn needs_long_build(exhibit: &Exhibit) -> bool {
     matches!(exhibit.fault, Planting::Patch(..)) && exhibit.place.starts_with("consensus/")
 }

@@ -168,7 +168,7 @@ impl ProcessContext {
         self.recorder.record(world().elapsed(), event);
     }
 
-    /// Records a `GivenBack` event once this machine's disk holds every vote and entry that its clones had acknowledged.
+    /// Records a `DiskRestored` event once this machine's disk holds every vote and entry that its clones had acknowledged.
     ///
     /// The disk can catch up because the leader's log contains the entries that the clones acknowledged, and a later vote
     /// supersedes their votes.

@@ -56,8 +56,8 @@ pub(super) struct SimulatedWire {
     pub(super) fingerprint: Fingerprint,
 }
 
-/// A weak reference to the network, held by each `SimulatedWire`. A strong reference would form a cycle, because the network owns the
-/// listening servers and each server owns its `SimulatedWire`.
+/// A weak reference to the network, held by each `SimulatedWire`. A strong reference would form a cycle, because the network owns
+/// the listening servers and each server owns its `SimulatedWire`.
 pub(super) struct WeakNetwork {
     inner: Weak<Mutex<Inner>>,
     recorder: TraceRecorder,

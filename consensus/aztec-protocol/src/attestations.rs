@@ -21,7 +21,8 @@ const ATTESTATIONS_AND_SIGNERS_DOMAIN: u8 = 2;
 
 /// A committee's attestations in packed form, exactly as they appear in L1 calldata.
 ///
-/// Source: npm @aztec/stdlib 4.1.2, `src/block/proposal/attestations_and_signers.ts`; npm @aztec/l1-artifacts 4.1.2, `AttestationLib`.
+/// Source: npm @aztec/stdlib 4.1.2, `src/block/proposal/attestations_and_signers.ts`; npm @aztec/l1-artifacts 4.1.2,
+/// `AttestationLib`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitteeAttestations {
     /// The bitmap of signers. Bit 7-(i mod 8) of byte i/8 is set if committee member i signed.

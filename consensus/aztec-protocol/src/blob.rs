@@ -183,7 +183,8 @@ pub fn encode_blob_input(commitments: &[BlobCommitment]) -> Result<Vec<u8>, Blob
 /// Reads the `blobInput` argument of `propose`.
 ///
 /// # Errors
-/// [`BlobCodecError::Empty`] for no bytes or no blobs, [`BlobCodecError::Input`] unless the length is that of the announced commitments.
+/// [`BlobCodecError::Empty`] for no bytes or no blobs, [`BlobCodecError::Input`] unless the length is that of the announced
+/// commitments.
 pub fn decode_blob_input(bytes: &[u8]) -> Result<Vec<BlobCommitment>, BlobCodecError> {
     let (count, rest) = bytes.split_first().ok_or(BlobCodecError::Empty)?;
     let count = usize::from(*count);

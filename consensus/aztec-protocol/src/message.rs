@@ -8,7 +8,8 @@ use crate::hash::sha256_to_field;
 
 /// An L1-to-L2 message, as accepted by the inbox contract on L1.
 ///
-/// Source: npm @aztec/stdlib 4.1.2, `src/messaging/l1_to_l2_message.ts`; npm @aztec/l1-artifacts 4.1.2, `Hash.sha256ToField(L1ToL2Msg)`.
+/// Source: npm @aztec/stdlib 4.1.2, `src/messaging/l1_to_l2_message.ts`; npm @aztec/l1-artifacts 4.1.2,
+/// `Hash.sha256ToField(L1ToL2Msg)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxMessage {
     /// Sender on L1.

@@ -252,7 +252,8 @@ impl AttestationPayload {
 /// invalidation, if any, followed by `propose`. Each inner call may fail on its own, because someone else may already have sent
 /// the invalidation.
 ///
-/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2, `src/publisher/sequencer-publisher.ts`.
+/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2,
+/// `src/publisher/sequencer-publisher.ts`.
 pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {
     let invalidation = bundle.invalidation.as_ref().map(Invalidation::encode);
     let calls = invalidation.into_iter().chain([bundle.propose_call(signature).encode()]);

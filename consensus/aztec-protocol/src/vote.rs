@@ -41,7 +41,8 @@ pub struct GovernanceSignal {
 
 /// A proposer's vote on which validators to slash, as cast in the `TallySlashingProposer` contract on L1.
 ///
-/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/tally_slashing_proposer.ts`; npm @aztec/l1-artifacts 4.1.2, `TallySlashingProposer`.
+/// Source: npm @aztec/ethereum 4.1.2, `src/contracts/tally_slashing_proposer.ts`; npm @aztec/l1-artifacts 4.1.2,
+/// `TallySlashingProposer`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlashingVote {
     /// L1 chain id.

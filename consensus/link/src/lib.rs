@@ -7,13 +7,14 @@
 //!
 //! A service's request travels as follows:
 //!
-//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in an [`ServiceEnvelope`] and addresses it to a
-//!    [`Member`] as an [`WireRequest`].
+//! 1. The sending crate encodes it with [`Service::encode`]. `ollin-consensus` wraps it in a [`ServiceEnvelope`] and addresses it
+//!    to a [`Member`] as a [`WireRequest`].
 //! 2. A [`Wire`] carries it to that member. The real implementation is [`TlsWire`], which uses HTTP/2 over mutual TLS with one
 //!    connection for each [`Lane`]. It accepts only the member's pinned certificate (safety rule R24).
 //! 3. The receiver's wire checks with its [`Handler`] that the sender's certificate is a member's, and only then reads the body
 //!    and passes it to the handler.
-//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a [`ServiceRequest`].
+//! 4. The handler calls [`Services::deliver`], which checks the service's [`Audience`] and queues the message as a
+//!    [`ServiceRequest`].
 //! 5. The receiving crate replies to the [`ServiceRequest`], and the reply returns as the result of [`Wire::carry`].
 //!
 //! A frame of the signing log takes steps 2 and 3 too, and is then served by [`Handler::answer`].

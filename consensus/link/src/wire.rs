@@ -57,7 +57,7 @@ pub enum WireRoute {
     /// The body is empty, and the sender requests the membership status of its own certificate. [`Handler::testify`] serves this
     /// even for non-members.
     Admission,
-    /// The body is an [`crate::Envelope`], which [`Handler::deliver`] serves.
+    /// The body is a [`crate::ServiceEnvelope`], which [`Handler::deliver`] serves.
     Envelope,
 }
 

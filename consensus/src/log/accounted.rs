@@ -131,6 +131,6 @@ impl AccountedSignature {
     }
 }
 
-// An `AccountedSignature` proves a check against this replica's own state, so it must be impossible to build one from data that another
-// replica sends.
+// An `AccountedSignature` proves a check against this replica's own state, so it must be impossible to build one from data that
+// another replica sends.
 assert_not_impl_any!(AccountedSignature: Clone, Default, serde::de::DeserializeOwned);

@@ -59,7 +59,7 @@ const BROKEN_CONNECTION_QUEUE: usize = 16;
 /// The time allowed for sending a snapshot to another replica and storing it on that replica's disk, in milliseconds.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
 
-/// A replica's [`super::Parts`] after its store was opened and found to hold an unbroken log.
+/// A replica's [`super::SigningLogParts`] after its store was opened and found to hold an unbroken log.
 pub(super) struct VerifiedParts {
     pub(super) cluster: ClusterFile,
     pub(super) database: Database,

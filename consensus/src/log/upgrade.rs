@@ -1,4 +1,5 @@
-//! The execution of a rules version upgrade (safety rule R13). [`crate::primitives::rules::upgrade`] decides whether the upgrade is allowed.
+//! The execution of a rules version upgrade (safety rule R13). [`crate::primitives::rules::upgrade`] decides whether the upgrade
+//! is allowed.
 
 use std::time::Duration;
 

@@ -60,8 +60,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Checksummed
     from_bytes(body(bytes)?)
 }
 
-/// Verifies the output of [`encode`] and decodes only its first field. The remaining fields may be in a format that this build does
-/// not know.
+/// Verifies the output of [`encode`] and decodes only its first field. The remaining fields may be in a format that this build
+/// does not know.
 pub(crate) fn decode_first_field<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ChecksummedError> {
     Ok(postcard::take_from_bytes(body(bytes)?)?.0)
 }

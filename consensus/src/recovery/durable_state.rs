@@ -31,7 +31,7 @@ impl DurableState {
     }
 
     /// Checks whether `self` certainly includes the `earlier` durable state of the same Raft id. Returns false in the uncertain
-    /// cases, where `forgets` also returns false.
+    /// cases, where `has_lost` also returns false.
     #[cfg(any(test, feature = "simulation"))]
     pub fn keeps(&self, earlier: &Self) -> bool {
         !self.has_lost(earlier) && self.place() >= earlier.place()

@@ -15,8 +15,8 @@ pub struct StandaloneState {
 }
 
 impl StandaloneState {
-    /// Applies `command` as the next log entry. The bytes are normally an encoded [`Envelope`](crate::state::command::Envelope), but
-    /// need not be valid.
+    /// Applies `command` as the next log entry. The bytes are normally an encoded
+    /// [`CommandEnvelope`](crate::state::command::CommandEnvelope), but need not be valid.
     ///
     /// # Errors
     /// [`EntryApplyError`] if a replica would halt at this entry. The state is left unchanged.

@@ -5,7 +5,7 @@
 //! attempts at its nonce carry blobs too. An L1 transaction pool replaces a pending transaction only if all three fees rise (by
 //! 100 % for blobs). The newest attempt therefore wins, in whatever order the attempts reach the pool.
 //!
-//! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals an [`NonceOutcome::ForeignSpend`].
+//! The ledger also assigns the nonces. L1's transaction count only confirms a nonce, or reveals a [`NonceOutcome::ForeignSpend`].
 
 mod ledger;
 mod outcome;

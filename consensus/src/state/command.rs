@@ -90,7 +90,7 @@ pub enum Command {
         /// The signature to record.
         signature: Signature,
     },
-    /// The cluster declares, permanently, which family of official nodes it signs for. This command, `HoldRequest`, `GiveBack` and
+    /// The cluster declares, permanently, which family of official nodes it signs for. This command, `Hold`, `GiveBack` and
     /// `Update` need rules version 2.
     Family(Family),
     /// An official node claims a duty and becomes its holder. Both happen in one log entry, so that one entry decides a race

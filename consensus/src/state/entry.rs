@@ -26,8 +26,8 @@ pub(crate) struct LogEntry {
 pub(crate) enum EntryBody {
     /// The entry is the no-op that a new leader writes first.
     Blank,
-    /// The entry holds an encoded [`crate::state::command::Envelope`]. It is decoded only when applied, so that the proposer's exact
-    /// bytes are stored and hashed.
+    /// The entry holds an encoded [`crate::state::command::CommandEnvelope`]. It is decoded only when applied, so that the
+    /// proposer's exact bytes are stored and hashed.
     Command(Bytes),
     /// The entry changes the cluster's membership.
     Membership(MembershipRecord),

@@ -57,8 +57,8 @@ pub struct HoldRequest {
     pub replaces: Option<HolderToken>,
 }
 
-/// The reason why a [`HoldRequest`] was not granted. The position of a variant is part of the wire format, so append new variants and
-/// never reorder them.
+/// The reason why a [`HoldRequest`] was not granted. The position of a variant is part of the wire format, so append new variants
+/// and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its fields")]
 pub enum HoldRefusal {

@@ -43,7 +43,7 @@ pub(crate) enum RelayedRequest {
 pub(crate) struct RelayReceipt {
     /// The last entry that the leader had applied when it responded.
     pub(crate) applied: Position,
-    /// The reason why the leader refused a `HoldRequest` request, if it did.
+    /// The reason why the leader refused a `Hold` request, if it did.
     pub(crate) refusal: Option<HoldRefusal>,
 }
 

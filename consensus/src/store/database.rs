@@ -238,8 +238,8 @@ impl Database {
         batch.put(StoreTable::Meta, name, checksummed::encode(value));
     }
 
-    /// Returns the stored snapshot. It is an encoded [`crate::state::ReplicatedState`], which includes its own checksum, log position and
-    /// membership.
+    /// Returns the stored snapshot. It is an encoded [`crate::state::ReplicatedState`], which includes its own checksum, log
+    /// position and membership.
     pub(crate) fn snapshot(&self) -> Result<Option<Bytes>, StoreError> {
         self.disk.get(StoreTable::State, SNAPSHOT.as_bytes()).map_err(|source| self.failed("read", source))
     }

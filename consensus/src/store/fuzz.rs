@@ -50,7 +50,8 @@ fn disk_of(records: &[FuzzedRecord]) -> MemoryDisk {
                 before = chain;
             }
             FuzzedRecord::Sealed { name, body } => {
-                // The body is arbitrary bytes and not a serializable value, so add only the checksum instead of calling `seal`.
+                // The body is arbitrary bytes and not a serializable value, so add only the checksum instead of calling
+                // `checksummed::encode`.
                 batch.put(StoreTable::Meta, NAMES[usize::from(*name) % NAMES.len()], crate::fuzz::with_checksum(body));
             }
         }

@@ -12,8 +12,8 @@ use super::frame::{FrameRefusal, FrameRequest, FrameResponse};
 use super::inline::{ASKS, DRAFTS, InlineMessage, REPORTS};
 use super::peers::TransportState;
 
-/// The time without contact after which a replica is left out of `ServiceLink::replicas`, because a request to it would probably time
-/// out.
+/// The time without contact after which a replica is left out of `ServiceLink::replicas`, because a request to it would probably
+/// time out.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A handle with which one service sends requests to the same service on other replicas.

@@ -31,7 +31,8 @@ pub(crate) struct LoopbackCluster {
 }
 
 impl LoopbackCluster {
-    /// Opens the signing logs of all three replicas. No replica stands for election until [`LoopbackCluster::allow_elections`] is called.
+    /// Opens the signing logs of all three replicas. No replica stands for election until [`LoopbackCluster::allow_elections`] is
+    /// called.
     pub(crate) async fn open(kept: &UnpackedFixture) -> Self {
         let reserved: Vec<TcpSocket> = REPLICAS.iter().map(|_| reserve()).collect();
         let listen: Vec<SocketAddr> = reserved.iter().map(|port| port.local_addr().unwrap()).collect();

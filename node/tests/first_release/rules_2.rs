@@ -38,7 +38,8 @@ const DROP_IN_ATTESTER: Address = address!("000000000000000000000000000000000000
 const FLOOR: Slot = Slot::new(441);
 /// The slot of the last checkpoint on L1. Every slot after the floor, up to this one, has a checkpoint.
 const LAST_LANDED: Slot = Slot::new(445);
-/// The index of the last log entry that every replica knew to be committed. It binds the first block of the slot after the last checkpoint.
+/// The index of the last log entry that every replica knew to be committed. It binds the first block of the slot after the last
+/// checkpoint.
 const LAST_INDEX: u64 = 62;
 const DUTIES: usize = 20;
 const AUDIT_RECORDS: u64 = 25;

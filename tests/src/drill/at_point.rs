@@ -22,8 +22,8 @@ pub(super) fn pick_failpoint(stage: &mut DrillContext<'_>) -> Result<Failpoint> 
 
 /// Waits until a leader is blocked at the failpoint `point`. Returns that replica's id and the slot that it is working on.
 ///
-/// Leadership may move during the wait, so the result is whichever leader gets there. For [`Failpoint::AttemptSent`], L1 mining is
-/// paused from before the transaction is sent until [`resume_l1_mining`] is called.
+/// Leadership may move during the wait, so the result is whichever leader gets there. For [`Failpoint::AttemptSent`], L1 mining
+/// is paused from before the transaction is sent until [`resume_l1_mining`] is called.
 pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoint) -> Result<(u64, u64)> {
     let world = &*stage.world;
     let brought = match point {

@@ -26,7 +26,7 @@ const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
 /// A test client that imitates one official node's signer. Like the official connection pool, it connects on demand and drops a
 /// connection after an error.
 ///
-/// All methods fail with either the server's error ([`super::wire::SqlError`] from a database) or a connection error.
+/// All methods fail with either the server's error ([`super::wire::PgServerError`] from a database) or a connection error.
 #[derive(Debug)]
 pub struct SignerClient {
     /// The family of official nodes whose SQL statements the client sends.

@@ -263,8 +263,8 @@ impl DropInCluster {
         }
     }
 
-    /// Waits like [`Self::wait_for_status`], but restarts a replica that exited because the machine was too slow for its timers, as a
-    /// supervisor would.
+    /// Waits like [`Self::wait_for_status`], but restarts a replica that exited because the machine was too slow for its timers,
+    /// as a supervisor would.
     async fn wait_for_status_with_restarts(&mut self, id: u64, what: &str, holds: impl Fn(&Value) -> bool) -> Result<()> {
         let (replica, holds) = (self.replica_mut(id), &holds);
         let admin = &replica.admin().clone();

@@ -64,7 +64,7 @@ impl PgTestClient {
     /// Connects to the first address that accepts, and logs in.
     ///
     /// # Errors
-    /// An [`PgServerError`] from the server, or a connection error.
+    /// A [`PgServerError`] from the server, or a connection error.
     pub async fn open(access: &NodeAccess) -> Result<Self> {
         let mut connection = Self::connect(access).await?;
         connection.send_startup(access).await?;

@@ -15,7 +15,7 @@ use crate::world::World;
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("l1-stall", &["slot", "L1 block"]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    // For this failpoint, `bring_to` pauses L1 mining before the transaction is sent.
+    // For this failpoint, `hold_leader_at` pauses L1 mining before the transaction is sent.
     let slot = hold_leader_at(world, leader, Failpoint::AttemptSent).await?;
     world.replica(leader)?.failpoints().release(Failpoint::AttemptSent)?;
     let end_ms = world.clock().slot_end(slot).saturating_mul(1000);

@@ -114,8 +114,8 @@ pub(super) async fn kill_held_leader(
     Ok(LeaderKillReport { point, slot, old_leader, new_leader, gap, next_grant_ms, landed, verdict })
 }
 
-/// Waits until the current slot has landed and at least `PREPARATION_MS` remain before building starts for the next slot. Transactions
-/// sent right afterwards are included in that next slot.
+/// Waits until the current slot has landed and at least `PREPARATION_MS` remain before building starts for the next slot.
+/// Transactions sent right afterwards are included in that next slot.
 pub(super) async fn wait_between_slots(world: &World) -> Result<()> {
     for _ in 0..5 {
         let slot = world.clock().slot_now();

@@ -64,8 +64,8 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     stage.check_transactions().await?;
 
     if request.form == RunLength::Full {
-        // The `onlookers` checks run first because they need every replica in the validator's gossip mesh. The `extras` checks
-        // cause one replica to be dropped from that mesh.
+        // The `keyless_nodes` checks run first because they need every replica in the validator's gossip mesh. The `extras`
+        // checks cause one replica to be dropped from that mesh.
         keyless_nodes::run_scenario(&mut stage, &validators_only).await?;
         extras::run_scenario(&mut stage).await?;
         hostile::exceed_limits(&mut stage).await?;

@@ -194,7 +194,8 @@ impl PortFaultScenario<'_> {
         Ok(until("the victim as the leader", STEP_TIMEOUT, look).await?)
     }
 
-    /// Makes sure that the `VICTIM` replica is a healthy follower, then returns a client connected to it by [`Self::connect_to_victim`].
+    /// Makes sure that the `VICTIM` replica is a healthy follower, then returns a client connected to it by
+    /// [`Self::connect_to_victim`].
     async fn connect_to_following_victim(&mut self) -> Result<SignerClient> {
         self.wait_until_victim_follows().await?;
         self.connect_to_victim().await

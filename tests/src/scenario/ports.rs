@@ -84,8 +84,8 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Checks the port metrics of the `PROBED_REPLICA` replica after the SQL and signer checks. `begun` is the Unix time at which those checks
-/// started.
+/// Checks the port metrics of the `PROBED_REPLICA` replica after the SQL and signer checks. `begun` is the Unix time at which
+/// those checks started.
 async fn check_metrics(probe: &mut PortProbe<'_>, begun: Duration) -> Result<()> {
     let metrics = probe.cluster.replica(probe::PROBED_REPLICA).public().text("/metrics").await?;
     for (name, labels, least) in [

@@ -61,8 +61,8 @@ impl CheckpointBuilder {
     /// Starts a checkpoint on top of the state `parent`, and inserts the checkpoint's L1-to-L2 messages.
     ///
     /// # Errors
-    /// [`CheckpointBuildError`] if the block or checkpoint number does not follow `parent`, there are too many messages, or the epoch or a
-    /// tree is full.
+    /// [`CheckpointBuildError`] if the block or checkpoint number does not follow `parent`, there are too many messages, or the
+    /// epoch or a tree is full.
     pub fn begin(parent: &ChainState, inputs: CheckpointInputs) -> Result<Self, CheckpointBuildError> {
         parent.check_order(&inputs)?;
         let mut state = parent.clone();
@@ -92,8 +92,8 @@ impl CheckpointBuilder {
     /// Adds the next block, and returns its header and hash.
     ///
     /// # Errors
-    /// [`CheckpointBuildError`] if the block is empty and not the first, exceeds a limit of the checkpoint, contains an invalid transaction
-    /// effect, or has trees that do not match its number of transactions.
+    /// [`CheckpointBuildError`] if the block is empty and not the first, exceeds a limit of the checkpoint, contains an invalid
+    /// transaction effect, or has trees that do not match its number of transactions.
     pub fn add(&mut self, content: &BlockContent) -> Result<BuiltBlock, CheckpointBuildError> {
         let block = self.state.next_block();
         if self.blocks.len() >= MAX_BLOCKS_PER_CHECKPOINT {

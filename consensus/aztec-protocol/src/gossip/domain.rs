@@ -1,6 +1,7 @@
 //! Builds the bytes that are signed for each gossip message, and computes their signing roots.
 //!
-//! Source: npm @aztec/stdlib 4.1.2, `src/p2p/{signature_utils,block_proposal,checkpoint_proposal,consensus_payload,signed_txs}.ts`.
+//! Source: npm @aztec/stdlib 4.1.2,
+//! `src/p2p/{signature_utils,block_proposal,checkpoint_proposal,consensus_payload,signed_txs}.ts`.
 
 use alloy_primitives::{Address, B256, keccak256};
 

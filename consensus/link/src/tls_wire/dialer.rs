@@ -95,8 +95,8 @@ impl Dialer {
         }
         *held = None;
         let dialer = self.clone();
-        // The task ends at the `DIAL_TIMEOUT` timeout at the latest. It holds the lock, so no second attempt can start for the same
-        // connection.
+        // The task ends at the `DIAL_TIMEOUT` timeout at the latest. It holds the lock, so no second attempt can start for the
+        // same connection.
         let dialled = tokio::spawn(async move {
             let dialled =
                 timeout(DIAL_TIMEOUT, dialer.dial(&target)).await.unwrap_or_else(|_| Err("no handshake in time".to_owned()));

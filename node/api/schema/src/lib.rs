@@ -1,7 +1,7 @@
 //! The JSON documents of a replica's HTTP ports, as plain types.
 //!
-//! Crates that fill in or read these documents depend on this crate, and not on the HTTP server. Field and variant names are part of the
-//! operators' interface, so they never change.
+//! Crates that fill in or read these documents depend on this crate, and not on the HTTP server. Field and variant names are part
+//! of the operators' interface, so they never change.
 //!
 //! An operator's `ollin cluster create` uses the types like this:
 //!

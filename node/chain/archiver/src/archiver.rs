@@ -215,8 +215,8 @@ impl Archiver {
     }
 }
 
-/// Returns how long polling can pause until the next L1 block is due, at most `MAX_POLL_DELAY`. `head` is the timestamp of the synced L1
-/// block and `l1_slot` is the L1 slot duration, both in seconds.
+/// Returns how long polling can pause until the next L1 block is due, at most `MAX_POLL_DELAY`. `head` is the timestamp of the
+/// synced L1 block and `l1_slot` is the L1 slot duration, both in seconds.
 fn delay_until_next_block(head: u64, l1_slot: u64, now: Duration) -> Duration {
     if l1_slot <= FAST_L1_SLOT_MAX_SECONDS {
         return Duration::ZERO;

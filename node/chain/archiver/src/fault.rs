@@ -30,7 +30,8 @@ pub enum CheckpointFault {
     /// The checkpoint's `propose` call was found neither in calldata nor in a trace.
     #[error("calldata of checkpoint {checkpoint} not recovered: {source}")]
     Calldata { checkpoint: CheckpointNumber, source: CalldataError },
-    /// The checkpoint holds values that no node can parse. Nobody can invalidate it, because its attestations are valid or not needed.
+    /// The checkpoint holds values that no node can parse. Nobody can invalidate it, because its attestations are valid or not
+    /// needed.
     #[error("checkpoint {checkpoint} (slot {slot}) cannot be read, and cannot be invalidated either: {source}")]
     Unparsable {
         checkpoint: CheckpointNumber,

@@ -13,8 +13,8 @@
 //!    a [`CheckpointFault`].
 //! 6. The checkpoint, its blocks and the world state after them are written in one atomic batch. The world state shares the
 //!    archiver's database.
-//! 7. The rest of the replica reads the result through an [`ArchiverHandle`]. The handle also serves the [`ProposedBlocks`] blocks,
-//!    which are not on L1 yet, until their slot ends.
+//! 7. The rest of the replica reads the result through an [`ArchiverHandle`]. The handle also serves the [`ProposedBlocks`]
+//!    blocks, which are not on L1 yet, until their slot ends.
 //!
 //! The store can be rebuilt from L1 only while some source still has the blobs. It is therefore migrated or moved aside, and
 //! never deleted.

@@ -8,8 +8,8 @@
 //! 2. The host supplies the called contract's [`AvmProgram`], which is the bytecode of its class, decoded once and reused.
 //! 3. A frame with its own memory executes the instructions and charges gas. State reads and side effects go to the host, and
 //!    each nested call gets a new frame.
-//! 4. The call returns, reverts or stops with a [`ExceptionalHalt`]. Unless it returned, the host undoes its side effects.
-//! 5. The caller receives an [`CallOutcome`] with the output and the unspent gas.
+//! 4. The call returns, reverts or stops with an [`ExceptionalHalt`]. Unless it returned, the host undoes its side effects.
+//! 5. The caller receives a [`CallOutcome`] with the output and the unspent gas.
 //!
 //! Invariants:
 //! - Results match the official C++ simulator, which official nodes use to build and re-execute blocks, even where the TypeScript

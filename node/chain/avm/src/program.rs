@@ -29,8 +29,8 @@ pub(crate) struct Instruction {
     pub(crate) addresses: [u16; MAX_ADDRESSES],
     /// The L2 gas cost of the opcode plus its addressing mode.
     pub(crate) gas: u32,
-    /// The immediate operand. For a jump it is the target's index in `AvmProgram::instructions`, and for `SET` it is an index into
-    /// `AvmProgram::constants`.
+    /// The immediate operand. For a jump it is the target's index in `AvmProgram::instructions`, and for `SET` it is an index
+    /// into `AvmProgram::constants`.
     pub(crate) immediate: u32,
     /// The index of the following instruction. It is unused if execution cannot fall through to that instruction.
     pub(crate) next: u32,

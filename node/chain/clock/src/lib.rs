@@ -4,8 +4,8 @@
 //! build blocks and on replicas that only sign. A new L1 block has these effects:
 //!
 //! 1. [`HeadFeed`] delivers the new L1 head.
-//! 2. [`HorizonUpdater`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest slot for
-//!    which the log admits claims (rule R7).
+//! 2. [`HorizonUpdater`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest
+//!    slot for which the log admits claims (rule R7).
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
 mod head;

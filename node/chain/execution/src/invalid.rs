@@ -5,7 +5,8 @@ use std::fmt;
 /// A reason why a transaction is invalid. The variants are in the order in which an official node reports them. A few exist only
 /// in Ollin.
 ///
-/// Source: npm @aztec/stdlib 4.1.2, `src/tx/validator/error_texts.ts`; npm @aztec/p2p 4.1.2, `src/msg_validators/tx_validator/factory.ts`.
+/// Source: npm @aztec/stdlib 4.1.2, `src/tx/validator/error_texts.ts`; npm @aztec/p2p 4.1.2,
+/// `src/msg_validators/tx_validator/factory.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum InvalidReason {
     /// This node accepts no transactions.

@@ -3,14 +3,14 @@
 //!
 //! A transaction goes through these steps:
 //!
-//! 1. The caller passes it to a [`BlockExecution`], which takes one transaction at a time. Building a block and re-executing it share this
-//!    code, so a block that one replica builds is accepted by every other replica.
-//! 2. [`BlockExecution::validate`] runs the official node's validators that read state. They run when the pool admits the transaction, and
-//!    again here.
-//! 3. `Private` extracts the effects of the private functions from the transaction.
+//! 1. The caller passes it to a [`BlockExecution`], which takes one transaction at a time. Building a block and re-executing it
+//!    share this code, so a block that one replica builds is accepted by every other replica.
+//! 2. [`BlockExecution::validate`] runs the official node's validators that read state. They run when the pool admits the
+//!    transaction, and again here.
+//! 3. `PrivateEffects` extracts the effects of the private functions from the transaction.
 //! 4. `Phases` runs the public calls (setup, application, teardown) and records their side effects in the transaction's own
-//!    `Journal`. The calls get their code from the [`ExecutionRuntime`], which outlives blocks and holds the chain's contracts, their
-//!    decoded code and the setup allow list.
+//!    `TxJournal`. The calls get their code from the [`ExecutionRuntime`], which outlives blocks and holds the chain's contracts,
+//!    their decoded code and the setup allow list.
 //! 5. The fee is charged. If the resulting effect fits the block's [`BlockCapacity`], it is applied to the fork.
 //!
 //! After the last transaction, [`BlockExecution::seal`] hashes the trees.

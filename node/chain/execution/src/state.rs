@@ -46,7 +46,8 @@ impl ExecutionState {
     /// Returns the class that a contract runs in this block. As on official nodes, the class is determined by the upgrades that
     /// the registry announced in earlier blocks.
     ///
-    /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`.
+    /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2,
+    /// `src/store/contract_instance_store.ts`.
     pub(crate) fn current_class(&self, instance: &ContractInstance) -> Result<Fr, StateReadError> {
         if self.new_instances.contains(&instance.address) {
             return Ok(instance.original_class_id);

@@ -23,11 +23,11 @@ const HASHED_BYTES_MAX: usize = 16 << 20;
 /// two paddings).
 const ENCODING_BYTES_MAX: usize = 7 * WORD_BYTES;
 
-/// Finds the attestations of a committee of `members` whose hash is `attestations_hash`, the value in the `CheckpointProposed` log.
-/// The signatures are not verified.
+/// Finds the attestations of a committee of `members` whose hash is `attestations_hash`, the value in the `CheckpointProposed`
+/// log. The signatures are not verified.
 ///
-/// Returns `None` if the calldata does not hold them, or if 16 MiB of other candidates come before them. The search takes time linear
-/// in the calldata's length, and holds one candidate at a time.
+/// Returns `None` if the calldata does not hold them, or if 16 MiB of other candidates come before them. The search takes time
+/// linear in the calldata's length, and holds one candidate at a time.
 pub fn find_attestations(calldata: &[u8], members: usize, attestations_hash: B256) -> Option<CommitteeAttestations> {
     let mut remaining_bytes = HASHED_BYTES_MAX;
     // A forwarding contract may pack its arguments, so the tuple need not be aligned to a word.

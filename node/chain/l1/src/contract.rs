@@ -1,7 +1,7 @@
 //! Bindings for the functions and events of the L1 contracts that Ollin uses, written by hand from their ABI.
 //!
-//! Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/{core/Rollup.sol,core/interfaces/*.sol,core/slashing/*.sol,governance/Registry.sol,
-//! governance/interfaces/IEmpire.sol}`;
+//! Source: npm @aztec/l1-artifacts 4.1.2,
+//! `l1-contracts/src/{core/Rollup.sol,core/interfaces/*.sol,core/slashing/*.sol,governance/Registry.sol, governance/interfaces/IEmpire.sol}`;
 //! Multicall3 as deployed at its fixed address on every chain.
 
 use alloy::primitives::Address;

@@ -13,12 +13,12 @@
 //!    [`spent_nonce`], [`simulation`] and [`blob_source`].
 //! 3. The method encodes its call with [`contract`], which declares only the functions and events that Ollin uses.
 //! 4. [`pool`] sends the request to the configured HTTP endpoints in order. It fails over after a transport failure, but not
-//!    after an ordinary JSON-RPC error. When one endpoint's response is not enough, [`L1::query_each_endpoint`] queries every endpoint
-//!    separately.
+//!    after an ordinary JSON-RPC error. When one endpoint's response is not enough, [`L1::query_each_endpoint`] queries every
+//!    endpoint separately.
 //! 5. The result is decoded. If the call reverted, [`revert`] decodes the custom error by its selector.
 //!
-//! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and [`diagnostics`]
-//! serve operator commands, which read an attester's stake and check each endpoint separately.
+//! [`find_attestations`] extracts a checkpoint's attestations from calldata of any rollup release. [`staking`] and
+//! [`diagnostics`] serve operator commands, which read an attester's stake and check each endpoint separately.
 
 mod attestations;
 pub mod blob_source;

@@ -39,8 +39,8 @@ pub enum LogCheck {
 pub struct FoundEvents<T> {
     /// The events that the endpoint returned.
     pub events: Vec<T>,
-    /// True if no endpoint passed [`LogCheck::DetectPruning`]. `events` is then the longest list that any endpoint returned, and may be
-    /// incomplete.
+    /// True if no endpoint passed [`LogCheck::DetectPruning`]. `events` is then the longest list that any endpoint returned, and
+    /// may be incomplete.
     pub is_partial: bool,
 }
 

@@ -160,8 +160,8 @@ impl L1 {
         Ok(StakeStatus { state, effective_balance: view.effectiveBalance, withdrawer, exit })
     }
 
-    /// Returns the attesters whose deposits are waiting for admission, in queue order. Call this before [`Self::stake_status`], so
-    /// that an attester admitted between the two calls is seen twice instead of being missed.
+    /// Returns the attesters whose deposits are waiting for admission, in queue order. Call this before [`Self::stake_status`],
+    /// so that an attester admitted between the two calls is seen twice instead of being missed.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read, or if the queue has more than 65,535 entries.

@@ -6,10 +6,11 @@
 //! A gossip message goes through these steps:
 //!
 //! 1. The [`P2pNetwork`] event loop receives the decompressed message from gossipsub.
-//! 2. The loop puts it, as a [`ReceivedGossip`], into the [`Inbound`] queue for its kind. Each kind has its own bounded queue, so a flood
-//!    of one kind displaces no other. If the queue is full, the message is ignored and counted.
+//! 2. The loop puts it, as a [`ReceivedGossip`], into the [`Inbound`] queue for its kind. Each kind has its own bounded queue, so
+//!    a flood of one kind displaces no other. If the queue is full, the message is ignored and counted.
 //! 3. The consumer validates the message and gives a [`GossipVerdict`] to its [`Ticket`].
-//! 4. The message is forwarded to other peers only if the verdict is [`GossipVerdict::Accept`]. A rejection lowers the sender's score.
+//! 4. The message is forwarded to other peers only if the verdict is [`GossipVerdict::Accept`]. A rejection lowers the sender's
+//!    score.
 //!
 //! The event loop itself responds to status handshakes, pings and goodbyes. The `peers` module decides scores, bans and dialling,
 //! without IO.

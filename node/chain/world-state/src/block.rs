@@ -1,5 +1,5 @@
-//! The two final stages of a block's state. A `SealedBlock` block has its tree roots, and a `ClosedBlock` block also has its own hash in
-//! the archive tree.
+//! The two final stages of a block's state. A `SealedBlock` block has its tree roots, and a `ClosedBlock` block also has its own
+//! hash in the archive tree.
 
 use std::sync::Arc;
 

@@ -64,7 +64,8 @@ impl<'a> DbSnapshot<'a> {
         Ok((read_number(&blocks)?, self.newest()?))
     }
 
-    /// Returns the newest stored block. This is cheaper than [`Self::kept_range`], which has to skip the deleted rows of pruned blocks.
+    /// Returns the newest stored block. This is cheaper than [`Self::kept_range`], which has to skip the deleted rows of pruned
+    /// blocks.
     pub(crate) fn newest(&self) -> Result<BlockNumber, StateReadError> {
         let mut blocks = self.snapshot.raw_iterator_cf(self.store.family(BLOCKS_FAMILY));
         blocks.seek_for_prev(state_key(BlockNumber::new(u64::MAX)));

@@ -83,7 +83,8 @@ impl Fork {
     /// Inserts a nullifier for the current transaction.
     ///
     /// # Errors
-    /// [`ApplyEffectError`] if the nullifier already exists, the transaction already has 64 nullifiers, or the state cannot be read.
+    /// [`ApplyEffectError`] if the nullifier already exists, the transaction already has 64 nullifiers, or the state cannot be
+    /// read.
     pub fn insert_nullifier(&mut self, nullifier: Fr) -> Result<(), ApplyEffectError> {
         insert_nullifier(&self.parent.read()?, &mut self.pending, nullifier)
     }

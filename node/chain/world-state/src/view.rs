@@ -59,8 +59,8 @@ impl StateView {
     /// Returns the value of a public data slot, or zero if it was never written.
     ///
     /// # Errors
-    /// [`StateReadError::BlockGone`] if the view's block has been unwound or pruned, or another error if the database fails. The same
-    /// applies to all reads of a view.
+    /// [`StateReadError::BlockGone`] if the view's block has been unwound or pruned, or another error if the database fails. The
+    /// same applies to all reads of a view.
     pub fn public_data(&self, slot: Fr) -> Result<Fr, StateReadError> {
         let leaf = self.read()?.leaf(&LeafKey { tree: Tree::PublicData, key: slot })?;
         Ok(leaf.map_or(Fr::ZERO, |leaf| leaf.value))

@@ -3,7 +3,8 @@
 //! They run in the operator's shell. A command either sends HTTP requests to a running replica, or works on local files such as
 //! the data directory of a stopped replica. For example, `ollin cluster transfer` takes these steps:
 //!
-//! 1. clap parses the command line into a [`OperatorCommand`], and `OperatorCommand::run` calls the function for that subcommand.
+//! 1. clap parses the command line into an [`OperatorCommand`], and `OperatorCommand::run` calls the function for that
+//!    subcommand.
 //! 2. That function builds a request, and the `http` module posts it to the replica's admin port with the admin key.
 //! 3. On success, the command prints the response as text, or as JSON with `--json`.
 //! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which

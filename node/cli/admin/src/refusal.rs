@@ -38,8 +38,8 @@ struct JsonErrorOutput<'a> {
 }
 
 impl CliError {
-    /// Creates an error from a code and a message. The exit code is `EXIT_REFUSED`, or `EXIT_FAILED` if the code means that the outcome is
-    /// unknown.
+    /// Creates an error from a code and a message. The exit code is `EXIT_REFUSED`, or `EXIT_FAILED` if the code means that the
+    /// outcome is unknown.
     pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
         let code = code.into();
         let exit = if UNKNOWN_OUTCOME_CODES.contains(&code.as_str()) { EXIT_FAILED } else { EXIT_REFUSED };

@@ -17,7 +17,7 @@ pub enum Severity {
 }
 
 /// Defines the `Diagnosis` enum from a table with one row per variant, so that no variant can lack a fix or be missing from
-/// [`FitnessFault::ALL`].
+/// [`Diagnosis::ALL`].
 macro_rules! diagnoses {
     ($($subject:literal { $($verdict:ident $name:ident: $cure:literal,)* })*) => {
         /// A problem, or an inconclusive result, that a check can report. The variant's name in snake case is its code in the

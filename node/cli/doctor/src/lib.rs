@@ -6,8 +6,8 @@
 //! 1. [`run`] receives the replica's [`DoctorSettings`]. If they are invalid, it reports only those errors.
 //! 2. [`examine`] checks the disk, the keystore, the L1 endpoints, the clock, the rollup, the blob sources and the stake. It then
 //!    checks the certificates, the ports, p2p and the running replica's own status.
-//! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries an [`FitnessFault`], which determines its
-//!    severity and its fix.
+//! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries a [`Diagnosis`], which
+//!    determines its severity and its fix.
 //! 4. [`run`] prints the report, and derives the exit code from the most severe line.
 //!
 //! Invariants:

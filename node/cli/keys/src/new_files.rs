@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::error::KeysError;
 
-/// The files that a command has created so far. Dropping this value deletes them, unless `announce` has succeeded.
+/// The files that a command has created so far. Dropping this value deletes them, unless `print_and_keep` has succeeded.
 #[derive(Default)]
 pub(crate) struct NewFiles(Vec<PathBuf>);
 

@@ -44,8 +44,9 @@ impl Checkpoint {
 
     /// Verifies the attestations against the committee of the checkpoint's epoch.
     ///
-    /// Attesters of 4.1.2 sign the logged digest with the prefix of EIP-191, and those of 5 and 6 sign the digest itself. Trying both
-    /// cannot make an invalid checkpoint valid: the rollup has verified the proposer's signature, which fits only the right form.
+    /// Attesters of 4.1.2 sign the logged digest with the prefix of EIP-191, and those of 5 and 6 sign the digest itself. Trying
+    /// both cannot make an invalid checkpoint valid: the rollup has verified the proposer's signature, which fits only the right
+    /// form.
     pub(crate) fn verify(&self, committee: &[Address]) -> AttestationValidity {
         let Some(attestations) = &self.attestations else { return AttestationValidity::Unreadable };
         let roots = [eip191(self.payload_digest), SigningRoot::new(self.payload_digest)];

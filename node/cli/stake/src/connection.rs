@@ -20,7 +20,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const L1_SLOT_S: u64 = 12;
 /// The known registry contract addresses by L1 chain id, for Aztec's mainnet, its testnet on Sepolia, and the development L1.
 ///
-/// Source of the first two: `network_config.json` of github.com/AztecProtocol/networks at 0d6c8c8, which the official node downloads.
+/// Source of the first two: `network_config.json` of github.com/AztecProtocol/networks at 0d6c8c8, which the official node
+/// downloads.
 const REGISTRIES: [(u64, Address); 3] = [
     (1, address!("35b22e09Ee0390539439E24f06Da43D83f90e298")),
     (11_155_111, address!("a0bfb1b494fb49041e5c6e8c2c1be09cd171c6ba")),

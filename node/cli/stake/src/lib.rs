@@ -4,11 +4,11 @@
 //! A call of `ollin sequencer register` goes through these steps:
 //!
 //! 1. [`run`] uses the `ConnectionArgs` to connect to L1, find the rollup and read its staking parameters.
-//! 2. `entry::register` reads the staker output and skips attesters that already have a deposit. It builds a `Call` for each
+//! 2. `entry::register` reads the staker output and skips attesters that already have a deposit. It builds a `StakeCall` for each
 //!    deposit, preceded by a token approval if needed.
-//! 3. `Wallet` simulates the calls. With `--key-file` it then explains each call, asks for confirmation, sends it and waits for
-//!    the receipt. With `--print` it sends nothing.
-//! 4. The resulting `Plan` is printed as text or JSON.
+//! 3. `StakeWallet` simulates the calls. With `--key-file` it then explains each call, asks for confirmation, sends it and waits
+//!    for the receipt. With `--print` it sends nothing.
+//! 4. The resulting `StakePlan` is printed as text or JSON.
 //!
 //! Invariants:
 //! - A transaction is sent only after it was simulated from its sender's address, explained to the operator, and confirmed.

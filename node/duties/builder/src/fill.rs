@@ -21,11 +21,11 @@ use crate::suspects::Suspects;
 const HASH_TIME_ESTIMATE: Duration = Duration::from_micros(30);
 /// The percentage of a block's time, gas and transaction count that is reserved for small transactions.
 const RESERVE_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it, [`FillRound::ByPriority`]
-/// skips transactions with public calls.
+/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it,
+/// [`FillRound::ByPriority`] skips transactions with public calls.
 const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted before [`FillRound::Oldest`] skips transactions with public calls. Time wasted
-/// in the first round counts too.
+/// The percentage of a block's time that may be wasted before [`FillRound::Oldest`] skips transactions with public calls. Time
+/// wasted in the first round counts too.
 const WASTED_IN_ALL_PERCENT: u8 = 75;
 /// The percentage of a block's time after which a rolled-back transaction is marked as overlong.
 ///

@@ -1,7 +1,8 @@
 //! Builds, re-executes and closes checkpoints. This crate holds no keys and does not talk to peers.
 //!
 //! Every block is executed by the same code, whoever made it. A proposer fills a new block with [`Executor::build`]. A follower
-//! that rehearses a draft, a successor that finishes a slot and an attester that checks a proposal all call [`Executor::reexecute`].
+//! that rehearses a draft, a successor that finishes a slot and an attester that checks a proposal all call
+//! [`Executor::reexecute`].
 //!
 //! A request to build a block passes through these parts:
 //!

@@ -163,8 +163,8 @@ fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, duty: Duty, root: &Sig
     imported.get(&duty).map_or_else(|| Some(duty.slot) <= last(), |imported| imported == root)
 }
 
-/// Returns the number of past slots to check. This is at least `MIN_CHECKED_SLOTS`, except on the development chain, where the default
-/// is none.
+/// Returns the number of past slots to check. This is at least `MIN_CHECKED_SLOTS`, except on the development chain, where the
+/// default is none.
 fn slots_to_check(chain_id: u64, asked: Option<u64>) -> u64 {
     let least = if chain_id == DEVELOPMENT_CHAIN || planted(Fault::CreationUnlistened) { 0 } else { MIN_CHECKED_SLOTS };
     asked.unwrap_or_default().max(least)

@@ -61,7 +61,8 @@ pub struct RefusalSummary {
 struct ActivityTable {
     closed_because: Option<String>,
     nodes: BTreeMap<String, Instant>,
-    /// The nodes that have their own metric series. Only the first [`MAX_TRACKED_NODES`] nodes get one, because a series cannot be removed.
+    /// The nodes that have their own metric series. Only the first [`MAX_TRACKED_NODES`] nodes get one, because a series cannot
+    /// be removed.
     nodes_with_metrics: BTreeSet<String>,
     refusals: BTreeMap<&'static str, RefusalCounter>,
     early: Option<(Duration, Instant)>,

@@ -7,12 +7,12 @@
 //!
 //! 1. [`Ports`] accepts the node's connection. The ports are open only while this replica can serve.
 //! 2. `database` checks the node's secret and recognises its `INSERT`, which names the duty and the message hash.
-//! 3. The signing service (`Desk`) claims the duty in the signing log. If the claim is granted, the node gets a row with `is_new`
-//!    set, which permits it to sign.
+//! 3. The signing service (`SigningService`) claims the duty in the signing log. If the claim is granted, the node gets a row
+//!    with `is_new` set, which permits it to sign.
 //! 4. The node signs with its own key, or calls the signer port. There, `signer` parses the call, and the signing service checks
 //!    that the log binds the message before it passes the grant to the keystore.
-//! 5. The node reports the signature with an `UPDATE`. The signing service validates it and responds, and `Recorder` writes it to
-//!    the log in the background.
+//! 5. The node reports the signature with an `UPDATE`. The signing service validates it and responds, and `SignatureRecorder`
+//!    writes it to the log in the background.
 //!
 //! [`Companion`] is a separate process that runs beside a node. It offers the same two ports, and retries each request at the
 //! replicas until one gives a final response.

@@ -3,8 +3,8 @@
 //!
 //! A missed duty is recorded in these steps:
 //!
-//! 1. During the slot, [`missed::Recorder`] samples who leads and whether L1 responds. The sequencer, validator and publisher
-//!    send it their problems through [`missed::Reports`].
+//! 1. During the slot, [`missed::MissedDutyRecorder`] samples who leads and whether L1 responds. The sequencer, validator and
+//!    publisher send it their problems through [`missed::MissReporters`].
 //! 2. After the slot, it reads the proposer and committee from L1, the bound duties from the signing log, and the slot's
 //!    checkpoint from the archiver.
 //! 3. It determines which of our duties were missed, and picks a reason for each.

@@ -13,8 +13,8 @@
 //!
 //! Invariants:
 //! - A guarded key can be used only with a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
-//!   [`ollin_consensus::NonDutyGrant`]. No function signs a root that could belong to a duty unless that root was claimed (safety rules
-//!   R26, R27).
+//!   [`ollin_consensus::NonDutyGrant`]. No function signs a root that could belong to a duty unless that root was claimed (safety
+//!   rules R26, R27).
 //! - The keystore recomputes the root before signing, and recovers the signer afterwards (R18).
 //! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for a remote signer only
 //!   the first signature recorded in the log is ever returned (R18).

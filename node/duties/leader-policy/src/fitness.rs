@@ -65,7 +65,8 @@ pub struct HealthReport {
     pub disk_stalled: bool,
     /// The median duration of the signing log's recent fsyncs, in milliseconds.
     pub sync_ms: Option<u32>,
-    /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most [`HealthReport::MAX_HAND_OVERS`].
+    /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most
+    /// [`HealthReport::MAX_HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
     /// The rules versions that the replica's binary supports. Only Ollin's first release reads them from this report.
     pub rules: SupportedRules,

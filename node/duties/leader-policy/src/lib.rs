@@ -3,8 +3,8 @@
 //!
 //! An automatic hand-over takes these steps:
 //!
-//! 1. Each replica measures its own health and sends it to the others. [`HealthReports`] collects these reports and gives the signing
-//!    log a ranking of the voters.
+//! 1. Each replica measures its own health and sends it to the others. [`HealthReports`] collects these reports and gives the
+//!    signing log a ranking of the voters.
 //! 2. [`fitness`] turns each report into a fitness class, and the classes into a decision to stay or to hand over. It is pure.
 //! 3. [`LeaderPolicy`], the main loop, waits for a safe moment in the slot and then starts the transfer.
 //!

@@ -4,7 +4,7 @@ use ollin_link::{Audience, Service};
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// The service between replicas that carries an [`LeaderChangeRequest`] and returns an [`LeaderChangeResponse`].
+/// The service between replicas that carries a [`LeaderChangeRequest`] and returns a [`LeaderChangeResponse`].
 pub(crate) const REQUEST_SERVICE: Service = Service { number: 3, version: 1, audience: Audience::FullMembers, queue: 16 };
 
 /// An operator's request to change which replica leads.

@@ -8,8 +8,8 @@
 //!
 //! 1. [`decide`] determines whether to start, finish or leave the slot. It is pure.
 //! 2. The sequencer reads L1's inputs and builds the next block.
-//! 3. [`DraftSender`] sends the block as a draft to the other full replicas. There, [`DraftExecutor`] re-executes it, so that another
-//!    replica could finish the slot.
+//! 3. [`DraftSender`] sends the block as a draft to the other full replicas. There, [`DraftExecutor`] re-executes it, so that
+//!    another replica could finish the slot.
 //! 4. The sequencer claims the block, signs it, and gossips it immediately. Steps 2 to 4 repeat for each block, and end with the
 //!    checkpoint.
 //! 5. `collect` waits for the committee's attestations. [`bundle`], which is pure, validates them and packs them for L1.

@@ -1,4 +1,4 @@
-//! The state and the helper functions that all parts of the `adoption` scenario share.
+//! The state and the helper functions that all parts of the `drop-in-migration` scenario share.
 
 use std::time::{Duration, Instant};
 

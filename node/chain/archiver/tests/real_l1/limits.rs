@@ -59,7 +59,7 @@ impl Chain {
         L1::connect(L1ClientConfig { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
     }
 
-    /// Returns the number of attestations that `keys_at_work` finds, and whether its result is partial.
+    /// Returns the number of attestations that `find_recent_attestations` finds, and whether its result is partial.
     async fn heard(&self, l1: &L1) -> (usize, bool) {
         let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
         let heard = find_recent_attestations(l1, &keys, self.slot).await.unwrap();

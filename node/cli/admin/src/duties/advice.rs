@@ -1,8 +1,9 @@
 //! The advice that an operator gets when the official signers' table, or a file, holds nothing to import.
 //!
 //! An import needs at least one row, because the rows name the attesters. Without one, the operator locks the table with a check
-//! constraint and names the attesters by hand. PostgreSQL validates a new constraint while it blocks all writers, so the statement fails
-//! if a node has signed in the meantime. After it has succeeded no role can insert a row, and an official node signs only after an insert.
+//! constraint and names the attesters by hand. PostgreSQL validates a new constraint while it blocks all writers, so the
+//! statement fails if a node has signed in the meantime. After it has succeeded no role can insert a row, and an official node
+//! signs only after an insert.
 
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;

@@ -1,8 +1,8 @@
 //! Recognises the supported SQL statements by their exact text. If a release of the official node changes a statement's text, its
 //! meaning may have changed too.
 //!
-//! Source: npm @aztec/validator-ha-signer 4.1.2 and aztec-node v6, `src/db/schema.ts`; npm node-pg-migrate 8.0.4, its runner; the checks
-//! of Aztec's guide "High Availability Sequencers".
+//! Source: npm @aztec/validator-ha-signer 4.1.2 and aztec-node v6, `src/db/schema.ts`; npm node-pg-migrate 8.0.4, its runner; the
+//! checks of Aztec's guide "High Availability Sequencers".
 
 use std::sync::{Arc, LazyLock};
 

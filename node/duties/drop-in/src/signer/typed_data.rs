@@ -1,7 +1,8 @@
 //! Validates EIP-712 typed data against a fixed list of types and domains. The digest is computed from Ollin's own type
 //! definitions, never from the caller's.
 //!
-//! Source: npm @aztec/ethereum 4.1.2, `src/contracts/{empire_base,tally_slashing_proposer}.ts`; for 5 and 6, `ollin_protocol::official`.
+//! Source: npm @aztec/ethereum 4.1.2, `src/contracts/{empire_base,tally_slashing_proposer}.ts`; for 5 and 6,
+//! `ollin_protocol::official`.
 
 use std::str::FromStr;
 

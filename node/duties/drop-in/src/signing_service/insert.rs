@@ -43,8 +43,8 @@ pub(crate) enum InsertOutcome {
 impl SigningService {
     /// Handles a node's `INSERT`, and counts the outcome.
     ///
-    /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no leader,
-    /// no quorum, or a slot beyond the horizon.
+    /// A permanent refusal is returned as `InsertOutcome::Refused`. An `Err` is a condition that may be temporary, such as no
+    /// leader, no quorum, or a slot beyond the horizon.
     pub(crate) async fn insert(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
         self.record_request(&insert.node);
         let inserted = self.decide(insert).await?;

@@ -31,8 +31,8 @@ impl HandOverRules {
         Self { backoff_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), max_report_age_ms: 3_000, lag_max: 64 }
     }
 
-    /// Returns the maximum number of hand-overs within [`HandOverRules::window_ms`]. It is reached only if every leader is unable to
-    /// perform its duties.
+    /// Returns the maximum number of hand-overs within [`HandOverRules::window_ms`]. It is reached only if every leader is unable
+    /// to perform its duties.
     pub const fn max_hand_overs_in_window() -> u32 {
         (1 << DOUBLINGS_MAX >> DOUBLINGS_UNABLE) + 3
     }
