@@ -13,76 +13,76 @@ use super::exhibit::{Exhibit, Seeds};
 /// All planted faults, grouped by the component that they break.
 #[rustfmt::skip]
 pub(crate) const CATALOGUE: &[Exhibit] = &[
-    Exhibit { fault: Patch("conflict-granted", "another root than the bound one is granted"), rule: "S1", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("conflict-granted", "a claim is granted although its duty is bound to a different signing root"), rule: "S1", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "claim::a_bound_duty_refuses_another_root_and_regrants_its_own", "right: Refused(Conflict"),
     ] },
-    Exhibit { fault: Patch("conflict-without-payload", "a conflict does not hand back the bound payload"), rule: "R14", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("conflict-without-payload", "the refusal of a conflicting claim does not return the payload that the duty is bound to"), rule: "R14", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "claim::a_conflict_hands_back_the_payload_of_the_first_claim", "left: None"),
     ] },
-    Exhibit { fault: Patch("payload-replaced", "a later claim of the same root replaces its payload"), rule: "R15", place: "slashing-guard/src/register.rs", catchers: &[
+    Exhibit { fault: Patch("payload-replaced", "a repeated claim for the same signing root overwrites the stored payload"), rule: "R15", place: "slashing-guard/src/register.rs", catchers: &[
         Test(GuardTests, "claim::the_first_payload_of_a_root_stays", "left: Some([115, 101, 99, 111, 110, 100])"),
     ] },
-    Exhibit { fault: Patch("no-floor", "new roots are bound at or below the floor"), rule: "R7", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("no-floor", "new duties are bound in slots at or below the floor"), rule: "R7", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "line::nothing_new_is_bound_at_or_below_the_floor", "BelowFloor"),
     ] },
-    Exhibit { fault: Patch("floor-falls", "the floor can be lowered"), rule: "S3", place: "slashing-guard/src/guard/line.rs", catchers: &[
+    Exhibit { fault: Patch("floor-falls", "a command can lower the floor"), rule: "S3", place: "slashing-guard/src/guard/line.rs", catchers: &[
         Test(GuardTests, "line::floor_and_watermark_never_fall", "right: (Some(Slot(300)), Some(Slot(500)))"),
     ] },
-    Exhibit { fault: Patch("closed-stays-claimable", "what is bound in a closed slot is still granted"), rule: "R7", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("closed-stays-claimable", "a duty that is already bound is still granted after its slot was closed"), rule: "R7", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "line::nothing_is_granted_at_or_below_a_closed_slot_not_even_what_is_bound", "Closed"),
     ] },
-    Exhibit { fault: Patch("watermark-from-lying-l1", "a watermark is applied as L1 asks for it, beyond what was bound"), rule: "R19", place: "slashing-guard/src/guard/line.rs", catchers: &[
+    Exhibit { fault: Patch("watermark-from-lying-l1", "the watermark follows the finality that L1 reports, even past the newest bound slot"), rule: "R19", place: "slashing-guard/src/guard/line.rs", catchers: &[
         Test(GuardTests, "line::a_lying_l1_cannot_raise_the_watermark_over_the_present", "left: Some(Slot(18446744073709551615))"),
     ] },
-    Exhibit { fault: Patch("grant-below-watermark", "claims below the watermark, whose records are gone, are decided anew"), rule: "S3", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-below-watermark", "the guard skips the watermark check, which refuses claims in slots whose records were deleted"), rule: "S3", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "line::records_at_the_watermark_are_gone_and_every_claim_there_is_refused", "BelowWatermark"),
     ] },
-    Exhibit { fault: Patch("grant-while-sealed", "claims are granted before the log is opened"), rule: "R9", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-while-sealed", "claims are granted before the cluster's setup is complete"), rule: "R9", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "entry::nothing_is_granted_before_the_log_is_opened", "Sealed"),
     ] },
-    Exhibit { fault: Patch("import-after-open", "records are imported into an open log"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
+    Exhibit { fault: Patch("import-after-open", "a signing history can be imported after the cluster's setup is complete"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
         Test(GuardTests, "entry::bind_import_and_open_are_taken_once_and_in_this_order_only", "OutOfOrder"),
     ] },
-    Exhibit { fault: Patch("import-in-part", "of an import in conflict with itself the first records are taken"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
+    Exhibit { fault: Patch("import-in-part", "an import with two signing roots for one duty is accepted instead of refused"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
         Test(GuardTests, "entry::an_import_in_conflict_with_itself_is_refused_whole", "ImportConflict"),
     ] },
-    Exhibit { fault: Patch("open-lowers-stop-line", "opening lowers the stop line of an import"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
+    Exhibit { fault: Patch("open-lowers-stop-line", "completing the cluster's setup lowers the floor below the stop line of an import"), rule: "R9", place: "slashing-guard/src/guard/entry.rs", catchers: &[
         Test(Guard, "interchange::tests::nothing_new_is_granted_at_or_below_the_stop_line_of_an_import", "right: Some(Slot(30))"),
     ] },
-    Exhibit { fault: Patch("added-without-floor", "an attester that is added later has no floor of its own"), rule: "R9", place: "slashing-guard/src/guard/roster.rs", catchers: &[
+    Exhibit { fault: Patch("added-without-floor", "an attester that is added to a running cluster gets no floor of its own"), rule: "R9", place: "slashing-guard/src/guard/roster.rs", catchers: &[
         Test(GuardTests, "roster::an_added_attester_has_a_floor_of_its_own", "BelowFloor"),
     ] },
-    Exhibit { fault: Patch("release-revoked", "a released attester's last slot can be moved"), rule: "R9", place: "slashing-guard/src/guard/roster.rs", catchers: &[
+    Exhibit { fault: Patch("release-revoked", "releasing an attester a second time changes the last slot in which it may sign"), rule: "R9", place: "slashing-guard/src/guard/roster.rs", catchers: &[
         Test(GuardTests, "roster::a_release_is_irrevocable", "Released"),
     ] },
-    Exhibit { fault: Patch("grant-after-release", "a released attester is granted duties after its last slot"), rule: "R9", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-after-release", "a released attester is granted duties after the last slot in which it may sign"), rule: "R9", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "roster::a_released_attester_is_granted_nothing_after_its_last_slot", "Released"),
     ] },
-    Exhibit { fault: Patch("bound-both-ways", "an attester is granted duties by another way than it was bound with"), rule: "R26", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("bound-both-ways", "duties of a native attester are granted to official nodes, and the reverse"), rule: "R26", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "roster::an_attester_is_granted_duties_only_by_the_way_that_it_is_bound_with", "OtherUsage"),
     ] },
-    Exhibit { fault: Patch("evidence-ignored", "a signature that is not ours freezes nothing"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
+    Exhibit { fault: Patch("evidence-ignored", "an attester is not frozen when someone else signs with its key"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
         Test(GuardTests, "roster::a_foreign_signature_freezes_its_attester_and_no_other", "Frozen"),
     ] },
-    Exhibit { fault: Patch("frozen-stays-claimable", "a frozen attester is granted what was bound before"), rule: "R10", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("frozen-stays-claimable", "the guard grants duties of a frozen attester, even those that were bound before the freeze"), rule: "R10", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "roster::a_frozen_attester_is_not_granted_even_what_is_bound", "Frozen"),
     ] },
-    Exhibit { fault: Patch("thawed-stays-claimable", "an attester that was unfrozen is granted what lies below its answer"), rule: "R10", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("thawed-stays-claimable", "an unfrozen attester is granted bound duties at or below the floor that the unfreeze set"), rule: "R10", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "roster::an_unfrozen_attester_signs_above_the_new_floor_and_nothing_below_it_not_even_what_is_bound", "Thawed"),
     ] },
-    Exhibit { fault: Patch("answered-too-low", "an answer to evidence takes the slot of the evidence for safe"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
+    Exhibit { fault: Patch("answered-too-low", "an unfreeze can set the attester's floor below the slot of the foreign signature or of a bound duty"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
         Test(GuardTests, "roster::the_slots_of_the_evidence_and_of_what_is_bound_prevail_over_a_lower_floor", "right: Refused(Thawed"),
     ] },
-    Exhibit { fault: Patch("later-evidence-answered", "an answer to evidence is taken although the copy has signed again since"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
+    Exhibit { fault: Patch("later-evidence-answered", "an unfreeze is accepted although the other signer has signed again since the operator checked"), rule: "R10", place: "slashing-guard/src/guard/roster.rs", catchers: &[
         Test(GuardTests, "roster::who_has_signed_again_since_the_operator_looked_is_not_gone", "right: Rejected(OtherEvidence"),
     ] },
-    Exhibit { fault: Patch("snapshot-unchecked", "a snapshot is read whatever its checksum and its spelling say"), rule: "S7", place: "slashing-guard/src/snapshot.rs", catchers: &[
+    Exhibit { fault: Patch("snapshot-unchecked", "a snapshot of the guard is loaded without verifying its checksum or its canonical encoding"), rule: "S7", place: "slashing-guard/src/snapshot.rs", catchers: &[
         Test(GuardTests, "snapshot::every_flipped_bit_is_found", "bit 0 of byte"),
     ] },
-    Exhibit { fault: Patch("map-order-in-apply", "claims of one entry are decided in the order of a hash map"), rule: "S5", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("map-order-in-apply", "the claims in a log entry are decided in the random order of a hash map"), rule: "S5", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "claim::claims_of_one_entry_are_decided_in_order", "right: [Granted { newly_bound: true }, Refused(Conflict"),
     ] },
-    Exhibit { fault: Patch("wall-clock-in-rule", "the wall clock decides about a claim"), rule: "S5", place: "slashing-guard/src/guard/claim.rs", catchers: &[
+    Exhibit { fault: Patch("wall-clock-in-rule", "the verdict on a claim depends on the replica's wall clock"), rule: "S5", place: "slashing-guard/src/guard/claim.rs", catchers: &[
         Test(GuardTests, "claim::claims_of_one_entry_are_decided_in_order", "Sealed"),
     ] },
     Exhibit { fault: Switch(Fault::LeaderByMemory), rule: "R1", place: "consensus/src/store/log_store.rs", catchers: &[
@@ -153,16 +153,16 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::PointInTimeWal), rule: "R5", place: "consensus/src/store/options.rs", catchers: &[
         Test(Consensus, "store::tests::a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_the_damage", "opened with a log that ends at"),
     ] },
-    Exhibit { fault: Patch("grant-from-replay", "a claim that is known to be bound is granted without a claim of this process"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-replay", "a duty that is already bound is granted without committing a new claim from this process"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::a_claim_is_granted_a_repeated_one_granted_again_and_another_root_refused_with_the_bound_payload", "Ok([Ok(Grant"),
     ] },
-    Exhibit { fault: Patch("grant-from-verdict", "a verdict is believed without a look at the own applied state"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-verdict", "a positive verdict becomes a grant without checking that this replica's applied state binds the root"), rule: "R3", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::claim::tests::a_verdict_alone_grants_nothing_the_own_state_must_bind_the_very_root", "another root is bound"),
     ] },
     Exhibit { fault: Switch(Fault::WaiterByIndex), rule: "R3", place: "consensus/src/log/writer.rs", catchers: &[
         Test(Consensus, "log::writer::tests::the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal", "another proposal took its place"),
     ] },
-    Exhibit { fault: Patch("signing-on-unknown", "an unknown outcome counts as a grant"), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
+    Exhibit { fault: Patch("signing-on-unknown", "a claim is granted although it is unknown whether its log entry was committed"), rule: "S2", place: "consensus/src/log/claim.rs", catchers: &[
         Test(Consensus, "log::tests::without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted", "Ok([Ok(Grant"),
     ] },
     Exhibit { fault: Switch(Fault::ClaimTooEarly), rule: "R7", place: "consensus/src/log/claim.rs", catchers: &[
@@ -461,7 +461,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::drop_in::tests::of_two_that_find_a_holder_silent_one_takes_over", "a holds no more"),
         Test(Consensus, "state::drop_in::tests::in_any_history_a_duty_has_one_root_and_one_holder_at_a_time", "two holders"),
     ] },
-    Exhibit { fault: Patch("grant-from-leaders-word", "a follower grants on the leader's word, before it has applied the claim"), rule: "R3", place: "consensus/src/log/drop_in.rs", catchers: &[
+    Exhibit { fault: Patch("grant-from-leaders-word", "a follower creates a grant from the leader's response, before it has applied the claim itself"), rule: "R3", place: "consensus/src/log/drop_in.rs", catchers: &[
         Test(Consensus, "log::tests::drop_in::a_follower_grants_from_its_own_state_whatever_the_leader_says", "granted on the leader's word"),
     ] },
     Exhibit { fault: Switch(Fault::HashUnderTwoDuties), rule: "R26", place: "consensus/src/state/drop_in.rs", catchers: &[

@@ -40,268 +40,268 @@ macro_rules! faults {
 
 faults! {
 
-    /// a restarted process leads on by the vote on its disk, without an election
+    /// a restarted leader resumes leading from the vote on its disk, without winning an election
     LeaderByMemory = "leader-by-memory",
-    /// a leader acts before what was committed before its term is applied
+    /// a new leader becomes active before it has applied the entries of earlier terms
     ActsBeforeBarrier = "acts-before-barrier",
-    /// replicas do not compare the contents of their logs
+    /// replicas do not compare the hash chains of their logs
     ContentsNotCompared = "contents-not-compared",
-    /// a replica goes on although most others hold another history
+    /// a replica keeps running although its log differs from the logs of the majority
     OutvotedHistoryKept = "outvoted-history-kept",
-    /// the log of a replica that was given up may be the latest one when it comes back
+    /// a roll call that ends without a voter skips no terms, so that voter's stale log can win a later election
     UnheardLogOutlives = "unheard-log-outlives",
-    /// what a leader's log lacks is taken from who has applied it
+    /// a replica accepts a leader whose log lacks an entry that the replica has already applied
     AppliedEntryTaken = "applied-entry-taken",
-    /// what the history of a replica held that the others contradict is granted anew
+    /// no slots are closed when a replica's log has diverged, so duties in that log can be granted again
     DissentWithoutClosing = "dissent-without-closing",
-    /// a stored entry is read without verifying its hash
+    /// a stored log entry is read without verifying its hash
     EntryUnverified = "entry-unverified",
-    /// a log whose entries do not continue each other is opened
+    /// a stored log is opened although its hash chain is broken
     ChainBreakUnnoticed = "chain-break-unnoticed",
-    /// an entry is applied to a state that another history led to
+    /// a log entry is applied although its hash chain does not continue the entries applied so far
     AppliedOnOtherHistory = "applied-on-other-history",
-    /// an entry is applied a second time
+    /// a log entry is applied a second time
     AppliedTwice = "applied-twice",
-    /// a command that this version does not know is passed over
+    /// a replica skips a log command that it cannot decode, instead of halting
     UnknownCommandSkipped = "unknown-command-skipped",
-    /// rules of a version that this program does not support are taken for its own
+    /// a replica applies an upgrade to a rules version that it does not support, instead of halting
     UnknownVersionApplied = "unknown-version-applied",
-    /// the version of the rules is raised as soon as the leader supports it
+    /// the rules version is raised as soon as the leader supports it, without checking the other members
     UpgradeOfSome = "upgrade-of-some",
-    /// a snapshot of another history is installed
+    /// a replica installs a snapshot whose hash chain contradicts the replica's log
     SnapshotOfOtherHistory = "snapshot-of-other-history",
-    /// stored values are read whatever their checksum says
+    /// stored values are read without verifying their checksums
     SealUnchecked = "seal-unchecked",
-    /// entries are acknowledged without a sync
+    /// log entries are acknowledged before they are synced to disk
     SyncSkipped = "sync-skipped",
-    /// a vote is given without a sync
+    /// a Raft vote is sent before it is synced to disk
     VoteNotSynced = "vote-not-synced",
-    /// a failed sync counts as done
+    /// a failed disk sync is treated as successful
     FailedSyncIgnored = "failed-sync-ignored",
-    /// RocksDB opens a damaged write-ahead log up to the damage
+    /// RocksDB opens a damaged write-ahead log, and silently drops everything after the damage
     PointInTimeWal = "point-in-time-wal",
 
-    /// a waiter takes whatever is applied at its index for its answer
+    /// a caller receives the result at its command's log index, even if a different command was applied there
     WaiterByIndex = "waiter-by-index",
-    /// claims are admitted for any slot of the future
+    /// claims are accepted for future slots beyond the horizon
     ClaimTooEarly = "claim-too-early",
-    /// a replica that does not act permits recorded attempts to be sent
+    /// a replica that is not the active leader is permitted to send recorded L1 attempts
     AttemptByFollower = "attempt-by-follower",
 
-    /// a started process takes part at once
+    /// a restarted replica joins Raft immediately, without a roll call
     NoRollCall = "no-roll-call",
-    /// the roll call is content with a quorum
+    /// a roll call ends as soon as a quorum has responded, although more responses are needed
     RollCallOfQuorum = "roll-call-of-quorum",
-    /// a process that takes part again may vote in the term that it heard of
+    /// after a roll call, a replica may vote in a term in which it may already have voted
     TermNotRaised = "term-not-raised",
-    /// the highest entry that was heard of is not awaited
+    /// after a roll call, a replica does not wait for the newest log entry that the voters reported
     EntryNotAwaited = "entry-not-awaited",
-    /// an entry that only a learner holds is awaited
+    /// after a roll call, a replica waits for a log entry that only a learner holds
     LearnerAwaited = "learner-awaited",
-    /// who calls the roll is told of the membership that was applied, not of the one in the log
+    /// a roll call response reports the applied membership instead of the newer membership in the log
     AppliedMembershipTold = "applied-membership-told",
-    /// a replica that is behind what it heard of votes for a shorter log
+    /// a replica that is catching up after a roll call votes for a candidate that lacks the reported entries
     ShortLogVotedFor = "short-log-voted-for",
-    /// a replica campaigns although its log is behind what it heard of
+    /// a replica starts an election before it has received the log entries reported in its roll call
     CampaignWhileBehind = "campaign-while-behind",
-    /// a recovering process votes and acknowledges
+    /// a replica votes and acknowledges log entries before its roll call has finished
     AnswersWhileRecovering = "answers-while-recovering",
-    /// votes and acknowledgements of a process that says that it takes no part count
+    /// votes and acknowledgements are counted even if their sender reports that it is recovering or replaced
     RecoveringCounted = "recovering-counted",
-    /// the anchor is written while something is owed after a roll call
+    /// the anchor is written before recovery is complete, so a restart skips the rest of the recovery
     AnchorWhileOwed = "anchor-while-owed",
-    /// a store that is older than its anchor is taken for the one that was left
+    /// a store that is older than its anchor is not recognised as rolled back
     RollbackBelieved = "rollback-believed",
-    /// a store that holds what the anchor says is taken for the one that was left, whoever had it last
+    /// a store that matches the anchor's vote and log is accepted, although the previous process never used it
     ExchangeBelieved = "exchange-believed",
-    /// others know of a later process than the store does, and it is used all the same
+    /// a store is accepted although other replicas report a later process of this replica that never used it
     LastProcessIgnored = "last-process-ignored",
-    /// a log that no voter has ever heard of goes on like any other
+    /// a store is trusted although no other voter knows any process that used it
     StrangeLogBelieved = "strange-log-believed",
-    /// voters without a log vouch for one
+    /// a roll call response from a voter without a log counts as confirmation of this replica's store
     UnusedVoterBelieved = "unused-voter-believed",
-    /// an anchor proves continuity across a restart of the machine
+    /// an anchor from before the machine's last reboot is accepted as proof that the store is current
     AnchorOfEarlierBoot = "anchor-of-earlier-boot",
-    /// what others have seen of a replica's promises is ignored
+    /// a store is accepted although it lacks a vote or entry that another replica saw it acknowledge
     HeardPromiseIgnored = "heard-promise-ignored",
-    /// an emptied store counts as one that was never used
+    /// a member whose store was emptied is treated as a replica that has never run
     WipedIsFresh = "wiped-is-fresh",
-    /// a Raft id is given a second time
+    /// the same Raft id is issued twice
     IdGivenTwice = "id-given-twice",
-    /// a second store takes a Raft id
+    /// a second store can take a Raft id that is already in use
     IdTakenTwice = "id-taken-twice",
 
-    /// several gaps in memory at once are no reason to close slots
+    /// no slots are closed when several replicas may have lost data at the same time
     NoDoubt = "no-doubt",
-    /// whom an operator excused leaves no doubt
+    /// no slots are closed when an operator lets a roll call proceed without a voter
     ExcusedWithoutDoubt = "excused-without-doubt",
-    /// demands for a closing are taken for settled
+    /// pending demands to close slots are treated as already fulfilled
     DemandsForgotten = "demands-forgotten",
-    /// frames do not carry the demands for a closing
+    /// messages between replicas omit the pending demands to close slots
     DoubtNotSent = "doubt-not-sent",
-    /// demands for a closing in others' frames are not taken over
+    /// a replica ignores the demands to close slots that it receives from other replicas
     DoubtNotAdopted = "doubt-not-adopted",
-    /// a replica that knows of a demand calls its own memory whole
+    /// a replica that knows of a pending demand to close slots does not report itself as doubtful
     DoubtHidden = "doubt-hidden",
-    /// a claim that was under way when a closing was demanded is granted
+    /// a claim in progress is granted although a demand to close slots has arrived in the meantime
     GrantBeforeClosing = "grant-before-closing",
-    /// slots are closed by a clock that was last read long ago
+    /// the slots to close are computed from an outdated clock reading
     ClosesByOldClock = "closes-by-old-clock",
-    /// a closing leaves out what other replicas' clocks admitted
+    /// closing omits later slots for which a replica with a faster clock may have accepted claims
     ClosesTooLow = "closes-too-low",
-    /// a cluster is created with floor 0
+    /// a cluster is created with its floor at slot 0
     CreationWithoutFloor = "creation-without-floor",
-    /// a cluster is created without listening for its keys
+    /// a cluster is created without checking whether its keys are in use elsewhere
     CreationUnlistened = "creation-unlistened",
-    /// a cluster is created although a replica does not answer
+    /// a cluster is created although one of its replicas does not respond
     CreationOfSome = "creation-of-some",
-    /// a cluster that was made from a survivor takes its memory for whole
+    /// a cluster that is recovered from a single survivor does not close the slots that have begun
     RecoveredWithoutClosing = "recovered-without-closing",
-    /// a survivor goes on although a quorum of its cluster answers
+    /// a survivor becomes a new cluster although a quorum of its old cluster still responds
     RecoveredBesideQuorum = "recovered-beside-quorum",
-    /// that its cluster was retired does not stop a replica
+    /// a replica keeps running after it learns that its cluster was retired
     RetiredIgnored = "retired-ignored",
-    /// a new floor leaves out the slot that another replica's clock may have been in
+    /// a new floor omits the extra slot that allows for differences between the replicas' clocks
     FloorWithoutMargin = "floor-without-margin",
-    /// clock and L1 may differ by any time
+    /// the wall clock is trusted however far it differs from the time of the latest L1 block
     ClockAgainstL1 = "clock-against-l1",
 
-    /// a second process under one id is served while the first lives
+    /// a second process with the same Raft id is accepted while the first process is still running
     SecondProcessServed = "second-process-served",
-    /// nobody is dialled back
+    /// a new process is accepted without dialling its registered address to verify it
     NoDialBack = "no-dial-back",
-    /// only candidates are dialled back, not leaders
+    /// only candidates are verified by dialling their registered address, and leaders are not
     DialBackOfVotesOnly = "dial-back-of-votes-only",
-    /// a process that was paused is believed after another one has taken its place
+    /// a process that resumes after a pause is accepted although another process has replaced it
     PausedProcessServed = "paused-process-served",
-    /// a process that was recovering takes part before the others know of it
+    /// a recovering process joins Raft without first announcing itself to the other replicas
     PartNotAnnounced = "part-not-announced",
-    /// a restarted process does not know any more who has taken whose place
+    /// a restarted replica forgets which processes of the other members have been replaced
     SuccessionForgotten = "succession-forgotten",
-    /// whoever calls the roll is not told who has taken whose place
+    /// a replica ignores the reports in roll call responses of which processes have been replaced
     SuccessionNotTold = "succession-not-told",
-    /// a copy of a data directory is not told from the original
+    /// a copy of a data directory is accepted as the original
     CopyUnnoticed = "copy-unnoticed",
-    /// the store of another replica or cluster is opened
+    /// a replica opens a store that belongs to another replica or cluster
     StoreOfOther = "store-of-other",
-    /// two processes may use one data directory
+    /// two processes can use the same data directory at the same time
     DirectoryShared = "directory-shared",
-    /// a witness that is elected acts
+    /// a witness that wins an election becomes the active leader, instead of only handing over
     WitnessActs = "witness-acts",
-    /// witnesses may be a majority
+    /// a membership change can make witnesses a majority of the voters
     WitnessMajority = "witness-majority",
-    /// a change of the members begins before the last one is committed
+    /// a membership change starts before the previous change is committed
     TwoChangesAtOnce = "two-changes-at-once",
-    /// a learner that lags becomes a voter
+    /// a learner is promoted to voter although its log is far behind
     LaggingPromoted = "lagging-promoted",
-    /// a frame is served whatever certificate its sender shows
+    /// a replica serves a request without checking that the sender's certificate belongs to that member
     StrangerServed = "stranger-served",
-    /// a frame for another cluster is served
+    /// a replica serves a request that is addressed to a different cluster
     OtherClusterServed = "other-cluster-served",
-    /// a witness may change the members, the rules and the leadership
+    /// a witness is permitted to request changes of the membership, the rules version and the leader
     WitnessOrders = "witness-orders",
-    /// any certificate of the CA is spoken to
+    /// a replica that dials a member accepts any certificate from the cluster's CA, not only that member's
     CertificateNotPinned = "certificate-not-pinned",
-    /// an append with a hole in its entries is served
+    /// a Raft append request is accepted although the indexes of its entries have a gap
     HoleServed = "hole-served",
-    /// a root is shown before its slot is over
+    /// the admin port shows a signing root before its slot has ended
     RootShownEarly = "root-shown-early",
 
-    /// an old bundle of ours in a new call on L1 counts as evidence
+    /// one of our old bundles, replayed in a new L1 call, is taken as evidence of another signer
     OldBundleAsEvidence = "old-bundle-as-evidence",
-    /// a vote with our signature on L1 does not count as evidence
+    /// a vote on L1 that someone else signed with our key is not taken as evidence of another signer
     VotesOverlooked = "votes-overlooked",
 
-    /// an attempt need not outbid one that was recorded and never sent
+    /// a new L1 attempt need not outbid the last recorded attempt, which may not have been sent yet
     AttemptBelowUnsent = "attempt-below-unsent",
-    /// an attempt is recorded for a slot before that of an earlier one
+    /// an L1 attempt is recorded for an earlier slot than the publisher's previous attempt
     PastSlotAttempt = "past-slot-attempt",
-    /// a nonce that held blobs is replaced by a transaction without
+    /// an L1 attempt with blobs is replaced by an attempt without blobs at the same nonce
     BlobsDropped = "blobs-dropped",
-    /// any nonce that L1 shows is used
+    /// an L1 attempt may use any nonce that L1 reports, instead of the nonce that the log assigns
     NonceFromL1 = "nonce-from-l1",
-    /// a foreign transaction at our nonce changes nothing
+    /// attempts stay open after someone else's transaction has spent their nonce
     ForeignSpendIgnored = "foreign-spend-ignored",
-    /// what one L1 endpoint does not show is gone
+    /// an L1 attempt is treated as gone on the response of a single endpoint, even if other endpoints disagree
     OneEndpointBelieved = "one-endpoint-believed",
-    /// an attempt that was mined is forgotten before it is final
+    /// a mined L1 attempt is deleted before its block is final
     OutcomeTakenAsFinal = "outcome-taken-as-final",
-    /// what L1 calls final is forgotten at once
+    /// an L1 attempt is deleted as soon as L1 reports it as final, although that report may be wrong
     FinalForgotten = "final-forgotten",
-    /// a bundle is recorded that no claim has bound
+    /// an L1 attempt is recorded for a bundle that was never claimed
     UnboundBundle = "unbound-bundle",
-    /// a transaction is sent after its slot
+    /// an L1 transaction is sent after its slot has ended
     PastSlotSent = "past-slot-sent",
-    /// an attempt of an earlier slot is sent again
+    /// an L1 attempt from an earlier slot is sent again instead of being replaced
     OldAttemptResent = "old-attempt-resent",
-    /// the next attempt's fees need not be twice the last one's
+    /// the publisher does not double the fees when it replaces an L1 attempt
     FeesNotDoubled = "fees-not-doubled",
-    /// a cancellation of blobs holds none
+    /// the L1 transaction that cancels a blob transaction carries no blob
     CancellationWithoutBlob = "cancellation-without-blob",
-    /// a transaction may go to any contract
+    /// a publisher's key signs an L1 transaction to any contract address
     AnyTarget = "any-target",
-    /// another bundle than the recorded one is signed for L1
+    /// a publisher's key signs an L1 transaction whose bundle differs from the recorded bundle
     OtherBundleSent = "other-bundle-sent",
-    /// a signature leaves although its line could not be recorded
+    /// a signature is released although it could not be written to the outlet record
     OutletUnrecorded = "outlet-unrecorded",
-    /// a signature of a key on this host is used that recovers to another address
+    /// a signature from a local key is used although it does not recover to the key's address
     SignerUnchecked = "signer-unchecked",
-    /// a signature that recovers to another address than the attester's is recorded as its own
+    /// a signature is recorded for an attester although it recovers to a different address
     OtherSignerRecorded = "other-signer-recorded",
-    /// a later signature of a signer that varies takes the place of the recorded one
+    /// a second signature for a duty replaces the first signature in the log
     LaterSignatureWins = "later-signature-wins",
-    /// a signature of a signer that varies leaves before the own state holds it
+    /// a remote signer's signature is used before it is recorded in this replica's state
     SignatureUnrecorded = "signature-unrecorded",
-    /// a remote signer is waited for without end
+    /// a request to a remote signer keeps waiting after its deadline
     SignerWithoutDeadline = "signer-without-deadline",
-    /// a vote for another chain or rollup is signed
+    /// the keystore signs a vote for a different chain or rollup
     VoteOfOtherChain = "vote-of-other-chain",
 
-    /// a member's address is moved to a second process while the first one still answers
+    /// a member's address is changed to that of a second process while the first process still responds
     MovedToCopy = "moved-to-copy",
-    /// a checkpoint is claimed before another replica has executed it
+    /// a checkpoint is claimed without waiting for another replica to execute it
     ReadyNotAwaited = "ready-not-awaited",
-    /// a replica that comes to another checkpoint counts as ready
+    /// a replica counts as having confirmed a draft although its execution gave a different result
     AnyReadyCounts = "any-ready-counts",
-    /// a claimed checkpoint is sent without executing it again
+    /// a claimed checkpoint is sent without checking that re-executing it gives the same result
     ResumeWithoutReexecution = "resume-without-reexecution",
-    /// what the log binds is not adopted
+    /// the builder keeps its own payload although the log has bound a different payload
     ConflictWithoutAdoption = "conflict-without-adoption",
-    /// after an unknown outcome another payload is built
+    /// after a claim with an unknown outcome, the builder makes a new payload instead of retrying the claim
     DraftForgotten = "draft-forgotten",
-    /// attestations are bundled without recovering their signers
+    /// attestations are put into a bundle without verifying their signatures
     BundleUnchecked = "bundle-unchecked",
-    /// a duty that its holder has given back may be signed under another root
+    /// a duty that an official node has given back can be signed with a different root
     ReleasedRootForgotten = "released-root-forgotten",
-    /// a duty is taken from its holder by one that does not name the holder's token
+    /// an official node takes over a duty without presenting the current holder's token
     TakeOverUnnamed = "take-over-unnamed",
-    /// one message hash is bound under two duties of an attester
+    /// the same message hash is bound to two different duties of an attester
     HashUnderTwoDuties = "hash-under-two-duties",
-    /// an `eth_sign` that no claim backs is signed for nodes of 4.x
+    /// an `eth_sign` request without a claim is signed for official nodes of version 4.x
     UnboundSignIn4 = "unbound-sign-in-4",
-    /// an official node's update is taken without recovering who has signed
+    /// the signature in an official node's `UPDATE` is accepted without verifying its signer
     UpdateUnchecked = "update-unchecked",
-    /// floors and closings do not reach the slot that official nodes build ahead
+    /// floors and closed slots omit the extra slot that official nodes build ahead
     FloorWithoutLead = "floor-without-lead",
-    /// a block of 5/6 is given to a second node when its holder is silent
+    /// with official nodes of versions 5 and 6, a block is reassigned to a second node when its holder is silent
     BlockTakenOver = "block-taken-over",
-    /// later blocks and the checkpoint of 5/6 go to a node that does not hold block 0
+    /// with official nodes of versions 5 and 6, a node that does not hold block 0 gets later blocks and the checkpoint
     SecondBuilder = "second-builder",
-    /// a new block of 5/6 is bound after its slot's checkpoint
+    /// with official nodes of versions 5 and 6, a new block is bound after its slot's checkpoint
     BlockAfterCheckpoint = "block-after-checkpoint",
-    /// a companion asks further replicas after one has given a final refusal
+    /// a companion sends a request to further replicas after it has received a final refusal
     AsksOnAfterRefusal = "asks-on-after-refusal",
-    /// a companion answers `UPDATE 0` when no replica has answered
+    /// a companion responds with `UPDATE 0` although no replica has responded
     UpdateMadeUp = "update-made-up",
-    /// a companion uses a connection again that still owes an answer
+    /// a companion reuses a connection on which the response to an earlier request is still pending
     LateAnswerReused = "late-answer-reused",
-    /// a signature over another root than the bound one may be gossiped
+    /// a signature is gossiped although it is not over the root that its duty is bound to
     UnboundRootGossiped = "unbound-root-gossiped",
-    /// our messages are gossiped as soon as they are signed, before peers accept their slot
+    /// our messages are gossiped as soon as they are signed, before peers accept messages for their slot
     GossipTooEarly = "gossip-too-early",
-    /// a stranger's checkpoint is attested without executing its blocks
+    /// another proposer's checkpoint is attested without checking it against the execution of its blocks
     AttestedUnexecuted = "attested-unexecuted",
-    /// two messages with one archive root count as the same, whatever else they sign
+    /// two gossiped messages with the same archive root count as duplicates, even if their signing roots differ
     EquivocationByArchive = "equivocation-by-archive",
 }
 
