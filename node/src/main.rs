@@ -4,9 +4,9 @@
 //! [`start`]:
 //!
 //! 1. `Cli` parses the command line, and `NodeConfig` loads the settings.
-//! 2. The keystore is loaded and the HTTP ports are bound (`Equipment`), so that a bad setting is reported before anything slow
+//! 2. The keystore is loaded and the HTTP ports are bound (`StartupResources`), so that a bad setting is reported before anything slow
 //!    happens.
-//! 3. `SigningLog::open` starts Raft, and `Search` connects to L1 and finds the rollup. On the first start L1 comes first, so
+//! 3. `SigningLog::open` starts Raft, and `RollupConnector` connects to L1 and finds the rollup. On the first start L1 comes first, so
 //!    that wrong settings leave no store behind.
 //! 4. `Engines` spawns the tasks that use L1 and the keys, and connects them by channels. A replica that builds blocks runs the
 //!    archiver, the sequencer and the publisher. A replica that signs for official nodes serves the database port and the signer

@@ -231,7 +231,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "recovery::roll_call::tests::a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback", "taken back"),
     ] },
     Exhibit { fault: Switch(Fault::WipedIsFresh), rule: "R6", place: "consensus/src/transport/admission.rs", catchers: &[
-        Test(Consensus, "inbound_limiter::tests::a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost", "Wiped"),
+        Test(Consensus, "transport::admission::tests::a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost", "Wiped"),
     ] },
     Exhibit { fault: Switch(Fault::IdGivenTwice), rule: "R6", place: "consensus/src/membership/id_registry.rs", catchers: &[
         Test(Consensus, "membership::id_registry::tests::an_id_is_the_index_of_its_reservation_unless_that_was_used", "70 was a member's"),
@@ -376,7 +376,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(KeystoreTests, "a_remote_signer_is_not_waited_for_beyond_the_deadline", "it is waited for beyond the deadline"),
     ] },
     Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/duties/doppelganger/src/signature.rs", catchers: &[
-        Test(Evidence, "log::signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
+        Test(Evidence, "signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
     ] },
     Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/duties/doppelganger/src/vote.rs", catchers: &[
         Test(Evidence, "vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
-/// The interval at which `until` checks its condition.
+/// The interval at which `poll_until` checks its condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum delay between the start of a wall-clock second and the mining of that second's block.
 const MAX_MINING_DELAY: Duration = Duration::from_millis(200);

@@ -7,7 +7,7 @@ use crate::setting::SETTINGS;
 use crate::tests::{guide_environment, request};
 use crate::{Environment, NodeConfig};
 
-/// The API key inside the endpoint URL of the test environment, `guide()`.
+/// The API key inside the endpoint URL of the test environment, `guide_environment()`.
 const SECRET: &str = "SECRETKEY";
 const URL: &str = "//user:hunter2@rpc.example/v3/SECRETKEY";
 
