@@ -23,7 +23,6 @@ pub struct OutletHistory {
 /// An error from reading outlet records or chain facts. The run cannot be judged then, because a partly read record proves
 /// nothing.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum EvidenceReadError {
     /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]

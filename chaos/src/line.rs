@@ -9,7 +9,6 @@ use crate::{AttemptKey, DutyKey, Emitted, EmittedSignature, EmittedTransaction};
 
 /// An error from parsing one line of an outlet record.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum OutletLineError {
     /// The line is not JSON or does not have the expected fields.
     #[error("not an outlet line")]

@@ -8,7 +8,6 @@ use crate::{AttemptKey, DutyKey, Emitted, LineOrigin};
 
 /// A broken invariant, with the outlet record lines that prove it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum Violation {
     /// Two different roots were signed for one duty, which violates S1.
     #[error("S1: {key} has two roots: {first} from {first_origin}, {second} from {second_origin}")]

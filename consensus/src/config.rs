@@ -73,7 +73,6 @@ impl RaftTimers {
 
 /// An invalid setting in a [`ConsensusConfig`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ConsensusConfigError {
     /// A setting's value is outside its allowed range.
     #[error("{key} is {value}, expected {rule}")]

@@ -9,7 +9,6 @@ use crate::primitives::rules::UpgradeRefusal;
 /// An error from a request to the signing log that failed or whose outcome is unknown. `R` is the type of refusal that is
 /// specific to the request.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum LogError<R> {
     /// This replica is not the leader, or is not ready to serve as leader yet. Nothing was written to the log.
     #[error("{}", leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("not the leader (leader: replica {leader})")))]

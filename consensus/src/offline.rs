@@ -31,7 +31,6 @@ pub struct OfflineLog {
 
 /// An error from reading a stopped replica's data directory.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum OfflineError {
     /// The directory is in use by a running replica, or cannot be read.
     #[error(transparent)]

@@ -62,7 +62,6 @@ use ollin_protocol::units::ReplicaId;
 /// The reason why a starting replica refuses to use its store, which an operator must then fix. A replica that is refused during
 /// the roll call keeps running, so that its status can be queried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StartRefusal {
     /// The store is empty, but this replica is known to have voted or stored entries before.
     #[error(

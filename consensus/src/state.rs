@@ -66,7 +66,6 @@ pub struct AppliedCommand {
 
 /// A fatal error from applying a log entry. The replica halts without applying the entry.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum EntryApplyError {
     /// The entry's index is not above the last applied index.
     #[error("entry {index} was applied already, up to {applied}")]
@@ -88,7 +87,6 @@ pub enum EntryApplyError {
 
 /// An error from decoding or validating a snapshot of the replicated state.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StateBytesError {
     /// The bytes are damaged, have another format version, or do not encode a state.
     #[error(transparent)]

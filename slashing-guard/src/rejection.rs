@@ -8,7 +8,6 @@ use crate::{Duty, SetupPhase};
 
 /// The reason that the guard rejected a command. The state is unchanged, and every replica computes the same rejection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CommandRejection {
     /// The command is not allowed in the current setup phase. The order is `Bind`, optionally `Import`, `Open`, and then all
     /// other commands.

@@ -12,7 +12,6 @@ const CHECKSUM_BYTES: usize = 4;
 
 /// An error from decoding a snapshot of the guard.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SnapshotError {
     /// The snapshot is too short to hold a version byte and a checksum.
     #[error("snapshot of {bytes} bytes is truncated")]

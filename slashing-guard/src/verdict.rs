@@ -21,7 +21,6 @@ pub enum Verdict {
 /// The reason that the guard refused the requested root for a duty. Every refusal except [`Refusal::Sealed`] is final for that
 /// root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum Refusal {
     /// The duty is already bound to a different root. The caller must continue with the bound payload and must never sign the
     /// requested root.

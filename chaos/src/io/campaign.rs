@@ -68,7 +68,6 @@ pub enum FaultSampling {
 
 /// An error that stopped a series of disk fault tests before it finished.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CampaignError {
     /// A worker's directories or child processes cannot be used.
     #[error(transparent)]

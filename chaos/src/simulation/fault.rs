@@ -8,7 +8,6 @@ use super::trace::HostId;
 
 /// A fault in a simulated run. A fault with a `down` field ends after that duration, and all faults are repaired at `HEALED_AT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum SimulatedFault {
     /// A process is killed. Its machine stays up, so written data and the anchor survive.
     Kill { host: HostId, down: Duration },
@@ -64,7 +63,6 @@ pub enum Power {
 
 /// The shape of a network partition, which determines the machines between which frames are dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum Outage {
     /// One machine is isolated from all others.
     Alone(HostId),

@@ -29,7 +29,6 @@ pub struct TimedEvent {
 
 /// An event in a simulated run.
 #[derive(Clone, Debug, PartialEq)]
-#[allow(missing_docs, reason = "each variant says what its fields are")]
 pub enum SimulationEvent {
     /// A process was started.
     Started { host: HostId, replica: ReplicaId },

@@ -34,7 +34,6 @@ pub use resume::resume;
 
 /// A violation that an oracle found in a simulated run, with the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SimulationViolation {
     /// Two different roots were signed for one duty, which violates S1.
     #[error("S1: {duty} left as {first} from {first_host} at {first_at:?} and as {second} from {second_host} at {second_at:?}")]

@@ -43,7 +43,6 @@ pub enum CommitteeEntry {
 
 /// An error from unpacking attestations for a committee of a given size.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AttestationsError {
     /// The bitmap's length does not match the committee size.
     #[error("bitmap of {found} bytes for a committee of {members}")]
@@ -64,7 +63,6 @@ pub enum AttestationsError {
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/modules/validation.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AttestationFault {
     /// The packed bytes do not match the committee size. The rollup contract rejects such a proposal.
     #[error(transparent)]

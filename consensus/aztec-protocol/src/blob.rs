@@ -40,7 +40,6 @@ pub struct Blob(Box<[u8; BLOB_BYTES]>);
 
 /// An error from packing field elements into blobs, or from decoding a checkpoint from blobs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum BlobCodecError {
     /// The input does not have the length of a blob.
     #[error("a blob has {BLOB_BYTES} bytes, got {0}")]

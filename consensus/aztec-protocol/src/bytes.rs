@@ -13,7 +13,6 @@ pub(crate) struct ByteReader<'a> {
 
 /// An error from reading a serialized value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ByteReadError {
     /// The buffer ended early.
     #[error("{wanted} more bytes expected, {left} left")]

@@ -35,7 +35,6 @@ pub struct BundledCall {
 
 /// An error from decoding the calldata of `aggregate3`.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum MulticallError {
     /// The calldata does not start with the selector of `aggregate3`.
     #[error("not a call of aggregate3")]

@@ -90,7 +90,6 @@ pub struct RawProposeCall {
 
 /// An error from decoding the calldata of the rollup contract's `propose` function.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ProposeError {
     /// The function selector is wrong, or the arguments are not valid ABI encoding.
     #[error("calldata of propose: {0}")]

@@ -40,7 +40,6 @@ pub struct RawSignature {
 
 /// An error from parsing a signature or recovering its signer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SignatureError {
     /// The recovery byte is neither 27 nor 28.
     #[error("signature v is {0}, expected 27 or 28")]

@@ -91,7 +91,6 @@ pub struct Expiry(u64);
 
 /// An error from decoding a transaction from bytes or JSON.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum TxError {
     /// The serialized transaction is malformed.
     #[error(transparent)]

@@ -22,7 +22,6 @@ const CLUSTER: &str = "cluster.json";
 
 /// An error from creating certificates.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CertificatesError {
     /// The file or directory already exists. Nothing is ever overwritten.
     #[error("{path} exists already")]

@@ -36,7 +36,6 @@ pub struct ReplicaAddress {
 
 /// An error from reading or validating `cluster.json`.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ClusterFileError {
     /// The file cannot be read.
     #[error("cannot read {path}")]

@@ -20,7 +20,6 @@ const ALPN: &[u8] = b"h2";
 
 /// An error from loading or using a replica's certificates or key.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum TlsError {
     /// A file cannot be read as PEM.
     #[error("{file} holds no usable {what}")]

@@ -81,7 +81,6 @@ pub struct WireRequest {
 
 /// An error from carrying a request to another replica.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum WireError {
     /// No connection could be made, so the request was not sent.
     #[error("cannot be reached: {reason}")]

@@ -34,7 +34,6 @@ pub type HandOverError = LogError<HandOverRefusal>;
 
 /// The reason why leadership was not handed over to the requested replica.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum HandOverRefusal {
     /// The requested successor is not a voter, or is this replica itself.
     #[error("replica {to} is not a voter of this cluster, or already leads it")]

@@ -21,7 +21,6 @@ use crate::store::directory::DirectoryError;
 
 /// An error from opening a replica of the signing log.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum OpenError {
     /// One or more settings are invalid.
     #[error("{}", faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
@@ -119,7 +118,6 @@ pub type ClaimError = LogError<ClaimRejection>;
 
 /// The reason why a claim was rejected as a whole, without a verdict for any of its duties.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ClaimRejection {
     /// The request is malformed. Nothing was written to the log.
     #[error(transparent)]
@@ -138,7 +136,6 @@ pub enum ClaimRejection {
 
 /// The reason why a claim request is malformed.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum InvalidClaim {
     /// The claim has no requests, or a request has no duties.
     #[error("a claim without duties")]
@@ -165,7 +162,6 @@ pub type AttemptError = LogError<SendRefusal>;
 
 /// The reason why an L1 transaction attempt may not be sent.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SendRefusal {
     /// The attempt breaks a rule of the attempt ledger and was not recorded.
     #[error(transparent)]
@@ -206,7 +202,6 @@ fn names(missing: &[ReplicaId]) -> String {
 
 /// An error from creating a cluster.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CreateError {
     /// The cluster already exists, because this replica or another replica has its log.
     #[error("the cluster exists already: replica {replica} holds its log")]

@@ -58,7 +58,6 @@ pub struct Retirement {
 
 /// The reason why a store may not take a reserved Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum EnlistRefusal {
     /// Another store has already taken the Raft id. The requesting store is a new store or a copy.
     #[error("{id} was taken by another store of replica {replica}")]

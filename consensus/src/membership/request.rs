@@ -125,7 +125,6 @@ pub struct MemberChanged {
 /// The reason why a membership change was refused. Nothing was written to the log, except possibly the reservation of a Raft id
 /// that stays unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum MemberRefusal {
     /// The cluster is not created yet.
     #[error("the cluster is not created: run `ollin cluster create` once")]

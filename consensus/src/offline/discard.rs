@@ -10,7 +10,6 @@ use crate::store::{Database, RocksDisk};
 
 /// An error from discarding a store.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DiscardError {
     /// The store's directory does not exist.
     #[error("there is no store in {path}")]

@@ -11,7 +11,6 @@ const HEADER_BYTES: usize = 33;
 
 /// An error from verifying or decoding a stored value.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ChecksummedError {
     /// The data is too short to hold the version and the checksum.
     #[error("{bytes} bytes are too few")]

@@ -63,7 +63,6 @@ impl FrameAssertions {
 
 /// An error from reading a stopped replica's files.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StoredStateError {
     /// The files cannot be opened. A replica that starts on them fails with the same error.
     #[error(transparent)]

@@ -152,7 +152,6 @@ fn at_nonce(lowest: &[RecordedAttempt], nonce: u64) -> &[RecordedAttempt] {
 
 /// The reason why the ledger refused to record an attempt or an outcome. The ledger is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AttemptRefusal {
     /// The request does not use the nonce that the ledger expects.
     #[error("nonce {requested} of {publisher}, expected {expected}")]

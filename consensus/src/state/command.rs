@@ -139,7 +139,6 @@ pub enum StateMachineReply {
 
 /// An error from decoding a command in the log. The replica stops before it applies the entry.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CommandBytesError {
     /// The command was written by another version of the state machine.
     #[error("command version {found}, this build applies version {VERSION}")]

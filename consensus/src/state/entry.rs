@@ -52,7 +52,6 @@ pub(crate) struct StoredEntry {
 
 /// An error from decoding or verifying a stored log entry.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum EntryError {
     /// The record is truncated, has another version, or cannot be decoded as an entry.
     #[error(transparent)]

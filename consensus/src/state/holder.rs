@@ -60,7 +60,6 @@ pub struct HoldRequest {
 /// The reason why a [`HoldRequest`] was not granted. The position of a variant is part of the wire format, so append new variants
 /// and never reorder them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum HoldRefusal {
     /// The duty is already bound to the root of another message. Retrying cannot help.
     #[error("the duty is bound to another root")]
@@ -100,7 +99,6 @@ pub enum HoldRefusal {
 
 /// The reason why the signing log cannot serve official nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DropInRefusal {
     /// The cluster's rules version is too old. Replicas of an earlier release could not apply the commands for official nodes.
     #[error(

@@ -17,7 +17,6 @@ pub(crate) struct DirectoryLock {
 
 /// An error from locking a data directory.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DirectoryError {
     /// Another process is using the directory.
     #[error(

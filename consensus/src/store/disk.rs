@@ -44,7 +44,6 @@ pub struct DiskBatch {
 
 /// An error from a disk operation. It is always fatal for the replica.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DiskError {
     /// RocksDB returned an error.
     #[error(transparent)]

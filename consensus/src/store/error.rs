@@ -8,7 +8,6 @@ use crate::state::entry::EntryError;
 /// An error from opening or using a replica's store. It is never worked around, because a replica with an untrustworthy store
 /// must not vote.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StoreError {
     /// A disk operation failed.
     #[error("cannot {action} the store in {place}")]

@@ -65,7 +65,6 @@ pub(crate) enum AdmissionDecision {
 
 /// The reason why a replica with an empty store may not join the cluster. Each message tells the operator how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AdmissionRefusal {
     /// The replica was already active under its Raft id, but with another store, whose votes and entries are now lost.
     #[error(

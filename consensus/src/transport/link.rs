@@ -26,7 +26,6 @@ pub struct ServiceLink {
 
 /// An error from sending a service message to another replica.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum LinkError {
     /// The message did not reach the service.
     #[error("{reason}")]

@@ -7,7 +7,6 @@ use alloy::transports::TransportError;
 
 /// An error from the development L1. Retrying does not help, and each message names the problem to fix.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum DevL1Error {
     /// Another process is already listening on the port.
     #[error("port {port} for {purpose} is in use: stop what listens there or choose another port")]

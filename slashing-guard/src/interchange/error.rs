@@ -48,7 +48,6 @@ pub struct UnknownImportRisk {
 
 /// The reason that a cluster's signing history cannot be exported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ExportRefusal {
     /// The cluster's setup is not complete, so it has never granted a duty.
     #[error("the signing log is {phase}, nothing was signed yet: export after the cluster was created")]
@@ -63,7 +62,6 @@ pub enum ExportRefusal {
 
 /// The reason that an interchange file cannot be imported. No part of the file is imported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ImportRefusal {
     /// The file is for a different chain or rollup, so its history gives this cluster no protection.
     #[error(
@@ -107,7 +105,6 @@ pub enum ImportRefusal {
 
 /// An error from parsing or validating an interchange file.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum InterchangeError {
     /// The file is larger than any export can be.
     #[error("an interchange file of {bytes} bytes, expected at most {MAX_BYTES}")]

@@ -74,7 +74,6 @@ pub struct ContractClassLog {
 
 /// An error from decoding or validating the effects of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum EffectError {
     /// The revert code is unknown.
     #[error("invalid revert code {0}")]

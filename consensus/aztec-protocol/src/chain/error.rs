@@ -8,7 +8,6 @@ use crate::units::{BlockNumber, CheckpointNumber};
 
 /// An error from building a checkpoint on top of a chain state.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CheckpointBuildError {
     /// The requested block number or checkpoint number does not directly follow the given state.
     #[error(

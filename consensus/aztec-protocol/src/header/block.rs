@@ -88,7 +88,6 @@ pub struct GlobalVariables {
 
 /// An error from decoding or validating a block header.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum HeaderError {
     /// The serialized header is malformed.
     #[error("block header: {0}")]

@@ -27,7 +27,6 @@ pub const MAX_VOTE_BYTES: usize = 128;
 
 /// An error from decoding or validating a payload.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum PayloadError {
     /// The input is empty.
     #[error("empty payload")]

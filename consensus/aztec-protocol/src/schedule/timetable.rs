@@ -37,7 +37,6 @@ pub struct Timetable {
 
 /// An error that reports that the slot is too short for the configured timings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum TimetableError {
     /// The work planned for a checkpoint does not fit in the slot, even if it begins as early as possible.
     #[error("slots of {slot_ms} ms leave no time to begin a checkpoint, which needs {needed_ms} ms")]

@@ -30,7 +30,6 @@ pub struct Frontier {
 
 /// An error from appending leaves to a `Frontier`, or from loading a stored `Frontier`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum TreeError {
     /// The new leaves do not fit in the tree or in their subtree.
     #[error("{count} leaves do not fit a tree of height {height} that already has {size} leaves")]

@@ -17,7 +17,6 @@ use crate::store::directory::DirectoryError;
 /// An error from recovering a cluster from a surviving replica. See [`super::recover_from_survivor`] for which errors can leave
 /// changes behind.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum RecoverError {
     /// The replica is still running, its directories are unusable, or its certificate does not match the cluster file.
     #[error(transparent)]

@@ -48,7 +48,6 @@ pub struct Upgraded {
 
 /// The reason why the rules version was not raised. Nothing was written to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum UpgradeRefusal {
     /// The cluster is not created yet. Only a leader that runs the first release refuses for this reason.
     #[error("the cluster is not created: run `ollin cluster create` once")]

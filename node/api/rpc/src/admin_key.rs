@@ -129,7 +129,6 @@ fn without_scheme(value: &str) -> &str {
 
 /// An error from loading or generating the admin API key.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AdminKeyError {
     /// The hash file exists but cannot be read.
     #[error("cannot read the admin key's hash {}", file.display())]

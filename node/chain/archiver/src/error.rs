@@ -10,7 +10,6 @@ use crate::inbox::InboxFault;
 
 /// An error from opening or reading the archiver's store.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum ArchiverError {
     /// RocksDB failed, for example because the disk is full, permission is denied, or another process has the directory open.
     #[error("the archiver's store at {} cannot be used: {source}", .path.display())]

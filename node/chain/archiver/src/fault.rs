@@ -10,7 +10,6 @@ use crate::calldata::CalldataError;
 /// The reason why a checkpoint on L1 is wrong or cannot be verified. The archiver does not store such a checkpoint, and does not
 /// advance until L1 drops it.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CheckpointFault {
     /// A block's effects cannot be applied to the state trees.
     #[error("block {block} of checkpoint {checkpoint} does not follow from the state before it: {reason}")]

@@ -8,7 +8,6 @@ use crate::revert::RevertReason;
 
 /// An error from reading L1. The variants are split by how the caller should react.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum L1Error {
     /// No endpoint responded. The caller should retry later.
     #[error(transparent)]

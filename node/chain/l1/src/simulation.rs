@@ -50,7 +50,6 @@ pub struct SimulatedPropose {
 
 /// An error from simulating a bundle. The bundle should not be sent now.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SimulationError {
     /// The rollup would reject the checkpoint.
     #[error("propose would be refused: {revert}")]

@@ -11,7 +11,6 @@ use ollin_protocol::tx::TxHash;
 ///
 /// Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum PoolRefusal {
     /// The transaction failed validation.
     #[error("Invalid tx: {0}")]
@@ -50,7 +49,6 @@ pub enum PoolRefusal {
 
 /// An error that keeps this replica's pool from handling a request right now. It does not mean that a transaction is invalid.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum PoolError {
     /// The replica has not yet synced with L1, so it has no current state to validate against.
     #[error("L1 is not read up to its head yet")]

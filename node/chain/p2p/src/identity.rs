@@ -35,7 +35,6 @@ pub struct NodeRecord {
 
 /// An error from reading or creating a peer key.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum PeerKeyError {
     /// The text is not a valid peer key. The message never includes the text, which may be secret.
     #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]

@@ -64,7 +64,6 @@ pub struct P2pNetwork {
 
 /// An error that keeps the network from running.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum NetworkError {
     /// A port cannot be bound.
     #[error("cannot listen on {address} ({transport}): is another process using the port? Set P2P_PORT or P2P_LISTEN_ADDR")]

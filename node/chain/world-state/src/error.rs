@@ -7,7 +7,6 @@ use crate::tree::Tree;
 
 /// An error from reading the world state.
 #[derive(Clone, Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum StateReadError {
     /// The block that the view is based on has been unwound or pruned. The caller should start again from the tip.
     #[error("the state after block {block} is gone: the block was unwound or pruned")]

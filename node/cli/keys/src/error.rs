@@ -8,7 +8,6 @@ use ollin_keystore::KeystoreError;
 
 /// An error that stopped an `ollin keys` command. No file was kept and no result was printed.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum KeysError {
     /// A file already exists at the output path.
     #[error("{0} exists already and will not be overwritten: choose another path, or move the file away")]

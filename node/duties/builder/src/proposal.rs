@@ -117,7 +117,6 @@ impl Recipients {
 
 /// The reason why a claimed proposal is not sent. A grant permits signing but does not require it (rule R16).
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AbandonReason {
     /// The tip on L1 is no longer the parent that the proposal was built on.
     #[error("the parent changed on L1: built on archive {claimed}, the tip's is {found}")]

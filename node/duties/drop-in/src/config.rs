@@ -37,7 +37,6 @@ pub struct PortsConfig {
 
 /// An error from setting up the database and signer ports.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum PortsError {
     /// The ports would be reachable from other hosts without secrets or without TLS. Anyone who reached them could claim duties
     /// and have them signed.

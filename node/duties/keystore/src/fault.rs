@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 /// An error from loading a keystore.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum KeystoreError {
     /// The path does not exist or cannot be read.
     #[error("the keystore {} cannot be read: check KEY_STORE_DIRECTORY and the owner of the file", path.display())]

@@ -60,7 +60,6 @@ type BatchItem<'a> = (usize, Grant, &'a Key);
 
 /// An error from signing. A retry can succeed only if [`SignError::is_transient`] returns true.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum SignError {
     /// This replica has no key for the address. Its keystore differs from the keystore that the cluster was created with.
     #[error("the keystore holds no key of {address}")]

@@ -98,7 +98,6 @@ impl std::fmt::Debug for SignedTransaction {
 
 /// An error from building or encoding the L1 transaction of a recorded attempt.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum TransactionError {
     /// A bundle attempt was passed to the function for cancellations, or a cancellation to the function for bundles.
     #[error("the attempt carries {found}, expected {expected}")]

@@ -132,7 +132,6 @@ impl fmt::Display for FitnessClass {
 
 /// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum FitnessProblem {
     /// The replica cannot issue grants. It is halted or recovering, its clock is not verified against L1, or every attester is
     /// frozen.

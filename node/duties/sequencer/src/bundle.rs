@@ -17,7 +17,6 @@ const MAX_LISTED_ATTESTERS: usize = 8;
 
 /// An error from assembling a bundle. A claimed bundle cannot be replaced, so everything is checked before the claim (rule R16).
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum BundleError {
     /// Too few committee members have attested.
     #[error("{have} of {needed} attestations of a committee of {committee}; not heard: {}", name_some(unheard))]

@@ -16,7 +16,6 @@ pub struct UnattestedSlot {
 
 /// A problem that prevents this replica from attesting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AttestationMissCause {
     /// The slot's committee could not be read from L1.
     #[error("the slot's committee could not be read from L1")]

@@ -53,7 +53,6 @@ pub struct AuditSummary {
 
 /// A problem found while checking audit files.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum AuditFault {
     /// The first line of the file is not an audit header.
     #[error("the first line is not an audit header")]

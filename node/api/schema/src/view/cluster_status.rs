@@ -287,7 +287,6 @@ pub struct LeaderChange {
 /// The name of a kind of duty, without a block index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the words of docs/ARCHITECTURE.md")]
 pub enum DutyName {
     BlockProposal,
     CheckpointProposal,

@@ -31,7 +31,6 @@ pub struct NodeInfo {
 /// Source: npm @aztec/ethereum 4.1.2, `src/l1_contract_addresses.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(missing_docs, reason = "the names are the contracts' own")]
 pub struct L1ContractAddresses {
     pub registry_address: Address,
     pub rollup_address: Address,
@@ -63,7 +62,6 @@ pub struct L1ContractAddresses {
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(missing_docs, reason = "the names are the contracts' own")]
 pub struct ProtocolContractAddresses {
     pub class_registry: B256,
     pub fee_juice: B256,

@@ -54,7 +54,6 @@ pub struct InvalidReplicaHost;
 
 /// An error that prevents a companion from starting.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "each message explains its fields")]
 pub enum CompanionError {
     /// A replica is on another host and no certificate authority is set, so the node's secret would be sent without TLS.
     #[error("OLLIN_REPLICA_HOSTS names {host}, which needs TLS: set OLLIN_PORTS_AUTHORITY to the cluster's ca.pem")]
