@@ -34,7 +34,7 @@ pub(crate) type RaftMembership = openraft::type_config::alias::StoredMembershipO
 pub(crate) type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Raft, bytes::Bytes>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft>;
 
-/// An encoded command.
+/// A command of the signing log as openraft stores and replicates it. The bytes are decoded only when the entry is applied.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct CommandBytes(pub(crate) Bytes);
 

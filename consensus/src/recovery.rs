@@ -70,7 +70,8 @@ pub enum StartRefusal {
     )]
     Wiped {
         replica: ReplicaId,
-        /// The source of the evidence, either the local anchor or another replica.
+        /// The party that saw the store hold data, either the local anchor or another replica. This is unrelated to a witness
+        /// replica.
         witness: String,
         /// The term and last entry that this replica is known to have stored.
         promised: String,
@@ -83,7 +84,8 @@ pub enum StartRefusal {
     )]
     RolledBack {
         replica: ReplicaId,
-        /// The source of the evidence, either the local anchor or another replica.
+        /// The party that saw the store's newer state, either the local anchor or another replica. This is unrelated to a witness
+        /// replica.
         witness: String,
         /// The term and last entry that this replica is known to have stored.
         promised: String,
@@ -99,7 +101,7 @@ pub enum StartRefusal {
     )]
     Exchanged {
         replica: ReplicaId,
-        /// The source that knows of the previous process, either the local anchor or another replica.
+        /// The party that knows of this replica's previous process, either the local anchor or another replica.
         witness: String,
     },
     /// The data directory was copied or moved since the replica first used it.

@@ -23,7 +23,7 @@ use crate::simulation::SimulatedWorld;
 /// A future that completes at its deadline, on the real or the simulated clock.
 #[cfg(any(test, feature = "simulation"))]
 pub type Sleep = futures::future::Either<tokio::time::Sleep, crate::simulation::SimulatedSleep>;
-/// A future that completes at its deadline.
+/// A future that completes at its deadline. In builds without the simulation, it is tokio's own timer.
 #[cfg(not(any(test, feature = "simulation")))]
 pub type Sleep = tokio::time::Sleep;
 
@@ -58,7 +58,7 @@ where
     JoinHandle::Tokio(tokio::spawn(future))
 }
 
-/// Waits until `deadline`.
+/// Waits until `deadline`, on the simulated clock if a simulation is running on this thread.
 pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
     #[cfg(any(test, feature = "simulation"))]
     {
@@ -71,7 +71,7 @@ pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
     tokio::time::sleep_until(deadline.into())
 }
 
-/// Waits for `duration`.
+/// Waits for `duration`, on the simulated clock if a simulation is running on this thread.
 pub fn sleep(duration: Duration) -> Sleep {
     /// The cap on a sleep, longer than any process runs. It keeps the deadline from overflowing.
     const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);

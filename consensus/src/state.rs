@@ -34,8 +34,8 @@ use crate::state::lineage::Lineage;
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 
-/// The maximum number of satisfied demands to close slots that the state keeps. If a dropped demand is repeated, the only cost is
-/// that slots are closed once more.
+/// The number of satisfied demands to close slots that the state remembers. If a replica repeats a demand that has been
+/// forgotten, the only cost is one more closing.
 const MAX_SETTLED_DEMANDS: usize = 256;
 
 /// The replicated state of the signing log. It is a pure function of the entries applied so far.
@@ -55,12 +55,11 @@ pub struct ReplicatedState {
     holders: HolderRegister,
 }
 
-/// The result of an applied command, with the identity of its proposal.
+/// The state machine's reply to a command, with the id by which the process that proposed the command recognizes the reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedCommand {
-    /// The process and sequence number of the proposal that was applied.
+    /// The process that proposed the command to Raft, and that process's sequence number for the command.
     pub origin: ProposalId,
-    /// The state machine's reply to the command.
     pub reply: StateMachineReply,
 }
 
@@ -100,7 +99,7 @@ pub enum StateBytesError {
     /// A signature is recorded for a duty that is not bound.
     #[error("a signature is recorded for a duty that is not bound")]
     Signatures,
-    /// A holder is recorded for a duty that is not bound to its hash, or one hash is recorded for two duties.
+    /// A holder's record names a message hash that its duty is not bound to, or the same message hash is recorded for two duties.
     #[error("a holder is recorded for a root that is not bound")]
     Holders,
     /// No sequence of commands could have produced the attempt ledger.
@@ -112,7 +111,7 @@ pub enum StateBytesError {
     /// The snapshot uses a rules version that this binary does not support.
     #[error("a state under version {version} of the rules, this program supports {supported}: start one that supports it")]
     Rules { version: RulesVersion, supported: SupportedRules },
-    /// No sequence of recoveries could have produced the list of retired clusters.
+    /// The snapshot's list of retired clusters is impossible. For example, it names a retirement after the last applied entry.
     #[error("the retired clusters are newer than the state")]
     Lineage,
     /// The membership was set by an entry that is newer than the last applied entry.
@@ -130,8 +129,9 @@ impl StateBytesError {
     }
 }
 
-/// The serialized form of the replicated state, without the checksum header. From rules version 2 on, the family and the holders
-/// follow it. They are omitted before that, so that the first release can read the snapshots of later releases.
+/// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
+/// family of official nodes and the duties' holders to this struct. Under version 1 it omits them, so that the first release can
+/// still read it.
 #[derive(Serialize, Deserialize)]
 struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
@@ -263,8 +263,8 @@ impl ReplicatedState {
         }
     }
 
-    /// Raises the floor to two slots below the highest bound slot after each claim. This rule exists only in the test-only next
-    /// rules version, so that tests can see which version a replica applies.
+    /// Raises the floor to two slots below the highest bound slot after each claim. This happens only under `RulesVersion::NEXT`,
+    /// a version that exists for tests, so that they can observe which rules version a replica applies.
     #[cfg(any(test, feature = "next-rules"))]
     fn raise_floor_after_claim(&mut self, command: &GuardCommand, index: u64) {
         const BEHIND: u64 = 2;
@@ -278,7 +278,6 @@ impl ReplicatedState {
         }
     }
 
-    /// Returns the current rules version.
     pub fn rules(&self) -> RulesVersion {
         self.rules
     }
@@ -288,17 +287,15 @@ impl ReplicatedState {
         &self.guard
     }
 
-    /// Returns the recorded signatures.
+    /// Returns the first recorded signature of each bound duty (safety rule R18).
     pub(crate) fn signatures(&self) -> &SignatureRegister {
         &self.signatures
     }
 
-    /// Returns the ledger of L1 transaction attempts.
     pub fn attempts(&self) -> &AttemptLedger {
         &self.attempts
     }
 
-    /// Returns the audit trail of changes to the guard.
     pub fn audit(&self) -> &AuditTrail {
         &self.audit
     }

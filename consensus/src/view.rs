@@ -22,19 +22,15 @@ use crate::transport::TransportState;
 pub struct ClusterView {
     /// The cluster's id, 32 hexadecimal digits.
     pub cluster_id: String,
-    /// This replica's name.
+    /// This replica's number in `cluster.json`.
     pub replica: ReplicaId,
-    /// This replica's Raft id.
     pub raft_id: RaftId,
-    /// The set-up phase that the cluster has reached.
     pub phase: SetupPhase,
-    /// The current rules version.
     pub rules: RulesVersion,
     /// The rules versions that this replica's binary supports.
     pub supported: SupportedRules,
     /// The leader, as far as this replica knows.
     pub leader: Option<ReplicaId>,
-    /// The current term.
     pub term: Term,
     /// The index of the last entry in this replica's log.
     pub last_log: Option<LogIndex>,
@@ -56,7 +52,6 @@ pub struct ClusterView {
     pub diverged: Vec<ReplicaId>,
     /// The watermark. The guard has removed its records at or below this slot.
     pub watermark: Option<Slot>,
-    /// The members, by Raft id.
     pub members: Vec<MemberView>,
     /// The foreign signature that froze each frozen attester. These attesters get no grants until an operator unfreezes them.
     pub frozen: Vec<ForeignSignature>,
@@ -71,17 +66,16 @@ pub struct ClusterView {
 /// One member of the cluster as this replica sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberView {
-    /// The member's name. A replica that is being healed is listed twice, with the same name and two Raft ids.
+    /// The member's number in `cluster.json`. A replica that is being healed is listed twice, with the same number and two Raft
+    /// ids.
     pub id: ReplicaId,
-    /// The member's Raft id.
     pub raft_id: RaftId,
-    /// The kind of member, full replica or witness.
     pub kind: MemberKind,
     /// The address at which the member is reached, as `host:port`.
     pub address: String,
     /// True if the member is a voter, and false if it is a learner.
     pub voter: bool,
-    /// The number of entries that the member is behind. Only the leader knows it.
+    /// The number of log entries by which the member is behind the leader. `None` unless this replica is the leader.
     pub lag: Option<u64>,
     /// The member's release and supported rules versions, if it has reported them and was in contact recently.
     pub program: Option<ReleaseInfo>,

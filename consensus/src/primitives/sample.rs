@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The maximum number of measurements kept.
+/// The size of the sliding window. A new measurement beyond this number evicts the oldest.
 const MAX_SAMPLES: usize = 32;
 
 /// The latest measurements, oldest first.

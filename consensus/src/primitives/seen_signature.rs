@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::primitives::rules::RulesVersion;
 
-/// A duty, a root, and the signature of the duty's attester over that root.
+/// A signature by one of our attesters that was seen on L1 or in gossip, with the duty and root that it signs. It is evidence
+/// that someone else holds the key, unless the log has a matching claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenSignature {
     evidence: ForeignSignature,
@@ -20,8 +21,8 @@ pub enum NotReportable {
     /// The signature is not the attester's signature over the given root.
     #[error("the signature is not the attester's")]
     OtherSigner,
-    /// The cluster's rules version is too old for evidence from gossip. A replica of an earlier release could not decode the log
-    /// entry.
+    /// The cluster's rules version predates evidence from gossip. Such evidence is not logged, because a replica of an earlier
+    /// release could not decode the log entry.
     #[error("the cluster runs version {0} of the rules, and evidence by gossip needs version 3: run `ollin cluster upgrade`")]
     Rules(RulesVersion),
 }

@@ -53,10 +53,10 @@ pub trait Anchor: std::fmt::Debug + Send + Sync {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnchorRecord {
     pub(crate) promise: DurableState,
-    /// The boot nonces of the processes that may have been the store's last user. These are the process that writes this record
-    /// and, until its nonce is durable in the store, its predecessor.
+    /// The boot nonces of the processes that may have been the store's last user. The list holds the process that wrote this
+    /// record. It also holds the previous process until the writer's own nonce is durable in the store.
     pub(crate) left_by: Vec<u64>,
-    /// The current and earlier processes under each Raft id, as far as the writing process knew.
+    /// The boot nonces of each member's current and replaced processes, as far as the process that wrote the anchor knew.
     pub(crate) successions: MemberBootHistories,
 }
 
@@ -114,7 +114,8 @@ pub(crate) fn memory_backed(directory: &Path) -> io::Result<bool> {
 }
 
 impl AnchorFile {
-    /// Creates a handle for the anchor file `name` in a memory-backed directory.
+    /// Creates a handle for the file `<name>.anchor` in `directory`, which must be memory-backed. Reads the machine's boot id, by
+    /// which records from before a reboot are recognized.
     pub(crate) fn new(directory: &Path, name: &str) -> io::Result<Self> {
         let machine_boot = fs::read_to_string(BOOT_ID)?.trim().to_owned();
         let at = |ending: &str| directory.join(format!("{name}.{ending}"));
@@ -173,7 +174,7 @@ pub(super) fn record(file: &[u8]) -> Option<&[u8]> {
     rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)
 }
 
-/// Compares a store with the anchor.
+/// Compares a store with the anchor at startup, to find out whether the store is intact, was rolled back or was swapped.
 pub(crate) fn continuity(
     anchor: Option<&AnchorRecord>,
     descent: &StoreBootHistory,

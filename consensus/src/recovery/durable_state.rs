@@ -30,8 +30,8 @@ impl DurableState {
         self.last.map(|last| (last.term, last.index))
     }
 
-    /// Checks whether `self` certainly includes the `earlier` durable state of the same Raft id. Returns false in the uncertain
-    /// cases, where `has_lost` also returns false.
+    /// Checks whether `self` certainly still holds the vote and entries of `earlier`, an older state of the same Raft id. Returns
+    /// false if the log now ends earlier, even though a leader of a later term may have truncated it legitimately.
     #[cfg(any(test, feature = "simulation"))]
     pub fn keeps(&self, earlier: &Self) -> bool {
         !self.has_lost(earlier) && self.place() >= earlier.place()

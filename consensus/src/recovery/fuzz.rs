@@ -80,7 +80,8 @@ fn a_marker_is_of_one_directory() {
 /// other replicas, which may contradict each other.
 #[test]
 fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
-    /// The largest encoded boot history, with 64 earlier nonces and the current nonce at ten bytes each, plus a length byte.
+    /// The size of the largest encoded boot history. It holds 64 earlier boot nonces and the current nonce at ten bytes each,
+    /// plus a length byte.
     const MOST_BYTES: usize = 65 * 10 + 1;
     let many: Vec<u64> = (100..164).collect();
     let told = [succession(1, &[]), succession(2, &[1]), succession(3, &[1, 2]), succession(2, &[1, 2]), succession(9, &many)];

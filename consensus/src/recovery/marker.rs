@@ -68,8 +68,8 @@ impl Marker {
     }
 }
 
-/// Returns the file system's id, or 0 if the id is only the device number. XFS and F2FS report the device number, which can
-/// change at a reboot.
+/// Returns the file system's `id`, or 0 if it merely equals the `device` number. XFS and F2FS report the device number as their
+/// id, and that number can change at a reboot.
 fn own_id(id: u64, device: u64) -> u64 {
     if id == device { 0 } else { id }
 }

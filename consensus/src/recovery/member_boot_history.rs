@@ -22,7 +22,7 @@ pub struct MemberBootHistory {
     gone: VecDeque<u64>,
 }
 
-/// The boot history of each member, by Raft id.
+/// The boot nonces of the current and replaced processes of each member, as exchanged in roll calls and kept in the anchor.
 pub type MemberBootHistories = BTreeMap<RaftId, MemberBootHistory>;
 
 /// The local record of the process that is active under a Raft id, with its predecessors and its durable state.
@@ -36,7 +36,7 @@ pub(super) struct KnownProcess {
 /// The result of checking a frame's sender against the process known under its Raft id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SenderCheck {
-    /// The sender is accepted, and the frame may be processed.
+    /// The sender is not known to have been replaced by another process, so its frame may be processed.
     Accepted,
     /// The sender has been replaced. A copy of its machine ran under the same Raft id while it was suspended, and the sender does
     /// not know what that copy voted for or acknowledged.
@@ -63,8 +63,8 @@ impl MemberBootHistory {
         self.gone.drain(..surplus);
     }
 
-    /// Merges in the history that another replica has seen. The current process changes only if `seen` shows that it was
-    /// replaced. If neither history orders the two current processes, the local one stays current.
+    /// Merges in `seen`, another replica's history of the same Raft id. The current process changes only if `seen` lists it as
+    /// replaced. If the two histories name different current processes and do not show which came later, the local choice stands.
     fn learn(&mut self, seen: &Self) {
         if seen.boot != self.boot && seen.gone.contains(&self.boot) && !self.gone.contains(&seen.boot) {
             self.pass_to(seen.boot);

@@ -24,13 +24,14 @@ use crate::raft::{Raft, Vote, log_id};
 use crate::runtime;
 use crate::state::entry::StoredMembership;
 
-/// The longest time that a vote or acknowledgement from the previous process is assumed to stay in flight to a voter that has not
-/// answered the roll call.
+/// The longest time that a vote or acknowledgement sent before a restart is assumed to stay in flight. It matters for voters that
+/// did not answer the restarted replica's roll call, because they may still receive such a message.
 pub(crate) const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time for which a vote request from a candidate with a shorter log keeps this replica campaigning. Such a candidate retries
-/// within this time.
+/// The time for which this replica keeps campaigning, even if the leader policy holds it back, after a candidate with a shorter
+/// log requested its vote. Such a candidate repeats its request within this time.
 const SHORTER_CANDIDATE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The Raft id used to cast a vote for nobody. Real ids start at 1.
+/// A Raft id that no replica has, since real ids start at 1. A restarted replica votes for it in order to raise its term without
+/// supporting any candidate.
 const NOBODY: RaftId = RaftId::new(0);
 
 /// A handle to this process's recovery state, shared by the store, the transport, the role loop and status reporting. Each lock
@@ -50,7 +51,8 @@ struct Inner {
     /// whose log ends earlier.
     target: Mutex<Option<TermIndex>>,
     missing: Mutex<BTreeSet<RaftId>>,
-    /// The names of the members seen during the roll call, by Raft id. Some may have joined after this replica's last log entry.
+    /// The replica numbers of the members that the roll call revealed. The local log may not list them all, because some may have
+    /// joined after its last entry.
     names: Mutex<BTreeMap<RaftId, ReplicaId>>,
     excused: watch::Sender<BTreeSet<RaftId>>,
     campaigns: Mutex<CampaignConditions>,
@@ -72,8 +74,8 @@ struct Anchored {
 pub(crate) struct SenderReport<'a> {
     pub(crate) raft_id: RaftId,
     pub(crate) boot: u64,
-    /// True if the sender is active in the cluster or announces that it will be. False if it is only querying, in which case the
-    /// other fields are ignored.
+    /// True if the sender takes part in Raft, or announces that it is about to. If false, the sender is only making a query, and
+    /// nothing about it is recorded.
     pub(crate) takes_part: bool,
     pub(crate) demands: &'a [Incarnation],
     pub(crate) begun: Slot,
@@ -91,7 +93,7 @@ struct CampaignConditions {
 }
 
 impl CampaignConditions {
-    /// Returns true if this replica should campaign.
+    /// Returns true if this replica should start elections, which needs the consent of both recovery and the leader policy.
     ///
     /// A replica that the leader policy holds back normally leaves elections to fitter replicas. It still campaigns if a
     /// candidate with a shorter log recently requested its vote. That candidate gets neither this vote nor the vote of a
@@ -102,8 +104,8 @@ impl CampaignConditions {
     }
 }
 
-/// The Raft handle, generic over the state machine so that this module does not depend on the store. The store depends on this
-/// module.
+/// The Raft handle. It is generic over the state machine because naming the store's state machine here would create a dependency
+/// cycle between this module and the store.
 type RaftWithMachine<Machine> = openraft::Raft<Raft, Machine>;
 
 impl Recovery {
@@ -249,7 +251,8 @@ impl Recovery {
         Ok(noted)
     }
 
-    /// Adds a demand to close the slots that have begun, for a reason other than a process's possible data loss.
+    /// Adds a demand to close the slots that have begun, and updates the anchor if the demand is new. It is called when another
+    /// replica's log has diverged from this replica's log.
     ///
     /// # Errors
     /// If the anchor cannot be removed. Removing it forces a roll call at the next start, so that a restart does not lose the
@@ -308,8 +311,9 @@ impl Recovery {
         self.inner.campaigns.lock().may
     }
 
-    /// Returns true if recovery permits campaigning and the leader policy has made a decision, for or against. The decision is
-    /// required because a leader needs more than the signing log to be running.
+    /// Returns true if this replica is ready to lead, even if it prefers not to. Recovery must permit campaigning, and the leader
+    /// policy must have decided either way, which shows that the components that a leader needs besides the signing log are
+    /// running.
     pub(crate) fn could_lead(&self) -> bool {
         let campaigns = self.inner.campaigns.lock();
         campaigns.may && campaigns.wanted.is_some()
@@ -346,7 +350,8 @@ impl Recovery {
         self.update_anchor()
     }
 
-    /// Writes the anchor, or removes it if recovery is unfinished or a demand is open.
+    /// Writes the current durable state to the anchor. Removes the anchor instead if recovery is unfinished or a demand to close
+    /// slots is open, so that the next start performs a roll call.
     fn update_anchor(&self) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
         self.write(anchor.as_ref(), &self.durable_state())
@@ -389,8 +394,8 @@ impl Recovery {
         self.update_anchor()
     }
 
-    /// Raises this replica's term to `term` by durably voting for nobody. The previous process may already have voted in that
-    /// term.
+    /// Raises this replica's term to `term` by durably voting for a Raft id that nobody has. This prevents a second vote in a
+    /// term in which the previous process may already have voted.
     pub(crate) async fn raise_vote(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
         let promise = self.durable_state();
         if promise.term() >= term || planted(Fault::TermNotRaised) {
@@ -412,7 +417,6 @@ impl Recovery {
     }
 }
 
-/// Builds this replica's response to a roll call from the replica `to`.
 pub(crate) fn roll_call_response(recovery: &Recovery, boot: u64, to: RaftId, membership: StoredMembership) -> RollCallResponse {
     RollCallResponse {
         boot,

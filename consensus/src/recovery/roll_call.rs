@@ -11,8 +11,8 @@ use crate::primitives::chain::TermIndex;
 use crate::primitives::incarnation::{MemberLabel, RaftId};
 use crate::state::entry::StoredMembership;
 
-/// The number of terms to skip when rejoining without some voters, chosen so that no absent voter can have reached a higher term.
-/// At four elections a second, that would take three days.
+/// The number of terms that a restarted replica skips when some voters did not answer its roll call. It is so large that no
+/// absent voter can have reached a higher term, which would take three days at four elections a second.
 const TERMS_TO_SKIP: u64 = 1 << 20;
 
 /// One replica's response to another replica's roll call.
@@ -24,7 +24,8 @@ pub(crate) struct RollCallResponse {
     pub(crate) memory: RecoveryStatus,
     /// The responder's own durable vote and last log entry.
     pub(crate) promise: DurableState,
-    /// The last durable state that the caller's Raft id has reported to the responder since the responder started.
+    /// The vote and last entry that the replica performing the roll call last reported to the responder. `None` if it has
+    /// reported nothing since the responder started.
     pub(crate) heard_of_you: Option<DurableState>,
     /// The current and earlier processes under each Raft id, as far as the responder knows.
     pub(crate) successions: MemberBootHistories,
@@ -65,10 +66,11 @@ pub(crate) enum RollCallOutcome {
 /// The conditions under which a replica rejoins after a roll call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RejoinConditions {
-    /// The term to which the replica raises its vote. It votes for no candidate in this term or an earlier term.
+    /// The term to which the rejoining replica raises its vote. It then supports no candidate in this term or an earlier term, in
+    /// which it may have voted before its restart.
     pub(crate) term: u64,
-    /// The end of each other voter's log, by Raft id. Until its own log reaches these positions, the replica neither campaigns
-    /// nor votes for a shorter log.
+    /// The end of each other voter's log, by Raft id. Until its own log reaches these positions, the rejoining replica neither
+    /// campaigns nor votes for a candidate whose log ends before them.
     pub(crate) awaited: BTreeMap<RaftId, TermIndex>,
     /// True if data loss cannot be ruled out, so the slots that have begun must be closed.
     pub(crate) doubtful: bool,

@@ -40,8 +40,8 @@ pub(crate) struct CloseDemands {
 #[derive(Debug, Default)]
 struct DemandSets {
     open: BTreeSet<Incarnation>,
-    /// The demands that the applied state lists as settled. They are not adopted again, although a replica that has stopped
-    /// applying entries keeps sending them.
+    /// The demands to close slots that an applied closing has already satisfied. They are remembered so that they are not adopted
+    /// again from a replica that has stopped applying entries and keeps sending them.
     settled: VecDeque<Incarnation>,
 }
 
@@ -54,7 +54,7 @@ impl CloseDemands {
         open.len() != before
     }
 
-    /// Records that `slot` has begun.
+    /// Raises the latest slot known to have begun to `slot`, so that the next closing covers it. An earlier slot changes nothing.
     pub(crate) fn record_begun_slot(&self, slot: Slot) {
         self.begun.fetch_max(slot.get(), Ordering::Relaxed);
     }
@@ -79,14 +79,15 @@ impl CloseDemands {
         self.ledger.lock().open.is_empty()
     }
 
-    /// Returns the known demands that are not in `settled`.
+    /// Returns the demands to close slots that this process knows of, leaving out those that `settled` lists as already
+    /// satisfied.
     pub(crate) fn open(&self, settled: &VecDeque<Incarnation>) -> Vec<Incarnation> {
         let ledger = self.ledger.lock();
         let open = ledger.open.iter().filter(|demand| !settled.contains(demand) && !planted(Fault::DemandsForgotten));
         open.copied().collect()
     }
 
-    /// Returns all known open demands, to be sent in a frame.
+    /// Returns all demands to close slots that are still open, to be sent to another replica in a frame.
     pub(crate) fn all(&self) -> Vec<Incarnation> {
         self.ledger.lock().open.iter().copied().collect()
     }

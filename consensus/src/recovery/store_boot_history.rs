@@ -5,7 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of boot nonces kept. Each start that other replicas may have seen adds one.
+/// The maximum number of boot nonces in a store's list of the processes that have used it. Each start that other replicas may
+/// have seen adds one nonce.
 const MAX_BOOT_NONCES: usize = 4096;
 
 /// The boot nonces of the processes that have been active in the cluster with this store, newest last.

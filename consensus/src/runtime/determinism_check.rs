@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-/// The banned source patterns, each with its replacement.
+/// The source patterns that would make a simulated run irreproducible, each with what to use instead.
 const BANNED: [(&str, &str); 11] = [
     ("Instant::now", "runtime::now"),
     ("SystemTime::now", "an argument: only the edge of a process reads the wall clock"),

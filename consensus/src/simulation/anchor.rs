@@ -19,8 +19,8 @@ pub struct MemoryAnchor {
 struct Kept {
     /// The number of times the simulated machine has rebooted.
     boot: u64,
-    /// The anchor record, with the boot count and Raft id under which it was written. Unlike real memory it is kept across a
-    /// reboot, so that the boot count alone must invalidate it.
+    /// The anchor record, with the machine's reboot count and the Raft id under which it was written. Unlike real memory, it is
+    /// not erased by a simulated reboot, so only its outdated reboot count marks it as invalid.
     record: Option<(u64, RaftId, AnchorRecord)>,
 }
 

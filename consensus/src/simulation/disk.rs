@@ -22,9 +22,7 @@ pub struct DiskImage {
 /// The range of durations for a simulated sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SyncTimes {
-    /// The shortest duration of a sync.
     pub least: Duration,
-    /// The longest duration of a sync.
     pub most: Duration,
 }
 
@@ -81,7 +79,6 @@ impl DiskImage {
         opened.ok().and_then(|(database, _)| database.boot_history().ok()).unwrap_or_default()
     }
 
-    /// Returns the records of one table.
     pub fn table(&self, table: StoreTable) -> Arc<BTreeMap<Bytes, Bytes>> {
         self.tables.get(&table).cloned().unwrap_or_default()
     }

@@ -8,7 +8,8 @@ use crate::state::command::StateMachineReply;
 use crate::state::entry::{EntryBody, LogEntry};
 use crate::state::{EntryApplyError, ReplicatedState};
 
-/// A standalone state machine with the rules of a released binary. It needs no disk, peers or clock.
+/// The signing log's state machine on its own, without Raft, disk or clock. It supports only the rules versions of a released
+/// binary, and not the test-only next version.
 #[derive(Debug, Default)]
 pub struct StandaloneState {
     state: ReplicatedState,
@@ -26,8 +27,8 @@ impl StandaloneState {
         Ok(self.state.apply_as(SupportedRules::RELEASED, &entry, None)?.map(|applied| applied.reply))
     }
 
-    /// Returns the signature recorded for `duty`. Every leader releases this same signature, even if the signer is not
-    /// deterministic (safety rule R18).
+    /// Returns the first signature that the log recorded for `duty`. Only that signature is ever released, even if the signer
+    /// would sign the same root differently the next time (safety rule R18).
     pub fn recorded_signature(&self, duty: &Duty) -> Option<Signature> {
         self.state.signatures().of(duty).copied()
     }

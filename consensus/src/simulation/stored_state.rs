@@ -19,8 +19,8 @@ use crate::transport::{inspect_request, inspect_response};
 /// A summary of the state that a replica would find in its files at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredState {
-    /// True if the local anchor proves that these are the files that the last process left. Otherwise a process that starts on
-    /// them begins in recovery.
+    /// True if the local anchor proves that the inspected store is the store that the replica's last process left. If false, a
+    /// replica that starts on this store needs a roll call.
     pub proven: bool,
     /// The term of the stored vote.
     pub term: u64,
@@ -67,7 +67,7 @@ pub enum StoredStateError {
     /// The files cannot be opened. A replica that starts on them fails with the same error.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The log does not match the snapshot. A replica that starts on these files halts.
+    /// A log entry cannot be applied on top of the stored snapshot. A replica that starts on this store would halt.
     #[error("entry {index} cannot be applied")]
     Apply {
         index: u64,

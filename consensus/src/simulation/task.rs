@@ -24,7 +24,7 @@ pub(super) struct Task {
     pub(super) process: ProcessId,
     future: BoxFuture<'static, ()>,
     wake: Arc<TaskWake>,
-    /// The `Waker` built from `wake`.
+    /// The waker with which the task is polled. Waking it puts the task into the ready queue.
     waker: Waker,
 }
 

@@ -100,7 +100,6 @@ impl SimulatedWorld {
         CURRENT.with_borrow(|world| world.as_ref().map(Self::now))
     }
 
-    /// Returns the current simulated time.
     pub fn now(&self) -> Instant {
         self.inner.timers.now()
     }
@@ -135,7 +134,8 @@ impl SimulatedWorld {
         ProcessId(self.number())
     }
 
-    /// Returns the process of the running task. Outside any task, returns the simulation's own root process.
+    /// Returns the simulated process that the running task belongs to. Outside any task, returns the root process, which stands
+    /// for the code that drives the simulation.
     pub fn current_process(&self) -> ProcessId {
         self.inner.current.get()
     }
@@ -197,7 +197,7 @@ impl SimulatedWorld {
         self.inner.paused.borrow_mut().entry(process).or_default();
     }
 
-    /// Resumes a paused process.
+    /// Lets the tasks of a paused process run again, including those that were woken during the pause.
     pub fn resume(&self, process: ProcessId) {
         let held = self.inner.paused.borrow_mut().remove(&process).unwrap_or_default();
         held.into_iter().for_each(|id| self.inner.ready.add(id));
@@ -211,7 +211,7 @@ impl SimulatedWorld {
     /// Runs the simulation until `elapsed` of simulated time has passed since its creation.
     ///
     /// # Errors
-    /// [`Livelock`].
+    /// [`Livelock`] if tasks keep waking or spawning each other without end.
     pub fn run_until(&self, elapsed: Duration) -> Result<(), Livelock> {
         let limit = self.inner.started + elapsed;
         let before = CURRENT.replace(Some(self.clone()));

@@ -25,7 +25,7 @@ pub use outcome::NonceOutcome;
 pub enum AttemptContent {
     /// The transaction is a blob transaction that publishes the claimed bundle of a slot.
     Bundle {
-        /// The `AttestationsAndSigners` duty that the bundle was claimed under.
+        /// The bundle duty (of kind `AttestationsAndSigners`) whose claim holds the bundle to publish.
         duty: Duty,
     },
     /// The transaction publishes nothing and only replaces the earlier attempts at its nonce. If an earlier attempt carried
@@ -40,7 +40,8 @@ pub struct Fees {
     pub max_priority_fee_per_gas: u128,
     /// The maximum fee per gas, including the tip.
     pub max_fee_per_gas: u128,
-    /// The maximum fee per blob gas. It is set and doubled even for a transaction without blobs.
+    /// The maximum fee per blob gas. Like the other fees, it must at least double with each attempt at a nonce, even for a
+    /// transaction without blobs.
     pub max_fee_per_blob_gas: u128,
 }
 
@@ -64,11 +65,8 @@ pub struct AttemptRequest {
     /// The transaction's nonce. It is [`PublisherState::next_nonce`], or L1's transaction count if the log has no record of the
     /// publisher.
     pub nonce: u64,
-    /// The transaction's content, which is a bundle or a cancellation.
     pub content: AttemptContent,
-    /// The transaction's gas limit.
     pub gas_limit: u64,
-    /// The fees that the transaction offers.
     pub fees: Fees,
 }
 
@@ -77,7 +75,6 @@ pub struct AttemptRequest {
 pub struct RecordedAttempt {
     /// The position of this attempt among the attempts at its nonce, counted from 0.
     pub number: u32,
-    /// The request that was recorded.
     pub request: AttemptRequest,
     /// True if the transaction must carry a blob. This applies to a bundle and to every later attempt at the same nonce.
     pub holds_blobs: bool,
@@ -88,20 +85,15 @@ pub struct RecordedAttempt {
 /// The L1 transaction and block in which one of our attempts was mined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MinedAt {
-    /// The hash of the mined transaction.
     pub tx_hash: B256,
-    /// The number of the L1 block that includes the transaction.
     pub l1_block: L1BlockNumber,
-    /// The hash of the L1 block that includes the transaction.
     pub l1_block_hash: B256,
 }
 
 /// A nonce at which one of our attempts was mined, in an L1 block that is not final yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MinedNonce {
-    /// The publisher's nonce that was spent.
     pub nonce: u64,
-    /// The L1 transaction and block that spent the nonce.
     pub at: MinedAt,
     /// The attempts recorded at this nonce, oldest first. They are kept because a reorg can reopen the nonce.
     pub attempts: Vec<RecordedAttempt>,
@@ -156,7 +148,8 @@ pub enum AttemptRefusal {
     /// The request does not use the nonce that the ledger expects.
     #[error("nonce {requested} of {publisher}, expected {expected}")]
     Nonce { publisher: Address, requested: u64, expected: u64 },
-    /// The publisher already has an attempt for a later slot. A transaction for a past slot is never started.
+    /// The publisher already has an attempt for a later slot than the requested slot. The ledger accepts no new transaction for a
+    /// slot that has passed.
     #[error("attempt for slot {requested}, but this publisher already has an attempt for slot {newest}")]
     PastSlot { requested: Slot, newest: Slot },
     /// A fee is not at least twice that of every earlier attempt at this nonce.

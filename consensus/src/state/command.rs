@@ -16,22 +16,20 @@ use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken}
 /// The version of the command encoding. This build proposes and applies no other version.
 const VERSION: u8 = 4;
 
-/// A command together with the identity of its proposal, as stored in a log entry.
+/// The content of a log entry, which is a command and the id by which the proposing process recognizes the reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandEnvelope {
-    /// The process that proposed the command, and the proposal's sequence number.
+    /// The process that proposed the command to Raft, and that process's sequence number for the command.
     pub origin: ProposalId,
-    /// The command to apply.
     pub command: Command,
 }
 
-/// A unique identifier of one proposal by one process. The reply includes it, so that a process never mistakes the reply to
-/// another proposal for its own.
+/// The unique id of a command that a process has proposed to Raft. The reply includes the id, so that a process never mistakes
+/// the reply to another command for its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposalId {
-    /// The process that proposed the command.
     pub process: Incarnation,
-    /// The proposal's sequence number within the proposing process.
+    /// A number that distinguishes the commands that one process proposes.
     pub sequence: u64,
 }
 
@@ -46,20 +44,16 @@ pub enum Command {
     /// The ledger records what happened to a publisher's nonce on L1.
     Outcome(NonceOutcome),
     /// The log reserves a new Raft id for a replica that is about to be added.
-    ReserveId {
-        /// The replica that the id is reserved for.
-        replica: ReplicaId,
-    },
+    ReserveId { replica: ReplicaId },
     /// A new store takes a reserved Raft id. No other store can take the id afterwards.
     Enlist {
-        /// The reserved Raft id.
         id: RaftId,
         /// The random token that identifies the store.
         token: EnlistToken,
     },
     /// The guard closes the slots that have already begun, because a replica may have lost claims for them (safety rule R7).
     Close {
-        /// The last closed slot.
+        /// The slot up to which nothing is granted after this closing.
         slot: Slot,
         /// The processes whose demand to close slots this command satisfies.
         settles: Vec<Incarnation>,
@@ -76,18 +70,13 @@ pub enum Command {
     },
     /// The rules version rises, with effect from the next entry (safety rule R13). The command changes nothing unless `version`
     /// is exactly one above the current version.
-    Upgrade {
-        /// The new rules version.
-        version: RulesVersion,
-    },
+    Upgrade { version: RulesVersion },
     /// The log records a signature from a signer that may produce different signatures for the same root. Only the first
     /// signature of a duty is kept, and only that signature may be released (safety rule R18).
     RecordSignature {
-        /// The duty that was signed.
         duty: Duty,
         /// The signed root. Nothing is recorded unless the duty is bound to this root.
         root: SigningRoot,
-        /// The signature to record.
         signature: Signature,
     },
     /// The cluster declares, permanently, which family of official nodes it signs for. This command, `Hold`, `GiveBack` and
@@ -99,19 +88,17 @@ pub enum Command {
     /// A holder gives a duty back because it could not sign. The duty stays bound to its root, because the holder's signer may
     /// have signed anyway.
     GiveBack {
-        /// The duty that is given back.
         duty: Duty,
-        /// The holder's token. The command changes nothing if the current holder has another token.
+        /// The lock token of the official node that gives the duty back. The command changes nothing if the current holder has
+        /// another token.
         token: HolderToken,
     },
-    /// An official node reports its signature. The log records it as for `RecordSignature`, and also marks the duty as done.
-    /// `RecordSignature` alone cannot mark the duty as done, because a signer's response may never reach a node.
+    /// An official node reports its signature, so the log records the signature and marks the duty as done. `RecordSignature`
+    /// also records a signature but does not mark the duty, because the signer's response may never reach a node.
     Update {
-        /// The duty that was signed.
         duty: Duty,
         /// The signed root. The command changes nothing unless the duty is bound to this root.
         root: SigningRoot,
-        /// The signature that the official node reported.
         signature: Signature,
     },
 }
@@ -119,7 +106,6 @@ pub enum Command {
 /// The result of applying a command to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StateMachineReply {
-    /// The guard's reply to a command.
     Guard(GuardReply),
     /// The recorded attempt's number at its nonce, or the reason why the ledger refused it.
     Attempt(Result<u32, AttemptRefusal>),
@@ -156,7 +142,7 @@ impl CommandEnvelope {
         bytes
     }
 
-    /// Reads what [`CommandEnvelope::encode`] wrote.
+    /// Decodes the output of [`CommandEnvelope::encode`].
     ///
     /// # Errors
     /// [`CommandBytesError`] for another version, an unknown command, truncated or trailing bytes.

@@ -11,8 +11,8 @@ use super::holder_register::HolderRegister;
 use crate::primitives::rules::RulesVersion;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgress};
 
-/// The number of extra slots that floors and closed ranges cover when official nodes sign. It is the furthest that any official
-/// node builds ahead (safety rule R7).
+/// The look-ahead, which is the number of slots added to every floor and closed slot when the cluster signs for official nodes.
+/// It equals the furthest that any official node builds ahead (safety rule R7).
 const LOOKAHEAD_SLOTS: u64 = Family::V5.slots_ahead();
 
 impl ReplicatedState {
@@ -41,8 +41,8 @@ impl ReplicatedState {
         }
     }
 
-    /// Returns `begun` plus the look-ahead if the cluster signs for official nodes or `binding` is for them. Otherwise returns
-    /// `begun` unchanged.
+    /// Adds the look-ahead to the slot `begun` if official nodes are involved, because they build one slot early. They are
+    /// involved if the cluster already signs for them, or if `binding`, the mode of the attesters being bound, is drop-in.
     pub(crate) fn with_lookahead(&self, begun: Slot, binding: Usage) -> Slot {
         let leads = (self.family.is_some() || binding == Usage::DropIn) && !planted(Fault::FloorWithoutLead);
         if leads { begun.saturating_add(LOOKAHEAD_SLOTS) } else { begun }

@@ -13,7 +13,7 @@ const VERSION: u8 = 1;
 /// The size of the header of a stored entry, which is `version ‖ previous chain hash ‖ chain hash`.
 const HEADER_BYTES: usize = 65;
 
-/// One entry of the log.
+/// An entry of the signing log in this crate's own format, which does not depend on openraft's types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogEntry {
     pub(crate) term: u64,
@@ -26,10 +26,9 @@ pub(crate) struct LogEntry {
 pub(crate) enum EntryBody {
     /// The entry is the no-op that a new leader writes first.
     Blank,
-    /// The entry holds an encoded [`crate::state::command::CommandEnvelope`]. It is decoded only when applied, so that the
-    /// proposer's exact bytes are stored and hashed.
+    /// The entry holds an encoded [`crate::state::command::CommandEnvelope`]. It is decoded only when applied, so that every
+    /// replica stores and hashes exactly the bytes that were proposed to Raft.
     Command(Bytes),
-    /// The entry changes the cluster's membership.
     Membership(MembershipRecord),
 }
 
@@ -41,8 +40,8 @@ pub(crate) struct StoredMembership {
     pub(crate) membership: MembershipRecord,
 }
 
-/// An entry that was read from the store and matches its own chain hash. The caller must still compare `before` with the previous
-/// entry's hash.
+/// A log entry that was read from the store and matches its own chain hash. It also carries the chain hash that it claims to
+/// follow, which the caller must still compare with the previous entry's hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredEntry {
     pub(crate) before: EntryHash,

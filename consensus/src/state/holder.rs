@@ -24,7 +24,7 @@ pub type HolderToken = BoundedText<64>;
 /// The official node that currently has the right to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// The name that the official node reports for itself.
+    /// The name that the official node reports for itself, from its `VALIDATOR_HA_NODE_ID` setting.
     pub node: NodeId,
     /// The token of the claim (an SQL insert) that made the node the holder.
     pub token: HolderToken,
@@ -50,7 +50,8 @@ pub struct HoldRequest {
     pub duty: Duty,
     /// The message hash that the signing root is derived from.
     pub hash: B256,
-    /// The node that wants to hold the duty. `None` claims an already bound root again and leaves the holder unchanged.
+    /// The official node that wants to hold the duty. With `None`, the request only claims an already bound root again, and the
+    /// holder does not change.
     pub holder: Option<Holder>,
     /// The token of an unresponsive holder to replace. The takeover succeeds only if no other node has become the holder in the
     /// meantime.
@@ -74,12 +75,13 @@ pub enum HoldRefusal {
         /// The duty that the hash is already bound to.
         other: Duty,
     },
-    /// Another node holds the duty or has signed it, or safety rule R28 keeps the requesting node from building the slot. The
-    /// replica that received the request can distinguish these cases with [`crate::DropIn::builder_refusal`].
+    /// Another official node holds the duty or has signed it, or the requesting node may not build this slot because only one
+    /// node may (safety rule R28). The replica that received the request can distinguish these cases with
+    /// [`crate::DropIn::builder_refusal`].
     #[error("another node holds the duty")]
     Held,
-    /// The request has no holder, and no official node has claimed the duty yet. Only a node's claim (an SQL insert) can bind a
-    /// root.
+    /// The request names no node as the holder, and so can only repeat an existing claim, but the duty has not been claimed yet.
+    /// Only an official node's SQL insert can bind a root.
     #[error("no node has claimed the duty")]
     Unclaimed,
     /// The slot is beyond the leader's horizon, or the horizon is unknown. Nothing was written to the log.
@@ -92,7 +94,7 @@ pub enum HoldRefusal {
     /// The guard rejected the whole command without evaluating the duty.
     #[error(transparent)]
     Rejected(Box<CommandRejection>),
-    /// The log is not ready for official nodes.
+    /// The signing log cannot serve official nodes, for example because its rules version is too old or no family is declared.
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
 }

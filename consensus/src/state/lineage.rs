@@ -14,7 +14,7 @@ const MAX_RETIRED_CLUSTERS: usize = 16;
 #[serde(transparent)]
 pub(crate) struct Lineage(VecDeque<Ancestor>);
 
-/// One retired cluster.
+/// A retired cluster that this cluster descends from, with the log index at which it was retired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Ancestor {
     cluster: [u8; 16],
@@ -36,14 +36,14 @@ impl Lineage {
         self.0.iter().any(|ancestor| ancestor.cluster == *cluster)
     }
 
-    /// Checks whether the membership entry at `index` belongs to a retired cluster, or is the entry written by the latest
-    /// recovery.
+    /// Checks whether the membership entry at `index` was inherited from a retired cluster. This includes the entry that made the
+    /// survivor the only member of the new cluster.
     pub(crate) fn is_from_retired_cluster(&self, index: u64) -> bool {
         self.0.back().is_some_and(|ancestor| index <= ancestor.index.saturating_add(1))
     }
 
-    /// Checks whether some sequence of recoveries up to log index `applied` could have produced this list. It is used to validate
-    /// a decoded snapshot.
+    /// Checks that the retired clusters are in log order, are within the size limit, and were all retired by log index `applied`.
+    /// It is used to validate a decoded snapshot.
     pub(crate) fn is_consistent(&self, applied: Option<u64>) -> bool {
         let rises = self.0.iter().zip(self.0.iter().skip(1)).all(|(one, next)| one.index < next.index);
         rises && self.0.len() <= MAX_RETIRED_CLUSTERS && self.0.back().map(|ancestor| ancestor.index) <= applied

@@ -24,12 +24,9 @@ pub enum BuilderRefusal {
     /// No node has claimed block 0 of the slot, or its holder has given it back.
     #[error("no node holds block 0 of this slot, and only its holder may sign later blocks and the checkpoint")]
     NoFirstBlock,
-    /// Another node holds block 0.
+    /// Another official node holds the slot's first block, and only that node may build the rest of the slot.
     #[error("{builder} holds block 0 of this slot, and only that node may sign later blocks and the checkpoint")]
-    OtherBuilder {
-        /// The node that holds block 0.
-        builder: NodeId,
-    },
+    OtherBuilder { builder: NodeId },
     /// The slot's checkpoint is already bound, and the node does not already hold the requested block.
     #[error("the checkpoint of this slot is claimed, and no new block may follow it")]
     AfterCheckpoint,

@@ -63,7 +63,8 @@ fn a_bundle_is_recorded_only_once_its_duty_is_bound() {
     );
 }
 
-/// Checks safety rule R18 with a signer that returns a different signature each time.
+/// Checks that only the first signature of a duty is kept, even if the signer returns a different signature each time (safety
+/// rule R18).
 #[test]
 fn the_first_signature_of_a_duty_stays_as_long_as_the_duty_is_bound() {
     let mut state = ReplicatedState::default();
@@ -90,8 +91,8 @@ fn the_first_signature_of_a_duty_stays_as_long_as_the_duty_is_bound() {
     assert_eq!(apply(Command::Guard(GuardCommand::RaiseWatermark { slot: Slot::new(9) })), None, "its record is gone");
 }
 
-/// Checks the snapshot size for 20 slots of a cluster with 500 attesters. Unlike the guard's own test, this includes the audit
-/// trail and a recorded signature for every duty.
+/// Checks that a snapshot stays under 5 MiB when 500 attesters have a duty in each of 20 slots. The size includes the audit trail
+/// and a recorded signature for every duty.
 #[test]
 fn a_snapshot_of_ten_thousand_live_duties_stays_under_five_mebibytes() {
     let attesters: Vec<Address> = (1_u64..=500).map(|number| Address::left_padding_from(&number.to_be_bytes())).collect();
@@ -158,7 +159,8 @@ fn an_unknown_command_and_a_repeated_entry_stop_before_anything_changes() {
     assert_eq!(state, before);
 }
 
-/// Checks safety rule R13 by applying the same log on replicas that support different rules versions.
+/// Checks that a replica halts at an upgrade to a rules version that it does not support, while the replicas that support it
+/// agree on the results (safety rule R13).
 #[test]
 fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_others_judge_alike() {
     let raise = |index, version| entry(index, Command::Upgrade { version });

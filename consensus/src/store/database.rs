@@ -29,7 +29,7 @@ const DESCENT: &str = "descent";
 const RETIRED: &str = "retired";
 const SNAPSHOT: &str = "snapshot";
 
-/// A replica's Raft database. Dropping the last handle closes the disk.
+/// A replica's database with Raft's log, vote and snapshot. It is closed when the last reference to it is dropped.
 pub(crate) struct Database {
     disk: Box<dyn Disk>,
     clock: SyncClock,
@@ -44,12 +44,12 @@ pub(crate) struct StoreIdentity {
     pub(crate) cluster: [u8; 16],
     /// The replica's number in `cluster.json`, which stays the same when its Raft id changes.
     pub(crate) name: ReplicaId,
-    /// The Raft id that this store uses.
     pub(crate) id: RaftId,
     /// The token by which the log identifies the store that took the Raft id. `None` for an id assigned when the cluster was
     /// created.
     pub(crate) token: Option<EnlistToken>,
-    /// True once the store is known to own the Raft id. Until the log confirms this, another store may have taken the id.
+    /// True once the log has confirmed that this store owns its Raft id. Until then, another store of the same replica may have
+    /// taken the id.
     pub(crate) enlisted: bool,
 }
 
@@ -122,7 +122,8 @@ impl Database {
         self.write(batch)
     }
 
-    /// Returns the record that this store's cluster was retired, if the replica has learned of that.
+    /// Returns the stored notice that this replica's cluster was retired, or `None` if the replica has not learned of a
+    /// retirement.
     pub(crate) fn retired(&self) -> Result<Option<Retired>, StoreError> {
         self.value(RETIRED)
     }
@@ -215,7 +216,6 @@ impl Database {
         })
     }
 
-    /// Returns the last written vote.
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn vote(&self) -> Result<Option<VoteRecord>, StoreError> {
         self.value(VOTE)

@@ -116,8 +116,8 @@ fn create_dir_durably(path: &Path) -> std::io::Result<()> {
 
 /// Syncs a directory so that its entries are durable.
 ///
-/// Two errors are ignored. Permission denied means that this user created neither the directory nor its contents. Invalid input
-/// means that the file system cannot sync directories.
+/// Two errors are ignored. `PermissionDenied` is harmless, because this user then created neither the directory nor its contents.
+/// `InvalidInput` means that the file system cannot sync directories.
 pub(crate) fn sync_directory(directory: &Path) -> std::io::Result<()> {
     match File::open(directory).and_then(|opened| opened.sync_all()) {
         Err(error) if !matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => Err(error),

@@ -3,36 +3,22 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-/// A table of a replica's store.
+/// One of the three key-value tables in a replica's store. Each is a column family in RocksDB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoreTable {
     /// The table of log entries, keyed by index as eight big-endian bytes.
     Log,
     /// The table of single values, such as the vote, the commit position, the purge position and the store's identity.
     Meta,
-    /// The table that holds the snapshot.
+    /// The table with the latest snapshot of the replicated state, stored as a single value.
     State,
 }
 
 /// A single write or deletion in a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TableChange {
-    /// The key is set to the value.
-    Put {
-        /// The table to write to.
-        table: StoreTable,
-        /// The key to set.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-    },
-    /// The key is removed.
-    Delete {
-        /// The table to delete from.
-        table: StoreTable,
-        /// The key to remove.
-        key: Bytes,
-    },
+    Put { table: StoreTable, key: Bytes, value: Bytes },
+    Delete { table: StoreTable, key: Bytes },
 }
 
 /// A list of changes that are applied atomically.
@@ -45,15 +31,11 @@ pub struct DiskBatch {
 /// An error from a disk operation. It is always fatal for the replica.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// RocksDB returned an error.
     #[error(transparent)]
     RocksDb(#[from] rocksdb::Error),
     /// The database files are corrupt in a way that would make RocksDB hang, so they were not opened.
     #[error("{reason}")]
-    Damaged {
-        /// A description of the corruption.
-        reason: String,
-    },
+    Damaged { reason: String },
     /// An operation outside RocksDB failed, such as a directory sync or a call to a simulated disk.
     #[error("{reason}")]
     Failed { reason: String },
@@ -70,7 +52,6 @@ impl DiskError {
     }
 }
 
-/// A key and its value.
 pub type TableRecord = (Bytes, Bytes);
 
 /// The storage behind a replica's store. Every reader sees a write immediately.

@@ -9,7 +9,6 @@ use crate::raft::RaftEntryOf;
 
 /// The maximum total size of the cached commands, in bytes.
 const MAX_CACHED_BYTES: usize = 1 << 20;
-/// The maximum number of cached entries.
 const MAX_CACHED_ENTRIES: usize = 1024;
 
 /// A cache of consecutive entries that ends with the last entry of the log. It is empty after a restart.

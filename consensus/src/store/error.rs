@@ -9,7 +9,6 @@ use crate::state::entry::EntryError;
 /// must not vote.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// A disk operation failed.
     #[error("cannot {action} the store in {place}")]
     Disk {
         /// The operation that failed, such as "read" or "sync".
@@ -19,7 +18,7 @@ pub enum StoreError {
         #[source]
         source: DiskError,
     },
-    /// A stored value is damaged.
+    /// A single value in the store, such as the vote or the store's identity, cannot be decoded or fails its checksum.
     #[error("stored {name} is damaged")]
     Value {
         /// The key of the damaged value.
@@ -27,7 +26,6 @@ pub enum StoreError {
         #[source]
         source: ChecksummedError,
     },
-    /// An entry of the log is damaged.
     #[error("entry {index} of the log is damaged")]
     Entry {
         index: u64,
@@ -42,19 +40,17 @@ pub enum StoreError {
     Hole {
         /// The index of the missing entry.
         expected: u64,
-        /// The index that was found instead.
+        /// The index of the first entry after the gap.
         found: u64,
     },
     /// A key in the log table is not an eight-byte index.
     #[error("a key of the log has {bytes} bytes, expected 8")]
     Key { bytes: usize },
-    /// The snapshot is damaged.
     #[error("the stored snapshot is damaged")]
     Snapshot {
         #[source]
         source: Box<StateBytesError>,
     },
-    /// The store has already been closed.
     #[error("the store is closed")]
     Closed,
     /// The directory belongs to another replica or cluster.

@@ -13,7 +13,8 @@ pub(super) const BLOCK_BYTES: usize = 32_768;
 /// The size of a RocksDB log record header, which is a 4-byte CRC, a 2-byte length and a 1-byte type.
 pub(super) const HEADER_BYTES: usize = 7;
 
-/// The location and type of a recycled-log record, which never occurs in an intact log file of this store.
+/// The location and type of a RocksDB log record that is marked as belonging to a reused (recycled) log file. This store never
+/// reuses log files, so such a record means corruption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RecycledRecord {
     pub(super) file: PathBuf,
@@ -21,7 +22,8 @@ pub(super) struct RecycledRecord {
     pub(super) kind: u8,
 }
 
-/// Returns the first recycled-log record in a directory's write-ahead logs and manifests. A missing directory yields `None`.
+/// Scans RocksDB's write-ahead logs and manifests in `directory`, and returns the first record that is marked as belonging to a
+/// reused log file. Such a record would make RocksDB hang. A missing directory yields `None`.
 pub(super) fn find_recycled_record_in(directory: &Path) -> io::Result<Option<RecycledRecord>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -41,8 +43,8 @@ pub(super) fn find_recycled_record_in(directory: &Path) -> io::Result<Option<Rec
     Ok(None)
 }
 
-/// Returns the offset and type of the first recycled-log record in one file. The scan stops where the record lengths no longer
-/// fit, because RocksDB detects all other corruption itself.
+/// Returns the offset and type of the first record in a RocksDB log file that is marked as belonging to a reused log file. The
+/// scan stops where the record lengths no longer fit, because RocksDB detects all other corruption itself.
 pub(super) fn find_recycled_record(bytes: &[u8]) -> Option<(usize, u8)> {
     let mut at = 0;
     loop {

@@ -112,8 +112,9 @@ fn a_store_that_opens_holds_an_unbroken_log() {
     });
 }
 
-/// Checks that the scan finds recycled-log records. Each input is used twice, as the raw bytes of a log file and as a list of
-/// record types and lengths that is laid out as RocksDB would write it.
+/// Checks that the scan of RocksDB's log files finds every record that is marked as belonging to a reused file, which would make
+/// RocksDB hang. Each fuzz input is used both as the raw bytes of a file and as a list of record types and lengths to lay out as
+/// RocksDB would.
 #[test]
 fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
     let record = |kind: u8, length: u16| [&[kind][..], &length.to_le_bytes()].concat();

@@ -32,10 +32,11 @@ pub(crate) struct LogStore {
     /// The index of the log's entry hashes, which is read for every frame. Its lock is held while entries are written, so it
     /// always matches the stored log.
     chain: Arc<RwLock<ChainIndex>>,
-    /// The cache of the newest entries. It is changed only while the lock on `chain` is held.
+    /// The cache of the newest log entries. It is changed only under the lock of the `chain` field, which is also held while
+    /// entries are written.
     recent: Arc<RwLock<EntryCache>>,
-    /// The vote as reported to openraft. It equals the stored vote, except that a committed vote for this replica itself is
-    /// reported as uncommitted after a restart.
+    /// The vote as reported to openraft. It equals the stored vote, except that after a restart, a vote that shows this replica
+    /// as the elected leader is reported as uncommitted. The replica must therefore win a new election before it leads.
     vote: Arc<RwLock<Option<VoteRecord>>>,
     state: SharedState,
     sync: SyncQueue,

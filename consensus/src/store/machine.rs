@@ -47,8 +47,8 @@ impl ApplyProgress {
 struct Snapshots {
     database: Arc<Database>,
     sync: SyncQueue,
-    /// The last log id of the newest snapshot that this process has stored. The lock is held for one comparison and one write to
-    /// RocksDB.
+    /// The last log id in the newest snapshot that this process has stored. It keeps an older snapshot from overwriting a newer
+    /// snapshot. The lock is held for one comparison and one write to RocksDB.
     newest: Arc<Mutex<Option<LogId>>>,
 }
 
@@ -208,7 +208,7 @@ impl RaftSnapshotBuilder<Raft> for SnapshotBuilder {
     }
 }
 
-/// Names the last entry of a snapshot for a message.
+/// Formats a snapshot's last log id for an error message, as in "entry 7 of term 2".
 fn describe(last: Option<&LogId>) -> String {
     last.map(crate::raft::from_log_id)
         .map_or_else(|| "no entry".to_owned(), |(term, index)| format!("entry {index} of term {term}"))

@@ -50,7 +50,6 @@ pub(super) fn families() -> Vec<ColumnFamilyDescriptor> {
     TABLES.into_iter().map(family).collect()
 }
 
-/// Returns the name of a table's column family.
 pub(super) fn name(table: StoreTable) -> &'static str {
     match table {
         StoreTable::Log => "log",

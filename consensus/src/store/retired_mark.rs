@@ -9,7 +9,7 @@ use crate::primitives::retired::Retired;
 /// A handle for recording in the store that the cluster was retired. Clones refer to the same store.
 #[derive(Clone, Default)]
 pub(crate) struct RetiredMark {
-    /// A weak reference, so that the store can close when Raft stops.
+    /// The replica's database. The reference is weak, so that the database can close when Raft stops.
     database: Weak<Database>,
 }
 

@@ -18,7 +18,7 @@ use crate::raft::Raft;
 use crate::recovery::DurableState;
 use crate::{failpoint, runtime};
 
-/// The maximum number of waiters in the queue, and the maximum served by one sync.
+/// The capacity of the queue of writers that wait for a sync, and also the most writers that one sync serves.
 const MAX_WAITERS: usize = 1024;
 
 /// The timeout for the sync thread to exit at shutdown. A hanging sync must not keep the process alive.
@@ -35,7 +35,7 @@ pub(crate) struct SyncQueue {
 
 #[derive(Debug)]
 struct SyncQueueSender {
-    /// The queue's sender. It is `None` only during `drop`.
+    /// The channel on which writers are queued for the sync thread. It is `None` only during `drop`.
     waiters: Option<mpsc::Sender<SyncWaiter>>,
     /// A channel that closes once the sync thread has released the database.
     ended: Option<Mutex<channel::Receiver<()>>>,

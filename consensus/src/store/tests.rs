@@ -82,8 +82,8 @@ async fn close(opened: Opened) {
     assert!(closed.changed().await.is_err());
 }
 
-/// Checks that dropping the last handle waits for the database to close. RocksDB's locks are destroyed at process exit, so a
-/// thread that still uses them would abort the process.
+/// Checks that dropping the last handle to the store blocks until RocksDB has closed. Otherwise the sync thread could still use
+/// RocksDB's locks while the exiting process destroys them, which aborts the process.
 #[tokio::test]
 async fn whoever_lets_go_of_the_store_last_finds_it_closed() {
     let directory = tempfile::tempdir().unwrap();
@@ -341,7 +341,8 @@ async fn a_snapshot_survives_closing_and_one_of_another_history_halts() {
     assert!(opened.halt.reason().unwrap().contains("different histories"));
 }
 
-/// Checks a race in which a snapshot is still being built while a newer snapshot is installed and the log is purged up to it.
+/// Checks that a snapshot whose build finishes late does not overwrite a newer snapshot. In the meantime, the newer snapshot was
+/// installed and the log was purged up to it.
 #[tokio::test]
 async fn a_snapshot_that_was_built_late_does_not_take_the_place_of_a_newer_one() {
     let directory = tempfile::tempdir().unwrap();
@@ -476,8 +477,8 @@ impl Anchor for Gated<MemoryAnchor> {
     }
 }
 
-/// Saves a vote while holding the `gate` lock. Asserts that the watchdog sees the write as unfinished, and that the vote is saved
-/// once the lock is released.
+/// Starts saving a vote while the test holds `gate`, a lock that blocks the store's writes. Asserts that the write is reported as
+/// unfinished, as the disk watchdog needs, and that it completes once the lock is released.
 fn saves_a_vote_behind(gate: &RwLock<()>, opened: Opened) {
     const LONG: std::time::Duration = std::time::Duration::from_millis(50);
     let Opened { mut log, database, .. } = opened;
@@ -535,7 +536,8 @@ async fn a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_th
     assert!(refused.unwrap_err().is_damage());
 }
 
-/// Checks that a recycled-log record is refused. RocksDB would otherwise reread that record forever.
+/// Checks that the store refuses to open if corruption marks a RocksDB log record as belonging to a reused log file. RocksDB
+/// would otherwise reread that record forever.
 #[tokio::test]
 async fn a_record_whose_kind_has_flipped_into_one_of_a_reused_log_is_refused_and_does_not_hang_the_opening() {
     let directory = tempfile::tempdir().unwrap();

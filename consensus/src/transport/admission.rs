@@ -32,7 +32,7 @@ pub(crate) struct CertificateReport {
     pub(crate) standing: CertificateStatus,
     /// The members in the reporting replica's applied state, by Raft id. Empty unless the certificate belongs to a member.
     pub(crate) members: BTreeMap<RaftId, Member>,
-    /// The term and index of the log entry that set `members`.
+    /// The term and index of the log entry that set the reported membership.
     pub(crate) set_by: Option<TermIndex>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum CertificateStatus {
     Stranger,
     Member {
         id: RaftId,
-        /// True if no store has taken this Raft id yet.
+        /// True if the Raft id that is reserved for the certificate's member has not been taken by any store yet.
         open: bool,
     },
     Retired {
@@ -51,7 +51,7 @@ pub(crate) enum CertificateStatus {
     },
 }
 
-/// The decision on whether an empty store may join, drawn from all the certificate reports.
+/// The decision on whether a replica with an empty store may join, based on what the other replicas report about its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AdmissionDecision {
     /// No replica that responded has a log, so a new cluster may be created.
@@ -112,13 +112,7 @@ pub enum AdmissionRefusal {
         "version {version} of the rules is in force, and the program of replica {replica} supports {supported}: start one that \
          supports it"
     )]
-    Rules {
-        replica: ReplicaId,
-        /// The cluster's current rules version.
-        version: RulesVersion,
-        /// The rules versions that this binary supports.
-        supported: SupportedRules,
-    },
+    Rules { replica: ReplicaId, version: RulesVersion, supported: SupportedRules },
     /// Another store of the same replica has already taken the reserved Raft id.
     #[error(
         "another store of replica {replica} has taken {id}, and this one is not it. If that store is lost, \
@@ -128,8 +122,8 @@ pub enum AdmissionRefusal {
 }
 
 impl CertificateReport {
-    /// Builds the report on the certificate with this `fingerprint`. Only applied state is used, since a Raft id is reserved
-    /// before its member is added.
+    /// Builds the report on whether the certificate with this `fingerprint` belongs to a member. The applied state suffices for
+    /// this, because a Raft id is reserved in the log before its member is added.
     pub(crate) fn of(cluster: [u8; 16], state: &ReplicatedState, has_log: bool, fingerprint: &[u8; 32]) -> Self {
         let members = &state.membership().membership.members;
         let newest = members.iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id);
@@ -180,7 +174,7 @@ pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[Cert
 /// request, because a wiped store that used its old id could vote twice in a term (safety rule R6).
 #[derive(Clone)]
 pub(crate) struct Enlistment {
-    /// A weak reference, so that the store can close when Raft stops.
+    /// The database in which the Raft id is recorded. The reference is weak, so that the database can close when Raft stops.
     database: Weak<Database>,
     identity: StoreIdentity,
     done: Arc<watch::Sender<bool>>,

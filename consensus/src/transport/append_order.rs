@@ -12,7 +12,8 @@ use crate::runtime::timeout;
 /// with a conflict.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A tracker of the last log position passed to Raft, on which out-of-order appends wait.
+/// A tracker of the last log position that was passed to Raft. An append that overtook its predecessor on the network waits here
+/// until the predecessor has been passed on.
 pub(super) struct AppendOrder {
     given: watch::Sender<Option<TermIndex>>,
 }
@@ -29,8 +30,8 @@ impl AppendOrder {
         let _ = timeout(PREDECESSOR_TIMEOUT, given.wait_for(|given| *given >= place)).await;
     }
 
-    /// Records that an append ending at `place` was passed to Raft. The position never moves back here, because heartbeats can
-    /// name earlier positions.
+    /// Records that an append ending at `place` was passed to Raft. An earlier position than the recorded one is ignored, because
+    /// heartbeats can name earlier positions.
     pub(super) fn advance(&self, place: Option<TermIndex>) {
         self.given.send_if_modified(|given| {
             let is_further = place > *given;

@@ -64,8 +64,8 @@ impl TransportClient {
         timeout(wait, self.ask(to, Some(lane), request)).await.map_err(timed_out)?.map(|(_, response)| response)
     }
 
-    /// Sends a service's envelope to a member and returns the response bytes. The response carries no log information and does
-    /// not count as contact with that member.
+    /// Sends a service's envelope to a member and returns the response bytes. Unlike a frame of the signing log, the response
+    /// does not report the member's log position, and so does not count as contact with that member.
     pub(crate) async fn send_envelope(&self, name: ReplicaId, frame: Bytes, wait: Duration) -> Result<Bytes, WireError> {
         let member = self.shared.id(name).and_then(|id| self.shared.member(id));
         let Member { address, fingerprint, .. } =
@@ -85,8 +85,9 @@ impl TransportClient {
         self.call_on_new_connection(to, FrameRequest::Identify, wait).await
     }
 
-    /// Returns the boot nonce of the process that presents `member`'s certificate at `member`'s address, even if it refuses the
-    /// request. Nothing is recorded, because that address may differ from the membership's.
+    /// Returns the boot nonce of the process that presents `member`'s certificate at `member`'s address, even if that process
+    /// refuses the request. The process is not recorded as the member's current process, because the given address may differ
+    /// from the registered address.
     pub(crate) async fn boot_nonce_at(&self, to: RaftId, member: Member, wait: Duration) -> Option<u64> {
         let (Member { name, address, fingerprint, .. }, frame) = (member, self.shared.frame(to, FrameRequest::Identify).encode());
         let outgoing = WireRequest { name, address, fingerprint, lane: None, route: WireRoute::Frame, frame };
@@ -104,7 +105,8 @@ impl TransportClient {
         timeout(wait, self.ask(to, None, request)).await.map_err(timed_out)?.map(|(answered, _)| answered)
     }
 
-    /// Exchanges binary version information with a process that has just responded to a `Hello`, and records the result.
+    /// Exchanges Ollin release information with a process that has just responded to a `Hello`, and records which release that
+    /// process runs.
     pub(super) async fn exchange_programs(&self, process: Incarnation, own: ReleaseInfo, wait: Duration) {
         let contacts = &self.shared.contacts;
         match timeout(wait, self.ask(process.raft_id, Some(Lane::Heartbeat), FrameRequest::Program(own))).await {
@@ -245,7 +247,7 @@ pub(crate) async fn request_certificate_report(
     checksummed::decode(&answer).map_err(|error| CertificateReportError::Unreadable { reason: error.to_string() })
 }
 
-/// Information about the process that responded to a request.
+/// The boot nonce and recovery status of the process that responded to a request, and whether it has a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Responder {
     pub(crate) boot: u64,

@@ -21,8 +21,8 @@ struct Contact {
     answered: Option<Instant>,
     appended: Option<Instant>,
     round_trips: Samples,
-    /// The member's binary version, with the boot nonce of the process that reported it. The member's next process may run a
-    /// different release.
+    /// The Ollin release that the member runs, with the boot nonce of the process that reported it. The nonce is kept because the
+    /// member may run a different release after a restart.
     program: Option<(u64, ReleaseInfo)>,
 }
 

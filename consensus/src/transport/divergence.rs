@@ -36,7 +36,8 @@ impl Divergence {
         }
     }
 
-    /// Records that `process` holds a different entry at `entry`. Returns true if the process was not already known to diverge.
+    /// Records that the log of `process` differs from ours at the term and index `entry`. Returns true if the process was not
+    /// already known to diverge.
     pub(super) fn note(&mut self, process: Incarnation, entry: TermIndex) -> bool {
         let known = self.disputed_entry(process);
         self.dissenters.insert(
@@ -68,7 +69,6 @@ impl Divergence {
         !planted(Fault::OutvotedHistoryKept) && (self.configurations.is_empty() || !self.configurations.iter().all(is_left))
     }
 
-    /// Returns the Raft ids of the diverged members.
     pub(super) fn replicas(&self) -> Vec<RaftId> {
         self.dissenters.keys().copied().collect()
     }

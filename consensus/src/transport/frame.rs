@@ -83,7 +83,7 @@ pub(crate) enum FrameRequest {
     Yield,
     /// The sender reports its fitness, and the receiver responds with its own report.
     Report(InlineMessage),
-    /// The sender forwards an operator's request about the receiver's leadership.
+    /// The sender forwards an operator's request that concerns leadership, which the receiver's leader policy handles.
     Ask(InlineMessage),
     /// The sender is about to create the cluster and has checked that no replica has a log. The receiver should record its
     /// initial Raft id in its store.
@@ -99,8 +99,8 @@ pub(crate) enum FrameRequest {
     /// A restarted process requests the receiver's log position and what the receiver knows about the sender's Raft id (safety
     /// rule R6).
     RollCall,
-    /// A restarted process repeats its roll call after enough responses, to announce that it is becoming active. From then on,
-    /// any earlier process under its Raft id is refused (safety rule R8).
+    /// A restarted process announces that it is about to take part in Raft, by repeating its roll call once it has enough
+    /// responses. From then on, the receiver refuses any earlier process under the same Raft id (safety rule R8).
     TakePart,
     /// The sender has seen a signature of one of our attesters that its log does not account for (safety rule R10).
     Evidence(SeenSignature),
@@ -123,11 +123,13 @@ pub(crate) enum FrameRequest {
 pub(crate) struct AppendRequestBody {
     pub(crate) vote: VoteRecord,
     pub(crate) prev: Option<TermIndex>,
-    /// The sender's chain hash at `prev`.
+    /// The sender's chain hash at the entry just before the appended entries. The receiver compares it with its own hash to
+    /// detect diverged logs.
     pub(crate) prev_chain: Option<EntryHash>,
     pub(crate) entries: Vec<LogEntry>,
     pub(crate) commit: Option<TermIndex>,
-    /// True if the previous append, which ends at `prev`, may still be in flight.
+    /// True if the previous append to the same replica may still be in flight. The receiver then waits briefly for it, so that
+    /// Raft sees the appends in order.
     pub(crate) follows: bool,
 }
 
@@ -138,7 +140,6 @@ pub(crate) struct VoteRequestBody {
     pub(crate) transfer: bool,
 }
 
-/// A response from one replica to another replica's `FrameRequest`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FrameResponse {
     Hello,
@@ -163,8 +164,8 @@ pub(crate) enum FrameResponse {
     Evidence(Result<(), CommandRejection>),
     Upgrade(Result<Upgraded, UpgradeRefusal>),
     Ready(InlineMessage),
-    /// The request may or may not have been carried out. The first release cannot decode this variant, and also treats the
-    /// outcome as unknown.
+    /// The request may or may not have been carried out. A replica of the first release cannot decode this variant, but that is
+    /// harmless, because it treats an undecodable response as an unknown outcome too.
     Unknown,
     Program(ReleaseInfo),
     Receipt(RelayReceipt),
@@ -208,37 +209,24 @@ pub(crate) enum FrameRefusal {
     },
     /// The two replicas' logs have different entries at the same term and index.
     #[error("the logs of the two replicas hold different entries at index {index} of term {term}")]
-    Diverged {
-        /// The entry's term.
-        term: u64,
-        /// The entry's index.
-        index: u64,
-    },
+    Diverged { term: u64, index: u64 },
     /// The receiver is still starting, or has not finished recovery.
     #[error("the replica is not serving: {reason}")]
     NotServing { reason: String },
     /// Another process has replaced the sender under its Raft id.
     #[error("another process took part under {id} since process {boot:016x} was heard last")]
     Superseded {
-        /// The sender's Raft id.
         id: RaftId,
         /// The boot nonce of the replaced process.
         boot: u64,
     },
-    /// The candidate could not be verified, because another process, or none, responds at its address.
+    /// A vote request was refused because dialling back did not reach the candidate. Another process, or none, responds at the
+    /// candidate's registered address.
     #[error("the candidate does not answer at the address of {raft_id}")]
-    Unconfirmed {
-        /// The candidate's Raft id.
-        raft_id: RaftId,
-    },
-    /// The sender is a member, but its kind does not permit this request.
+    Unconfirmed { raft_id: RaftId },
+    /// The sender is a witness, and only a full replica may make this request.
     #[error("a {kind} replica has no right to {right}: ask at a full one")]
-    NotPermitted {
-        /// The sender's member kind.
-        kind: MemberKind,
-        /// The permission that the request needs.
-        right: Permission,
-    },
+    NotPermitted { kind: MemberKind, right: Permission },
     /// The request is invalid, or cannot be served in the receiver's current state.
     #[error("the request was refused: {reason}")]
     Request { reason: String },
@@ -251,19 +239,18 @@ pub(crate) enum FrameRefusal {
     /// The sender's Raft id was permanently removed from the cluster.
     #[error("{id} was removed from the cluster at log index {index}{}", later.map_or_else(String::new, |later| format!("; the replica goes on under {later}")))]
     Retired {
-        /// The sender's Raft id.
         id: RaftId,
         /// The log index of the membership change that removed the id.
         index: u64,
-        /// The same replica's new Raft id, if it has rejoined.
+        /// The new Raft id of the removed sender's replica, if that replica has rejoined the cluster.
         later: Option<RaftId>,
     },
     /// The receiver has halted and will not become active again by itself.
     #[error("the replica is halted: {reason}")]
     Halted {
         reason: String,
-        /// True if the receiver's store has a Raft id. A store without an id automatically takes the next id that is reserved for
-        /// it.
+        /// True if the halted replica's store has taken a Raft id. If false, the store automatically takes the next id that the
+        /// log reserves for that replica.
         has_id: bool,
     },
 }
@@ -291,7 +278,6 @@ impl<B> ReplicaFrame<B> {
 }
 
 impl FrameResponse {
-    /// Returns true if this is a response to a Raft request.
     pub(super) fn is_of_raft(&self) -> bool {
         match self {
             Self::Append(_) | Self::Vote { .. } | Self::Snapshot { .. } | Self::TransferLeader(_) | Self::Yield => true,

@@ -15,8 +15,8 @@ pub(super) const ASKS: u8 = 3;
 pub(super) const DRAFTS: u8 = 4;
 const VERSION: u8 = 1;
 
-/// A version 1 service message embedded in a frame. It has neither a version byte nor a length prefix, and extends to the end of
-/// the frame.
+/// A fitness report, operator request or draft that is embedded directly in a frame, as version 1 of those services requires. It
+/// has neither a version byte nor a length prefix, and extends to the end of the frame.
 #[derive(Debug)]
 pub(crate) struct InlineMessage(Vec<u8>);
 

@@ -25,7 +25,8 @@ struct MembershipVersion {
 pub(super) struct KnownMembers {
     log: MembershipVersion,
     reported: MembershipVersion,
-    /// True if a certificate signed by the cluster's CA has matched no known member since the other members were last queried.
+    /// True if this replica has seen a certificate that the cluster's CA signed but that matches no known member. Its membership
+    /// may then be outdated. The flag is cleared when the other members are queried for theirs.
     has_stranger: bool,
 }
 

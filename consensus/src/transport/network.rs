@@ -36,16 +36,17 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The timeout for the `Hello` that precedes a snapshot, and also the delay after a failed snapshot transfer.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The maximum number of appends in flight to one replica. With only one, a claim would queue behind the commit notification for
-/// the previous claim and take two round trips.
+/// The maximum number of unanswered appends to one replica. With a limit of 1, a claim would wait for the append that announces
+/// the previous claim's commit, and so take two round trips.
 const MAX_APPENDS_IN_FLIGHT: usize = 16;
 
-/// The longest time that the next append waits for the response to an append with entries. On a fast network, this lets the
-/// entries of many callers be batched into one append.
+/// The longest time for which the leader holds back an append while its previous append with entries is unanswered. On a fast
+/// network, the response arrives within this time, and the entries that accumulated meanwhile are sent as one batch.
 const BATCHING_DELAY: Duration = Duration::from_millis(1);
 
-/// The number of unacknowledged entry bytes above which the next append waits for responses, however long they take. Otherwise
-/// every append to a replica catching up over a slow connection would arrive too late.
+/// The limit on unacknowledged entry bytes to one replica. Above it, the leader sends no further append until responses arrive,
+/// however long they take. Without the limit, every append to a replica that catches up over a slow connection would arrive too
+/// late.
 const MAX_BYTES_IN_FLIGHT: usize = 64 << 10;
 
 type RpcOutcome<T> = Result<T, RPCError<Raft>>;

@@ -64,10 +64,10 @@ struct LastContact {
 /// The result of comparing a frame's sender with the process last seen under the same Raft id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SenderProcess {
-    /// The sender is accepted. It is the process last seen, or the first seen, or its predecessor has been silent for long
-    /// enough.
+    /// The sender is accepted as the current process of its Raft id. Either no other process was seen under that id, or the other
+    /// process has been silent for `LIVENESS_TIMEOUT`.
     Known,
-    /// A different process, with this boot nonce, was seen recently and may still be alive.
+    /// Another process was recently seen under the sender's Raft id, and may still be alive. `boot` is that process's boot nonce.
     Other { boot: u64 },
 }
 
@@ -183,7 +183,7 @@ impl TransportState {
         Some(Incarnation { raft_id, boot: heard.boot })
     }
 
-    /// Returns the binary version of the process under `raft_id`, if it has reported it.
+    /// Returns the Ollin release that the process under `raft_id` runs, if that process has reported it.
     pub(crate) fn program(&self, raft_id: RaftId) -> Option<ReleaseInfo> {
         self.contacts.program(self.process(raft_id)?)
     }

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::frame::{FrameRefusal, FrameRequest};
 use crate::membership::MemberKind;
 
-/// The permission that a request requires of its sender.
+/// The class of a request between replicas, which determines whether a witness may send it. A full replica has every permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Permission {
-    /// The sender may exchange status and report evidence. Evidence needs no higher permission, because the receiver can verify
-    /// the foreign signature itself.
+    /// The sender may exchange status and report foreign signatures. Even a witness may report them, because the receiver
+    /// verifies each signature itself.
     Status,
     /// The sender may vote, and store and replicate the log.
     Consensus,

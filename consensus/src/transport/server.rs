@@ -56,15 +56,16 @@ struct Inner {
     shared: TransportState,
     client: TransportClient,
     state: SharedState,
-    /// The latest membership that the store held when the process started.
+    /// The latest membership that the store held when the process started. It stands in for Raft's membership until Raft is
+    /// running.
     stored: StoredMembership,
     enlistment: Enlistment,
     /// The queue to the task that proposes other replicas' requests to the log.
     orders: mpsc::Sender<ForwardedRequest>,
     errands: mpsc::Sender<PendingRelay>,
-    /// The versions of the rules that this program supports.
     rules: SupportedRules,
-    /// The queue that reports broken connections to the task that checks whether the leader has exited.
+    /// The queue on which the Raft id of a member is sent when its connection breaks. The receiving task checks whether that
+    /// means that the leader has exited.
     broken: mpsc::Sender<RaftId>,
     turns: AppendOrder,
     /// The Raft handle, set once Raft runs. Until then, only hellos, identity checks and roll calls are answered.
@@ -86,7 +87,6 @@ pub(crate) struct FrameServerParts {
     pub(crate) shared: TransportState,
     pub(crate) client: TransportClient,
     pub(crate) state: SharedState,
-    /// The latest membership in the store.
     pub(crate) stored: StoredMembership,
     pub(crate) enlistment: Enlistment,
     pub(crate) orders: mpsc::Sender<ForwardedRequest>,

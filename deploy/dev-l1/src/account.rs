@@ -12,7 +12,6 @@ const MNEMONIC: &str = "test test test test test test test test test test test j
 /// An L1 account whose key is public knowledge, funded with 10,000 ETH by anvil.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DevAccount {
-    /// The account's L1 address.
     pub address: Address,
     /// The account's secp256k1 private key.
     pub private_key: B256,

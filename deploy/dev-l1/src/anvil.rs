@@ -17,7 +17,8 @@ use crate::rpc::AnvilRpc;
 
 /// The chain id of every development chain.
 pub(crate) const CHAIN_ID: u64 = 31337;
-/// The arguments with which the official test helper starts anvil (npm @aztec/ethereum 4.1.2, `src/test/start_anvil.ts`).
+/// The command-line arguments with which Aztec's own test helper starts anvil (npm @aztec/ethereum 4.1.2,
+/// `src/test/start_anvil.ts`).
 const OFFICIAL_ARGUMENTS: [&str; 8] =
     ["--accounts", "20", "--gas-limit", "45000000", "--chain-id", "31337", "--slots-in-an-epoch", "1"];
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -36,7 +37,6 @@ pub(crate) struct Anvil {
 /// The timestamp of a new anvil's genesis block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AnvilStartTime {
-    /// The chain starts at the current time.
     Now,
     /// The chain starts at the given Unix time, in seconds.
     At(u64),

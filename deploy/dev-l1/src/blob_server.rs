@@ -25,8 +25,8 @@ use url::Url;
 use crate::error::DevL1Error;
 use crate::rpc::AnvilRpc;
 
-/// The size setting of the KZG precomputation table. It is 0 because the table costs memory and only speeds up cell proofs, which
-/// are never computed here.
+/// The size setting of the KZG library's precomputation table. It is 0, because the table costs memory and only speeds up proofs
+/// for data availability sampling (cell proofs), which the blob server never computes.
 const KZG_PRECOMPUTE: u64 = 0;
 
 /// The maximum number of blob files in the cache. Caching pays off because every node requests each file, and official nodes
@@ -127,8 +127,8 @@ async fn file_response(files: &BlobFileCache, hash: B256, blob: Bytes) -> Respon
     }
 }
 
-/// Encodes a blob and its commitment as a file. Returns `None` if the blob has the wrong length or a field element that is too
-/// large.
+/// Encodes a blob and its KZG commitment as the Snappy-compressed JSON that the official blob client reads. Returns `None` if the
+/// blob has the wrong length or a field element that is too large.
 fn file_content(blob: &[u8]) -> Option<Vec<u8>> {
     let checked = c_kzg::Blob::from_bytes(blob).ok()?;
     let commitment = c_kzg::ethereum_kzg_settings(KZG_PRECOMPUTE).blob_to_kzg_commitment(&checked).ok()?;

@@ -12,7 +12,8 @@ use crate::rpc::AnvilRpc;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum delay between the start of a wall-clock second and the mining of that second's block.
 const MAX_MINING_DELAY: Duration = Duration::from_millis(200);
-/// The longest wait for the wall clock to catch up with a cached state. The state can be ahead if the system clock was set back.
+/// The longest wait for the wall clock to pass the latest block timestamp of a chain state loaded from the cache. That timestamp
+/// can be in the future if the system clock was set back.
 const CLOCK_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum difference, in seconds, between the L1 head's timestamp and the wall clock while mining runs.
 pub(crate) const TOLERANCE_S: u64 = 2;
@@ -47,9 +48,9 @@ where
 
 /// Makes anvil mine a block every `interval_s` seconds with wall-clock timestamps, however old its loaded state is.
 ///
-/// If the state is ahead of the wall clock, this function first waits for the clock to catch up. That happens when the state was
-/// deployed by a helper that sets a timestamp interval. anvil gives each block at least its parent's timestamp plus one, so it
-/// would otherwise stay ahead forever.
+/// If the latest block's timestamp is in the future, this function first waits for the wall clock to reach it. Otherwise the
+/// chain would stay ahead forever, because anvil gives each block at least its parent's timestamp plus one. Such a state results
+/// from deploying with a fixed timestamp step per block.
 pub(crate) async fn start(rpc: &AnvilRpc, interval_s: u64) -> Result<(), DevL1Error> {
     rpc.request::<_, bool>("anvil_removeBlockTimestampInterval", ()).await?;
     let head = rpc.head().await?;

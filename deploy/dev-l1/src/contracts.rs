@@ -50,14 +50,15 @@ pub struct SentInboxMessage {
     pub l1_block: u64,
 }
 
-/// Returns the storage slot in which the rollup contract keeps both tips, as `pending << 128 | proven`.
+/// Returns the storage slot in which the rollup contract keeps the numbers of its pending and proven checkpoints, as `pending <<
+/// 128 | proven`.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/test/rollup_cheat_codes.ts` (`markAsProven`), `src/contracts/rollup.ts` (`stfStorageSlot`).
 pub(crate) fn tips_slot() -> U256 {
     U256::from_be_bytes(keccak256("aztec.stf.storage").0)
 }
 
-/// Packs the pending and proven tips into the value that is stored at `tips_slot`.
+/// Packs the pending and proven checkpoint numbers into one storage word, in the layout that the rollup contract uses.
 pub(crate) fn tips_word(pending: U256, proven: U256) -> B256 {
     B256::from((pending << 128) | proven)
 }

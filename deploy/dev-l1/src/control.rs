@@ -51,7 +51,7 @@ struct PoolEntry {
 }
 
 impl DevL1 {
-    /// Sets the base fee of the next block. Later blocks derive their base fee from it according to EIP-1559.
+    /// Sets the base fee of the next L1 block. Later blocks derive their base fee from it according to EIP-1559.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].
@@ -214,8 +214,9 @@ impl DevL1 {
         })
     }
 
-    /// Installs a proxy contract that inverts every bit of its calldata and calls the rollup with the result. Returns the proxy's
-    /// address. A rollup call made through the proxy can be decoded only from a trace.
+    /// Installs a proxy contract that inverts every bit of its calldata and calls the rollup with the result, and returns the
+    /// proxy's address. Tests use it to publish a checkpoint that is not visible in the transaction's calldata, and can be read
+    /// only from a call trace.
     ///
     /// # Errors
     /// [`DevL1Error::Rpc`].

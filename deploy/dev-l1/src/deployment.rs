@@ -18,8 +18,8 @@ use crate::packages::Packages;
 use crate::parameters::DeployParameters;
 use crate::rpc::AnvilRpc;
 
-/// The number of seconds by which a deployment is backdated. This ensures that the first two epochs, which have no committee, are
-/// long over.
+/// The number of seconds in the past at which the contracts are deployed. A new rollup has no committee for its first two epochs,
+/// and backdating ensures that they are over when the chain is used.
 const BACKDATE_S: u64 = 3600;
 /// The maximum number of deployment attempts. anvil sometimes leaves one transaction of a batch unmined, so that forge waits
 /// forever. Retrying on a fresh anvil fixes that.
@@ -104,7 +104,8 @@ async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
     .await
 }
 
-/// A temporary copy of the contracts' Foundry project. A copy is needed because forge writes into the project.
+/// A temporary copy of the Foundry project with Aztec's L1 contracts. The deploy script runs in a copy because forge writes into
+/// the project.
 struct Project {
     directory: TempDir,
 }

@@ -27,10 +27,10 @@ use crate::rpc::AnvilRpc;
 use crate::state_cache;
 use crate::warm_up;
 
-/// The indices of the test accounts that publishers may use. They are funded and are not validators.
+/// The indices, in anvil's test mnemonic, of the accounts that are offered as publishers. They are funded and are not validators.
 const PUBLISHERS: std::ops::Range<u32> = 10..14;
-/// The longest wait for the current epoch to have a committee. Deployments are backdated, so only a broken deployment reaches
-/// this timeout.
+/// The longest wait at startup for the current epoch to have a committee. The first epochs have none, but the contracts are
+/// deployed with a date far enough in the past that only a broken deployment reaches this timeout.
 const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time to wait for anvil's exit status after a background task fails. If anvil died, the task may fail just before the exit
 /// is detected.
@@ -48,7 +48,6 @@ pub enum Prover {
 /// The settings for starting a development L1.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The rollup configuration to deploy.
     pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
     pub funded: FundedAccounts,
@@ -58,7 +57,6 @@ pub struct Options {
     pub port: u16,
     /// The port of the blob server. 0 selects any free port.
     pub blob_port: u16,
-    /// The switch for the simulated prover, which marks checkpoints as proven.
     pub prover: Prover,
     /// The cache directory. It defaults to `OLLIN_CACHE`, or else `~/.cache/ollin`.
     pub cache: Option<PathBuf>,
@@ -82,7 +80,6 @@ impl Options {
 /// The URLs, contract addresses, timing and keys that a replica, peer or test needs to use a running development L1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DevL1Info {
-    /// The rollup configuration that was deployed.
     pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
     pub funded: FundedAccounts,
@@ -96,9 +93,7 @@ pub struct DevL1Info {
     pub chain_id: u64,
     /// The address of the registry contract, for the `REGISTRY_CONTRACT_ADDRESS` setting.
     pub registry: Address,
-    /// The address of the rollup contract.
     pub rollup: Address,
-    /// The address of the inbox contract.
     pub inbox: Address,
     /// The rollup's version, for the `ROLLUP_VERSION` setting.
     pub rollup_version: u64,
@@ -110,13 +105,11 @@ pub struct DevL1Info {
     pub epoch_duration: u64,
     /// The time between L1 blocks in seconds, for the `ETHEREUM_SLOT_DURATION` setting.
     pub ethereum_slot_duration: u64,
-    /// The number of members in each committee.
     pub committee_size: u32,
     /// The registered validators. Each has ETH and can act as its own publisher.
     pub validators: Vec<DevAccount>,
     /// Funded accounts that are not validators, for use as publishers.
     pub publisher_keys: Vec<DevAccount>,
-    /// The process id of anvil.
     pub pid_anvil: u32,
 }
 
@@ -178,7 +171,6 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
 }
 
 impl DevL1 {
-    /// Returns the URLs, contract addresses, timing and keys of this L1.
     pub fn info(&self) -> &DevL1Info {
         &self.description
     }
@@ -240,8 +232,8 @@ async fn describe(
     })
 }
 
-/// Converts the result of a contract call to `u64`, saturating on overflow. The seconds and slot counts of a correct deployment
-/// always fit.
+/// Converts the result of a contract call to `u64`, saturating on overflow. It is used for times and slot counts, which always
+/// fit in a correct deployment.
 fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }

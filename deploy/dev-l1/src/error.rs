@@ -18,7 +18,6 @@ pub enum DevL1Error {
         /// The last lines of the script's standard error.
         detail: String,
     },
-    /// A program could not be started.
     #[error("cannot start {program}")]
     Spawn { program: String, source: std::io::Error },
     /// The anvil child process exited unexpectedly.
@@ -38,16 +37,13 @@ pub enum DevL1Error {
     /// A JSON-RPC request to anvil failed.
     #[error("{method} failed on the development L1")]
     Rpc { method: &'static str, source: Box<TransportError> },
-    /// A call of a contract failed.
     #[error("the contract call {call} failed on the development L1")]
     Contract { call: &'static str, source: Box<alloy::contract::Error> },
     /// A transaction sent by this crate was reverted or did not have the expected result.
     #[error("the transaction {call} {outcome}")]
     Transaction { call: &'static str, outcome: String },
-    /// A wait for a condition timed out.
     #[error("waited {waited_s} s for {condition}")]
     Timeout { waited_s: u64, condition: String },
-    /// An operation on a file or directory failed.
     #[error("cannot {action} {path}", path = path.display())]
     File { action: &'static str, path: PathBuf, source: std::io::Error },
     /// A cached deployment has invalid contents.

@@ -15,11 +15,12 @@ use crate::validator_key::ValidatorKey;
 pub(crate) const ETHEREUM_SLOT_DURATION_S: u64 = 1;
 /// The number of slots in an epoch.
 pub(crate) const EPOCH_DURATION_SLOTS: u64 = 4;
-/// The version of the deployment procedure, which is part of the cache key. Increase it when the procedure changes but the
-/// variables do not.
+/// The version of this crate's deployment steps, which is part of the cache key of a deployed state. Increase it when the steps
+/// change but the deploy script's environment variables do not, so that old cache entries are not reused.
 const DEPLOY_PROCEDURE_VERSION: u32 = 1;
 
-/// Variables that are the same in all profiles: the official defaults of a local network.
+/// The deploy script's environment variables that are the same in all profiles. Their values are Aztec's defaults for a local
+/// network.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/generated/l1-contracts-defaults.ts`, `src/config.ts`.
 const FIXED_VARIABLES: [(&str, &str); 28] = [
@@ -53,7 +54,7 @@ const FIXED_VARIABLES: [(&str, &str); 28] = [
     ("NO_COLOR", "1"),
 ];
 
-/// The environment of the deploy script.
+/// The environment variables that configure Aztec's deploy script for one rollup profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DeployParameters {
     pub(crate) variables: BTreeMap<&'static str, String>,
@@ -81,7 +82,7 @@ impl DeployParameters {
     }
 }
 
-/// Builds a validator's entry in `INITIAL_VALIDATORS`. Numbers are written as decimal strings.
+/// Builds a validator's JSON entry for the deploy script's `INITIAL_VALIDATORS` variable. Numbers are written as decimal strings.
 fn registration(validator: &DevAccount) -> Value {
     let key = ValidatorKey::of(&validator.private_key);
     json!({

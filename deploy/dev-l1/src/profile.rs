@@ -68,8 +68,8 @@ impl RollupProfile {
         }
     }
 
-    /// Returns the number of later epochs during which an epoch can still be proven. No real prover runs here, so a small number
-    /// causes a prune.
+    /// Returns the number of further epochs within which an epoch must be proven before the rollup prunes it. No real prover runs
+    /// on the development L1, so the number is huge unless the profile is meant to cause prunes.
     pub(crate) fn proof_submission_epochs(self) -> u64 {
         match self {
             Self::Demo | Self::Failover | Self::Committee => 10_000,

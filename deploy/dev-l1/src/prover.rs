@@ -66,7 +66,8 @@ impl ProvingTask {
         Ok(())
     }
 
-    /// Returns the pending tip and the newest checkpoint of a finished epoch, or `None` if the proven tip cannot advance.
+    /// Returns the rollup's pending checkpoint number, and the number of the newest checkpoint in a finished epoch, which can be
+    /// marked as proven. Returns `None` if there is nothing new to prove.
     async fn provable(&self) -> Result<Option<(U256, U256)>, DevL1Error> {
         let rollup = self.rollup();
         let error = |call| move |source| DevL1Error::Contract { call, source: Box::new(source) };

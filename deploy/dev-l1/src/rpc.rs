@@ -43,7 +43,6 @@ impl AnvilRpc {
         &self.provider
     }
 
-    /// Sends a JSON-RPC request to anvil and returns the result.
     pub(crate) async fn request<P, R>(&self, method: &'static str, params: P) -> Result<R, DevL1Error>
     where
         P: Serialize + Clone + Debug + Send + Sync + Unpin,
@@ -52,7 +51,6 @@ impl AnvilRpc {
         with_timeout(method, self.provider.raw_request(method.into(), params)).await
     }
 
-    /// Fetches the latest block.
     pub(crate) async fn head(&self) -> Result<AnvilBlock, DevL1Error> {
         self.block(BlockNumberOrTag::Latest).await
     }

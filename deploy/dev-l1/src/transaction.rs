@@ -15,7 +15,8 @@ use ollin_protocol::tx::{
 use crate::anvil::CHAIN_ID;
 use crate::profile::FundedAccounts;
 
-/// The gas that the private kernel circuits charge for two notes, three nullifiers and two logs.
+/// The gas that a test transaction declares as used. It is what the private kernel circuits would charge for its two notes, three
+/// nullifiers and two logs.
 const GAS: Gas = Gas { da_gas: 96 + 32 * (2 + 3 + 2 * 17), l2_gas: 440_000 + 2 * 9_200 + 3 * 16_000 + 2 * 2_500 };
 /// The maximum gas prices of a test transaction, several times the highest price on a fresh development L1. A test account's
 /// balance covers about 2,000 transactions at these prices.

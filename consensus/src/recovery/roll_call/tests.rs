@@ -20,7 +20,7 @@ fn seen(memory: RecoveryStatus, promise: DurableState, membership: StoredMembers
 
 const LAST: u64 = 7;
 
-/// A test case in which replica 1 performs a roll call with `own` on its disk.
+/// A test case in which replica 1 performs a roll call. It holds that replica's stored state and the other replicas' responses.
 struct Case {
     own: DurableState,
     descent: StoreBootHistory,
@@ -47,7 +47,8 @@ impl Case {
         RollCall { own: RaftId::new(1), name: ReplicaId::new(1), promise: own, descent, membership, answers, excused }.conclude()
     }
 
-    /// Returns the term and the furthest log position that the replica must reach.
+    /// Returns two conditions under which the restarted replica may rejoin, namely the term that it must adopt and the furthest
+    /// log position that it must reach.
     fn term_and_end(&self) -> (u64, Option<(u64, u64)>) {
         let terms = self.terms();
         (terms.term, terms.awaited.into_values().max())

@@ -13,31 +13,32 @@ use super::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, Mined
 /// The maximum number of publishers in one cluster.
 pub const MAX_PUBLISHERS: usize = 256;
 
-/// The maximum number of nonces per publisher that are mined but not final. It covers ten hours of slots on mainnet. Beyond the
-/// limit, the oldest nonces are treated as final, so that publishing continues even if L1 stops finalizing. The same limit
-/// applies separately to open nonces.
+/// The maximum number of mined but not yet final nonces that the ledger keeps per publisher, enough for ten hours of mainnet
+/// slots. Beyond the limit, the oldest nonces are treated as final, so that publishing continues even if L1 stops finalizing. The
+/// same limit applies separately to unspent nonces that have attempts.
 pub const MAX_NONCES: usize = 512;
 
-/// The number of most recent nonces that the ledger keeps even after L1 endpoints report them as final. It covers more than two
-/// L1 epochs of slots. During that time a reorg may still show that the endpoints were wrong.
+/// The number of a publisher's most recent nonces that the ledger keeps even after they are reported as final, in case the L1
+/// endpoints were wrong and a reorg follows. At one nonce per slot, this lasts more than two L1 epochs.
 pub const REMEMBERED_NONCES: u64 = 32;
 
 /// The maximum number of attempts at one nonce. Fees double with each attempt, so no account can afford 64 of them.
 pub const MAX_ATTEMPTS: usize = 64;
 
-/// The record of all L1 transaction attempts that may still matter, by publisher and nonce.
+/// The ledger of the L1 transactions that the cluster may have sent, by publisher and nonce. Each transaction is recorded here
+/// before it is sent, and is removed some time after its nonce is final.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AttemptLedger {
     publishers: BTreeMap<Address, PublisherRecord>,
 }
 
-/// The ledger's record of one publisher. It is kept after all entries in `nonces` are removed, because it still determines the
-/// next nonce.
+/// The ledger's record of one publisher's nonces and attempts. It is kept even when it holds no attempts any more, because it
+/// still determines the publisher's next nonce.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct PublisherRecord {
     /// The first nonce that was never used.
     unused: u64,
-    /// The newest slot an attempt was recorded for.
+    /// The newest slot for which this publisher has an attempt. Attempts for earlier slots are refused.
     newest_slot: Slot,
     nonces: BTreeMap<u64, NonceRecord>,
 }
@@ -132,7 +133,6 @@ impl AttemptLedger {
         entry.attempts.get(usize::try_from(number).ok()?)
     }
 
-    /// Returns the address of every publisher in the ledger.
     pub fn publishers(&self) -> impl Iterator<Item = Address> {
         self.publishers.keys().copied()
     }

@@ -11,36 +11,15 @@ use super::{AttemptLedger, AttemptRefusal, MinedAt};
 pub enum NonceOutcome {
     /// One of our attempts was included in an L1 block that is not final yet. The nonce's attempts are kept until
     /// [`NonceOutcome::Settled`].
-    Mined {
-        /// The L1 account that sent the transaction.
-        publisher: Address,
-        /// The nonce that the transaction spent.
-        nonce: u64,
-        /// The hash of the mined transaction.
-        tx_hash: B256,
-        /// The number of the L1 block that includes the transaction.
-        l1_block: L1BlockNumber,
-        /// The hash of the L1 block that includes the transaction.
-        l1_block_hash: B256,
-    },
-    /// The L1 block that spent the nonce is final. The nonce's attempts are removed [`super::REMEMBERED_NONCES`] nonces later.
-    Settled {
-        /// The L1 account that the nonce belongs to.
-        publisher: Address,
-        /// The nonce whose transaction is final.
-        nonce: u64,
-    },
+    Mined { publisher: Address, nonce: u64, tx_hash: B256, l1_block: L1BlockNumber, l1_block_hash: B256 },
+    /// The L1 block that spent the nonce is final. The ledger removes the nonce's attempts once the publisher has used
+    /// [`super::REMEMBERED_NONCES`] more nonces.
+    Settled { publisher: Address, nonce: u64 },
     /// A reorg removed the transaction that spent the nonce, so the nonce's attempts are open again. This also applies to a nonce
     /// that L1 endpoints wrongly reported as final, as long as the ledger still keeps it.
-    Reorged {
-        /// The L1 account that the nonce belongs to.
-        publisher: Address,
-        /// The nonce that is unspent again.
-        nonce: u64,
-    },
+    Reorged { publisher: Address, nonce: u64 },
     /// A transaction that is not ours has spent the nonce. Every open nonce below it counts as spent too.
     ForeignSpend {
-        /// The L1 account that the nonce belongs to.
         publisher: Address,
         /// The highest nonce that a foreign transaction has spent.
         nonce: u64,

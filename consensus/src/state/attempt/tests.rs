@@ -235,8 +235,8 @@ fn an_l1_that_does_not_finalize_keeps_nobody_from_publishing() {
     assert_eq!((unsettled.len(), unsettled[0].nonce), (MAX_NONCES, 9), "the oldest count as final");
 }
 
-/// Delivers an attempt to a model of an L1 blob pool. It replaces the pending transaction only if it raises each of the three
-/// fees by 100 %.
+/// Delivers an attempt to a model of an L1 blob pool that holds one pending transaction. The attempt replaces that transaction
+/// only if it at least doubles each of the three fees.
 fn deliver(pool: &mut Option<RecordedAttempt>, attempt: &RecordedAttempt) {
     let replaces = pool.is_none_or(|held| {
         let (old, new) = (held.request.fees, attempt.request.fees);

@@ -12,7 +12,6 @@ pub struct AuditRecord {
     pub number: u64,
     /// The index of the Raft log entry that caused the change.
     pub log_index: u64,
-    /// The change to the guard that this record describes.
     pub event: AuditEvent,
 }
 
@@ -23,31 +22,21 @@ pub struct AuditRecord {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AuditEvent {
     /// The cluster was bound to its L1 chain, its rollup and its first attesters.
-    Bound {
-        /// The L1 chain id.
-        chain_id: u64,
-        /// The address of the rollup contract.
-        rollup: Address,
-        /// The addresses of the cluster's first attesters.
-        attesters: Vec<Address>,
-    },
-    /// The duties that a previous signer had signed were imported.
+    Bound { chain_id: u64, rollup: Address, attesters: Vec<Address> },
+    /// An interchange file was imported, with the duties that the keys' previous signer had signed.
     Imported {
-        /// The number of imported duties.
         duties: u64,
         /// The last slot in which the previous signer may have signed.
         stop_line: Slot,
     },
     /// The cluster's set-up finished, and the guard began to grant claims.
     Opened {
-        /// The first floor.
+        /// The cluster's initial floor. No new duty can be bound at or below this slot.
         floor: Slot,
     },
     /// Duties of the same slot and kind were bound to a signing root.
     Duties {
-        /// The slot of the duties.
         slot: Slot,
-        /// The kind of the duties.
         kind: DutyKind,
         /// The attesters whose duties were newly bound.
         attesters: Vec<Address>,
@@ -55,30 +44,22 @@ pub enum AuditEvent {
         root: SigningRoot,
     },
     /// The floor was raised.
-    Floor {
-        /// The new floor.
-        slot: Slot,
-    },
+    Floor { slot: Slot },
     /// The watermark was raised, and the guard removed its records at or below it.
-    Watermark {
-        /// The new watermark.
-        slot: Slot,
-    },
+    Watermark { slot: Slot },
     /// Slots were closed to all grants, because a replica may have lost claims for them.
     Closed {
-        /// The last closed slot.
+        /// The new closed slot. Nothing is granted at or below it.
         slot: Slot,
     },
     /// An attester was added to the cluster.
     Added {
-        /// The address of the new attester.
         attester: Address,
         /// The attester's own floor. None of its duties can be bound at or below this slot.
         floor: Slot,
     },
     /// An attester was released, so that its key can be used outside this cluster.
     Released {
-        /// The address of the released attester.
         attester: Address,
         /// The last slot in which the attester may be granted duties.
         last_slot: Slot,
@@ -87,18 +68,16 @@ pub enum AuditEvent {
     Frozen {
         /// The duty that was signed outside this cluster.
         duty: Duty,
-        /// The signing root of the foreign signature.
         root: SigningRoot,
         /// The place where the foreign signature was seen, on L1 or in gossip.
         seen: Sighting,
     },
     /// An operator unfroze an attester.
     Unfrozen {
-        /// The address of the unfrozen attester.
         attester: Address,
         /// The slot at or below which the attester gets no more grants.
         floor: Slot,
-        /// The reason that the operator gave.
+        /// The operator's stated reason for unfreezing the attester.
         reason: String,
     },
 }

@@ -26,7 +26,6 @@ pub const VERSION: u64 = 1;
 pub struct Header {
     format: String,
     version: u64,
-    /// The cluster's id.
     pub cluster: String,
     /// The number of the replica that wrote the segment.
     pub replica: u64,
@@ -43,7 +42,6 @@ struct RecordLine {
 }
 
 impl Header {
-    /// Creates a header with the current format version.
     pub fn new(cluster: String, replica: u64, base: AuditHead) -> Self {
         Self { format: FORMAT.to_owned(), version: VERSION, cluster, replica, base }
     }

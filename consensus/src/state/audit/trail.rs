@@ -31,7 +31,7 @@ pub struct AuditHead {
 pub struct AuditTrail {
     base: AuditHead,
     records: VecDeque<AuditRecord>,
-    /// The total number of duties in `records`.
+    /// The total number of duties that the kept audit records list. The oldest records are dropped when it exceeds `MAX_DUTIES`.
     duties: u64,
     head: AuditHead,
 }
@@ -39,9 +39,8 @@ pub struct AuditTrail {
 /// A run of consecutive audit records, with the head of the trail before the first of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditPage {
-    /// The head of the audit trail before the first record of this page.
+    /// The record count and hash of the audit trail before the first record of this page.
     pub base: AuditHead,
-    /// The records, oldest first.
     pub records: Vec<AuditRecord>,
 }
 

@@ -23,7 +23,8 @@ pub(crate) fn duty(slot: u64) -> Duty {
     Duty { slot: Slot::new(slot), kind: DutyKind::Attestation, attester: ATTESTER }
 }
 
-/// Returns the signing root, in versions 5 and 6, of the message hash that repeats the byte `hash`.
+/// Returns the signing root for a test message hash that consists of the byte `hash` repeated. For official nodes of versions 5
+/// and 6, the root equals the message hash.
 pub(crate) fn root(hash: u8) -> SigningRoot {
     SigningRoot::new(B256::repeat_byte(hash))
 }

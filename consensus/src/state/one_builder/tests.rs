@@ -29,8 +29,8 @@ impl Proposal {
         Duty { kind, ..duty(SLOT) }
     }
 
-    /// Returns the byte that stands for the proposal's message hash. All nodes build the same blocks, which is the dangerous
-    /// case.
+    /// Returns the byte that stands for the proposal's message hash. It does not depend on the node, so the guard sees no
+    /// conflict between two nodes, and only the one-builder rule (R28) can stop them.
     const fn hash(self) -> u8 {
         match self {
             Self::Block(index) => index + 1,
@@ -96,8 +96,8 @@ fn no_new_block_follows_the_checkpoint() {
     assert_eq!(refusal(&state, 1), Some(BuilderRefusal::AfterCheckpoint));
 }
 
-/// Checks that safety rule R28 does not apply to 4.x. Those nodes sign the checkpoint before its last block, and are not slashed
-/// for a block after the checkpoint.
+/// Checks that the one-builder rule (R28) does not apply to official nodes of version 4.x. Those nodes sign the checkpoint before
+/// its last block, and are not slashed for a block after the checkpoint.
 #[test]
 fn nodes_of_4_may_sign_in_any_order() {
     let mut state = open(Family::V4);
@@ -130,7 +130,8 @@ impl World {
         granted.flat_map(|world| world.after_grant(index, node, proposal)).chain([left.clone()]).collect()
     }
 
-    /// Returns all states that can follow a grant. Either the signer fails, or the node signs and its update is recorded or lost.
+    /// Returns all model states that can follow when a node is granted `proposal`. Either its signer fails and it gives the duty
+    /// back, or it signs and its report of the signature is recorded or lost.
     fn after_grant(mut self, index: usize, node: &str, proposal: Proposal) -> Vec<Self> {
         let mut failed = self.clone();
         execute(&mut failed.state, proposal.give_back_by(node));
@@ -152,7 +153,8 @@ impl World {
         going_on.chain([failed]).collect()
     }
 
-    /// Checks whether a checkpoint and the block after its last block were both signed, which versions 5 and 6 slash.
+    /// Checks whether the nodes signed both a checkpoint and a further block after that checkpoint's last block. Aztec versions 5
+    /// and 6 slash the proposer for this.
     fn is_slashable(&self) -> bool {
         (0..BLOCKS)
             .any(|last| self.signed.contains(&Proposal::Checkpoint(last)) && self.signed.contains(&Proposal::Block(last + 1)))

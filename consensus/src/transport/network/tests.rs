@@ -26,7 +26,8 @@ fn shared(replica: u64) -> TransportState {
     TransportState::new(me, members, Arc::default(), Recovery::whole(DurableState::default()), HaltSwitch::new())
 }
 
-/// A mock of replica 2 that answers an append only after the next append has arrived, and rejects that next append.
+/// A mock follower (replica 2) for testing pipelined appends. It answers an append only after the next append has arrived, and
+/// rejects that next append.
 struct Late {
     shared: TransportState,
     second: Notify,
@@ -60,7 +61,8 @@ impl Wire for Late {
     }
 }
 
-/// A mock of replica 2 that stored the entries, but then learned that another process had replaced it.
+/// A mock follower (replica 2) that stores the leader's entries, but learns before it responds that another process has taken
+/// over its Raft id.
 struct SupersededPeer {
     shared: TransportState,
 }
@@ -81,7 +83,7 @@ impl Wire for SupersededPeer {
     }
 }
 
-/// A mock of replica 2 that responds that replica 1 is the elected leader of `term`.
+/// A mock peer (replica 2) that falsely responds that the replica under test has been elected leader of `term`.
 struct FalseElectionPeer {
     shared: TransportState,
     term: u64,
@@ -103,7 +105,7 @@ impl Wire for FalseElectionPeer {
     }
 }
 
-/// A mock of replica 2 that responds as halted until `started` is set.
+/// A mock follower (replica 2) that refuses requests as halted until the test sets its `started` flag.
 struct Stopped {
     shared: TransportState,
     started: Arc<AtomicBool>,

@@ -14,8 +14,8 @@ use crate::transport::frame::{FrameRefusal, FrameRequest, FrameResponse, Replica
 use crate::transport::peers::SenderProcess;
 use crate::transport::{permission, validation};
 
-/// The timeout for connecting back to a member's address to see which process answers there. It allows for three round trips of
-/// up to 160 ms each.
+/// The timeout for dialling back to a member's address to see which process answers there. It leaves room for a new connection,
+/// which takes three round trips, assumed to last up to 160 ms each.
 const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl FrameServer {
@@ -144,7 +144,8 @@ impl FrameServer {
         Err(FrameRefusal::Unconfirmed { raft_id: frame.from })
     }
 
-    /// Refuses a new process if the `earlier` process with the same Raft id still answers at the member's address.
+    /// Refuses a new process that uses `raft_id` if the previous process, whose boot nonce is `earlier`, still answers at the
+    /// member's address.
     async fn refuse_duplicate(&self, raft_id: RaftId, earlier: u64, address: String) -> Result<(), FrameRefusal> {
         match self.inner.client.identify(raft_id, DIAL_BACK_TIMEOUT).await {
             Ok(answered) if answered.boot == earlier => {

@@ -41,7 +41,6 @@ impl KeyHash {
         Some(Self(hash))
     }
 
-    /// Computes the hash of a key.
     pub fn of(key: &str) -> Self {
         Self(Sha256::digest(key.as_bytes()).into())
     }
@@ -61,7 +60,6 @@ pub enum AdminKeySource {
     Given(KeyHash),
     /// The key is generated at the first start, and its hash is stored in `<data>/admin/api_key_hash`.
     Stored {
-        /// The replica's data directory.
         data_directory: PathBuf,
         /// True to replace the stored key with a new one (`AZTEC_RESET_ADMIN_API_KEY`).
         reset: bool,

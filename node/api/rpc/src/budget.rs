@@ -52,8 +52,8 @@ impl MemoryReservation {
         taken.map(|taken| self.taken.push(taken)).is_some()
     }
 
-    /// Tries to reserve the estimated memory for the parsed form of a JSON text. A text such as `{"":0}` takes a hundred times
-    /// its length once parsed.
+    /// Tries to reserve the estimated memory for the parsed form of a JSON text. The estimate counts commas and brackets as well
+    /// as bytes, because a text such as `{"":0}` takes a hundred times its length once parsed.
     pub(crate) fn try_reserve_for_json(&mut self, text: &str) -> bool {
         self.try_reserve(
             text.len() + 64 * text.matches(',').count() + 128 * text.matches('[').count() + 640 * text.matches('{').count(),

@@ -64,8 +64,8 @@ impl Params {
         self.get(position)
     }
 
-    /// Returns the range of block or checkpoint numbers given by the first two parameters: the first number, and a count of at
-    /// most `most`.
+    /// Reads a first number and a count from the first two parameters, and returns that range of block or checkpoint numbers. The
+    /// count must not exceed `most`.
     pub(crate) fn numbers(&self, most: usize) -> Result<impl Iterator<Item = u64>, MethodError> {
         match self.get(0)? {
             IntegerParam(0) => Err(MethodError::Param { position: 0, message: "Number must be at least 1".to_owned() }),
@@ -132,7 +132,7 @@ pub(crate) fn optional(value: Option<impl Serialize>) -> MethodResult {
     value.map_or(Ok(None), result)
 }
 
-/// Collects results into a JSON array, stopping at the first void result. Fails if the array exceeds the size limit.
+/// Collects results into a JSON array, stopping at the first `None`. Fails if the array exceeds `MAX_RESULT_BYTES`.
 pub(crate) fn list(items: impl Iterator<Item = MethodResult>) -> MethodResult {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for item in items.map_while(Result::transpose) {
@@ -146,10 +146,10 @@ pub(crate) fn list(items: impl Iterator<Item = MethodResult>) -> MethodResult {
     result(all)
 }
 
-/// Collects results until the first void result, or until they fill half the response size limit.
+/// Collects results until the first `None`, or until they fill half the response size limit.
 ///
-/// This is for paginated lists, where the client continues after the last item. A size error would block a wallet forever,
-/// because it always requests 50 checkpoints.
+/// This is for paginated lists, where the client continues after the last item. A shorter page is returned instead of a size
+/// error, because a wallet always requests 50 checkpoints and would get the same error forever.
 pub(crate) fn page(mut items: impl Iterator<Item = MethodResult>) -> Result<Vec<Box<RawValue>>, MethodError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     while bytes < MAX_RESULT_BYTES / 2

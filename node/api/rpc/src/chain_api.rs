@@ -40,8 +40,8 @@ pub struct ChainApi {
     archiver: ArchiverHandle,
     mempool: Mempool,
     l1: L1,
-    /// The execution runtime for simulations. It is separate from the runtime that executes blocks, because simulations are free
-    /// for the sender and must not evict a block's contract code from the cache.
+    /// The runtime that simulates transactions for clients. It is separate from the runtime that executes blocks, so that
+    /// simulations, which cost the client nothing, cannot evict contract code that blocks need from the cache.
     runtime: Arc<ExecutionRuntime>,
     committees: Arc<PastCommitteeCache>,
     workers: Workers,
@@ -52,7 +52,8 @@ pub struct ChainApi {
 pub(crate) enum ChainMethod {
     /// The method reads only this replica's local data.
     Read(fn(&ChainApi, &Params) -> MethodResult),
-    /// The method reads only local data, but possibly megabytes of it, so it runs as long work.
+    /// The method reads only local data, but possibly megabytes of it. It therefore runs on the single worker that is allowed for
+    /// long jobs.
     Scan(fn(&ChainApi, &Params) -> MethodResult),
     SendTx,
     IsValidTx,
@@ -116,7 +117,6 @@ impl ChainMethod {
 }
 
 impl ChainApi {
-    /// Creates the API over the given archiver, transaction pool and L1 client.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool, l1: L1) -> Self {
         let runtime = ExecutionRuntime::new(archiver.clone(), AllowList::default());
         Self { archiver, mempool, l1, runtime, committees: Arc::default(), workers: Workers::default() }
@@ -152,7 +152,7 @@ impl ChainApi {
     }
 }
 
-/// Converts the archiver's tips to the form that the ports serve.
+/// Converts the archiver's tips to the `L2Tips` document of `node_getL2Tips` and the cluster status.
 pub fn l2_tips(tips: ArchiverTips) -> L2Tips {
     let block = |tip: Tip| BlockRef { number: tip.block, hash: tip.block_hash.to_word() };
     let [proven, finalized, checkpointed] = [tips.proven, tips.finalized, tips.checkpointed].map(|tip| CheckpointTip {

@@ -29,8 +29,8 @@ pub(crate) struct PastCommitteeCache(Mutex<CachedCommittees>);
 #[derive(Debug, Default)]
 struct CachedCommittees {
     by_epoch: CommitteesByEpoch,
-    /// The L1 head at which the last fetch failed. No retry is made until the next L1 block, because the replica's duties depend
-    /// on the same endpoints.
+    /// The hash of the L1 head at which the last fetch of a committee failed. No retry is made until the next L1 block, so that
+    /// clients' requests do not overload the L1 endpoints that the replica's duties also need.
     failed_at: Option<B256>,
 }
 

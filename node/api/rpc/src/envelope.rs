@@ -18,11 +18,9 @@ pub(crate) trait Api {
     /// Looks up a method by namespace and name. If it returns `None`, the client gets `Method not found`.
     fn find(&self, namespace: &str, name: &str) -> Option<Self::Method>;
 
-    /// Executes the method with the given parameters.
     async fn call(&self, method: Self::Method, params: Params) -> MethodResult;
 }
 
-/// A JSON-RPC response object.
 #[derive(Debug, Serialize)]
 pub(crate) struct JsonRpcResponse {
     jsonrpc: Value,
@@ -165,7 +163,7 @@ async fn answer_one<A: Api>(api: &A, request: Value, share: &mut MemoryReservati
     }
 }
 
-/// Formats a value as a JavaScript template string would.
+/// Formats a JSON value as JavaScript converts it to a string, so that error messages match those of the official server.
 fn in_javascript(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

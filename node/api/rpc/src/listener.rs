@@ -67,7 +67,8 @@ const HTTP_2: &[u8] = b"PRI";
 /// indefinitely.
 pub(crate) struct BoundedStream {
     inner: TcpStream,
-    /// The number of leading bytes that have matched [`HTTP_2`] so far, or `None` once a byte has differed.
+    /// The number of the connection's first bytes that have matched the HTTP/2 preface so far, or `None` once a byte has
+    /// differed.
     like_http_2: Option<usize>,
     idle: Pin<Box<Sleep>>,
     idle_timeout: Duration,

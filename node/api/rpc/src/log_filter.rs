@@ -42,10 +42,10 @@ impl ContractLogFilter {
         place >= self.start() && self.to_block.is_none_or(|end| place.block.get() < end.0)
     }
 
-    /// Checks whether a log comes after `after_log`, the cursor from the previous page.
+    /// Checks whether a log comes after the filter's `after_log`, the last log of the client's previous page.
     ///
-    /// This deliberately differs from official nodes. They also skip the first transactions and logs of every later block, so
-    /// their clients lose logs between pages.
+    /// This deliberately differs from official nodes. They apply the cursor's transaction and log indexes to every later block
+    /// too, so their clients lose logs between pages.
     pub(crate) fn is_after_cursor(&self, place: TxPosition, log_index: usize) -> bool {
         self.after_log.is_none_or(|after| (place, log_index) > (after.place(), after.log_index))
     }

@@ -15,14 +15,12 @@ use ollin_schema::view::{AdminConfig, ClusterStatus, L2Tips, NodeInfo, VersionHe
 /// The data sources and limits of the public port.
 #[derive(Clone)]
 pub struct Views {
-    /// The latest tips of the L2 chain.
     pub l2_tips: watch::Receiver<L2Tips>,
-    /// The latest cluster status.
     pub cluster: watch::Receiver<ClusterStatus>,
     /// The node's description, fixed at startup. It is `None` on a witness that does not read L1, which then serves no `node_*`
     /// methods.
     pub node: Option<NodeDescription>,
-    /// The API for blocks, state and the transaction pool. It is set on replicas that have a `node` description.
+    /// The API for blocks, state and the transaction pool. It is `None` on a witness that does not read L1.
     pub chain: Option<ChainApi>,
     /// The p2p network, if this replica has p2p enabled.
     pub p2p: Option<Arc<dyn P2pView>>,
@@ -30,7 +28,6 @@ pub struct Views {
     pub ready: watch::Receiver<bool>,
     /// A function that renders the metrics in Prometheus' text format.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// The size, time and connection limits of the server.
     pub limits: Limits,
 }
 
@@ -39,7 +36,6 @@ pub struct Views {
 pub struct NodeDescription {
     /// The result of `node_getNodeInfo`.
     pub info: Arc<NodeInfo>,
-    /// The version headers that are added to responses.
     pub version: VersionHeaders,
 }
 
@@ -52,7 +48,7 @@ impl Views {
 
 /// The data sources, the API key and the command channel of the admin port.
 pub struct AdminViews {
-    /// The same data sources that the public port uses.
+    /// The data sources of the public port, which the admin port also serves from.
     pub views: Views,
     /// The result of `nodeAdmin_getConfig`.
     pub config: AdminConfig,

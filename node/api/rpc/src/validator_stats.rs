@@ -24,8 +24,8 @@ pub(crate) struct SlotParticipation {
     status: ParticipationStatus,
 }
 
-/// The outcome of a committee member's duty in one slot. The official node has two more statuses, which can be distinguished from
-/// `BlocksMissed` only by watching gossip.
+/// The outcome of a committee member's duty in one slot, as far as L1 shows it. The official node has two more statuses for a
+/// proposer without a checkpoint on L1. They require watching gossip, so Ollin reports them as `BlocksMissed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum ParticipationStatus {

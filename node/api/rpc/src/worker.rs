@@ -31,15 +31,16 @@ impl Workers {
         self.run_holding(None, work).await
     }
 
-    /// Runs a job that may take a second and use much memory. Such jobs share a single worker, so that transactions and receipts
-    /// are still served meanwhile.
+    /// Runs a job that may take a second and use much memory. Only one such job runs at a time, so that a worker stays free for
+    /// short calls such as sending a transaction or fetching a receipt.
     pub(crate) async fn run_long<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, MethodError> {
         self.run_holding(Arc::clone(&self.long_job_permit).acquire_owned().await.ok(), work).await
     }
 
-    /// Runs a job on a blocking thread, and then sleeps for as long as the job took.
+    /// Runs a job on a blocking thread, and then sleeps for as long as the job took, to limit CPU use.
     ///
-    /// The thread holds the permits, not the request, so a client cannot free a worker by disconnecting.
+    /// The worker stays occupied until that thread finishes, even if the request is dropped. A client therefore cannot bypass the
+    /// limit by disconnecting.
     async fn run_holding<T: Send + 'static>(
         &self,
         long_turn: Option<OwnedSemaphorePermit>,

@@ -25,7 +25,6 @@ pub struct CommandRefused {
 }
 
 impl CommandRefused {
-    /// Creates a refusal with the given code and message.
     pub fn new(code: &str, message: String) -> Self {
         Self { code: code.to_owned(), message }
     }
@@ -37,25 +36,14 @@ pub enum AdminCommand {
     /// The operator creates the cluster. This takes the membership from the cluster file, binds the chain, the rollup and the
     /// attesters, and sets the first floor (safety rule R9).
     CreateCluster {
-        /// The options for creating the cluster.
         order: CreateRequest,
         /// The channel for a description of the new cluster, or the reason why it was not created.
         reply: CommandReply<ClusterCreated>,
     },
     /// The operator lists, exports or imports duties, lists missed duties, or adds, releases or unfreezes an attester.
-    Duties {
-        /// The operation to perform.
-        request: DutiesRequest,
-        /// The channel for the operation's result.
-        reply: CommandReply<DutiesResponse>,
-    },
+    Duties { request: DutiesRequest, reply: CommandReply<DutiesResponse> },
     /// The operator transfers leadership, or keeps a replica from leading.
-    Leadership {
-        /// The leadership operation to perform.
-        order: LeadershipRequest,
-        /// The channel for the operation's result.
-        reply: CommandReply<LeadershipRequestOutcome>,
-    },
+    Leadership { order: LeadershipRequest, reply: CommandReply<LeadershipRequestOutcome> },
     /// The operator raises the rules version, which determines how the signing log decides claims.
     Upgrade {
         /// The channel for the rules version now in force, or the reason why it was not raised.
@@ -63,7 +51,6 @@ pub enum AdminCommand {
     },
     /// The operator changes the cluster's membership.
     ChangeMembers {
-        /// The membership change to make.
         change: MemberChange,
         /// The channel for a description of the committed change, or the reason why it was refused.
         reply: CommandReply<MembersChanged>,
@@ -77,7 +64,6 @@ pub enum AdminCommand {
 pub enum MemberChange {
     /// A new replica joins as a learner.
     Add {
-        /// The id of the new replica.
         replica: ReplicaId,
         /// The `host:port` at which the other replicas can reach the new replica.
         address: String,
@@ -93,27 +79,17 @@ pub enum MemberChange {
         replica: ReplicaId,
     },
     /// A learner becomes a voter.
-    Promote {
-        /// The learner to promote.
-        replica: ReplicaId,
-    },
+    Promote { replica: ReplicaId },
     /// A voter becomes a learner.
-    Demote {
-        /// The voter to demote.
-        replica: ReplicaId,
-    },
+    Demote { replica: ReplicaId },
     /// A member's address changes.
     Move {
-        /// The member whose address changes.
         replica: ReplicaId,
         /// The new `host:port`, at which the member must already be reachable.
         address: String,
     },
     /// A member is removed from the cluster.
-    Remove {
-        /// The member to remove.
-        replica: ReplicaId,
-    },
+    Remove { replica: ReplicaId },
     /// A learner replaces a voter in a single joint-consensus change, and the voter leaves the cluster.
     Replace {
         /// The voter that leaves.
@@ -146,10 +122,11 @@ pub struct MembersChanged {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CreateRequest {
-    /// The number of past slots in which L1 is searched for signatures of the cluster's keys, to detect their use elsewhere. The
-    /// built-in minimum applies if it is greater.
+    /// The number of past slots in which L1 is searched for signatures by the cluster's keys, to detect their use elsewhere. A
+    /// value below the built-in minimum is raised to that minimum.
     pub listen_slots: Option<u64>,
-    /// The codes of the refusals that the operator overrides at their own risk.
+    /// The codes of the safety refusals that the operator overrides at their own risk, such as `at_work` (a key is in use
+    /// elsewhere).
     pub accept: Vec<String>,
     /// The attesters to bind as drop-in, which means that official nodes perform their duties.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -162,7 +139,6 @@ pub struct CreateRequest {
 /// The response to `POST /cluster/upgrade`, which reports the rules version now in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesUpgraded {
-    /// The rules version now in force.
     pub version: u16,
     /// True if the rules version was already the newest that the members support, so nothing was changed.
     pub already: bool,
@@ -171,7 +147,6 @@ pub struct RulesUpgraded {
 /// A description of a newly created cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterCreated {
-    /// The id of the new cluster.
     pub cluster_id: String,
     /// The cluster's first floor. No new duty is bound at or below this slot.
     pub floor: Slot,
@@ -180,7 +155,7 @@ pub struct ClusterCreated {
     /// The family of the official nodes that the cluster signs for, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub family: Option<Family>,
-    /// The database name that official nodes must use.
+    /// The database name that official nodes must put in their URL for the database port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
     /// The URL of this replica's database port, with `NAME:SECRET` as a placeholder for a node's login. Absent if the replica has

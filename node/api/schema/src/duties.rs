@@ -31,7 +31,8 @@ pub enum DutiesRequest {
         file: String,
         /// The codes of the import's safety checks that the operator overrides, such as `unreleased` and `frozen`.
         accept: Vec<String>,
-        /// The details of the official nodes, if the cluster is to bind exactly the file's attesters, as drop-in attesters.
+        /// The details of the official nodes that will perform the imported attesters' duties. If it is set, the cluster binds
+        /// exactly the file's attesters, in drop-in mode.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         drop_in: Option<DropInRequest>,
         /// True to return the response that the import would give, without changing anything.
@@ -42,28 +43,25 @@ pub enum DutiesRequest {
     Missed {},
     /// The request adds an attester for the cluster to sign for.
     AddAttester {
-        /// The address of the attester to add.
         attester: Address,
         /// The stop line of the attester's previous cluster, if it had one. This is the last slot in which that cluster may sign.
         after: Option<Slot>,
         /// The details of the official nodes, if the attester is to be bound as drop-in.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         drop_in: Option<DropInRequest>,
-        /// The codes of the refusals of a drop-in attester that the operator overrides: `unheard` (the key's signing history is
-        /// unknown) and `at_work` (the key is in use elsewhere).
+        /// The codes of the safety refusals that the operator overrides when adding a drop-in attester. They are `unheard` (the
+        /// key's signing history is unknown) and `at_work` (the key is in use elsewhere).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         accept: Vec<String>,
     },
     /// The request releases an attester, so that the cluster stops signing for it.
     ReleaseAttester {
-        /// The address of the attester to release.
         attester: Address,
         /// The last slot in which the cluster may sign for the attester. Defaults to the current slot.
         last_slot: Option<Slot>,
     },
     /// The request unfreezes an attester. The operator thereby confirms that its key is no longer in use elsewhere.
     Unfreeze {
-        /// The address of the frozen attester.
         attester: Address,
         /// The last slot in which the key signed elsewhere, as far as the operator knows.
         last_seen: Slot,
@@ -76,11 +74,13 @@ pub enum DutiesRequest {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DropInRequest {
-    /// The family of the nodes, if the operator specified it.
+    /// The family of the official nodes (4.x, or versions 5 and 6), if the operator specified it.
     pub family: Option<Family>,
-    /// The schema version of the PostgreSQL database that the nodes have used so far.
+    /// The schema version of the PostgreSQL database that the official nodes used before Ollin. It is checked against the version
+    /// that their family uses.
     pub schema_version: Option<i32>,
-    /// The L1 chain id and the rollup address of the interchange file from which the attester's stop line was taken.
+    /// The L1 chain id and rollup address in the interchange file that supplied the attester's stop line. The request is refused
+    /// if they differ from the cluster's.
     pub after_of: Option<(u64, Address)>,
 }
 
@@ -89,17 +89,12 @@ pub struct DropInRequest {
 #[serde(rename_all = "snake_case")]
 #[allow(clippy::large_enum_variant, reason = "one at a time")]
 pub enum DutiesResponse {
-    /// The response lists the duties that are bound in the signing log.
     List(DutyList),
     /// The response holds the contents of the exported interchange file.
     Exported(String),
-    /// The response summarises what was imported.
     Imported(DutiesImported),
-    /// The response lists the missed duties.
     Missed(MissedDuties),
-    /// The attester was added.
     Added(AttesterChanged),
-    /// The attester was released.
     Released(AttesterChanged),
     /// The attester was unfrozen, and may sign again after the given slot.
     Unfrozen(AttesterChanged),

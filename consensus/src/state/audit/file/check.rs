@@ -12,7 +12,7 @@ use super::{FORMAT, Header, RecordLine, VERSION};
 #[derive(Debug, Default)]
 pub struct AuditCheck {
     cluster: Option<String>,
-    /// The head of the audit trail before the first checked record.
+    /// The record count and hash of the audit trail before the first checked record.
     base: AuditHead,
     head: AuditHead,
     records: u64,
@@ -35,19 +35,18 @@ pub struct AuditGap {
 /// The result of checking a replica's audit files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditSummary {
-    /// The cluster's id.
     pub cluster: String,
-    /// The head of the audit trail before the first checked record.
+    /// The record count and hash of the audit trail before the first checked record.
     pub base: AuditHead,
-    /// The head of the audit trail after the last checked record.
+    /// The record count and hash of the audit trail after the last checked record.
     pub head: AuditHead,
-    /// The number of records that were checked.
     pub records: u64,
     /// The number of distinct duties that the checked records bind.
     pub duties: u64,
     /// The ranges of records that are missing between the files.
     pub gaps: Vec<AuditGap>,
-    /// True if the last line is incomplete. This means that the writer was killed, and it rewrites the line at its next start.
+    /// True if the last line of the audit files is incomplete, because the replica was killed while writing it. The replica
+    /// rewrites the line at its next start.
     pub torn: bool,
 }
 
@@ -82,7 +81,7 @@ pub enum AuditFault {
         found: u64,
         expected: u64,
     },
-    /// A record or its hash was changed.
+    /// An audit record's stored hash differs from the recomputed hash, so the record, its hash or an earlier record was altered.
     #[error("record {number} has hash {found}, computed {computed}: it or one before it was changed")]
     Hash {
         number: u64,
@@ -93,9 +92,9 @@ pub enum AuditFault {
     /// A segment (one audit file) does not start where the previous segment ends.
     #[error("a segment begins at {found}, the one before ends at {expected}")]
     Segment {
-        /// The starting head in the segment's header.
+        /// The record count and hash at which the audit file starts, according to its header.
         found: AuditHead,
-        /// The head at the end of the previous segment.
+        /// The record count and hash at which the previous audit file ends.
         expected: AuditHead,
     },
     /// The audit files come from different clusters.
@@ -116,7 +115,6 @@ pub enum AuditFault {
     /// The audit files hold more records than the signing log that they were copied from.
     #[error("the audit ends at {found}, the log that it was copied from at {log}")]
     Ahead { found: AuditHead, log: AuditHead },
-    /// There were no audit files to check.
     #[error("there is no audit file to check")]
     Empty,
 }

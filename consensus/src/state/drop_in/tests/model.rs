@@ -13,8 +13,8 @@ use crate::state::holder::{HoldRequest, HolderToken};
 use crate::state::{Family, ReplicatedState};
 
 const SLOT: u64 = 9;
-/// The tokens of the model's three claims (SQL inserts). Each node makes one claim, and one more follows a crash, a failure or a
-/// poll.
+/// The lock tokens of the three claims (SQL inserts) in the model. Each of the two official nodes makes one claim, and the third
+/// is a node's retry after a crash, a failure or a poll.
 const TOKENS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone)]

@@ -37,7 +37,8 @@ impl ChainApi {
 
     /// Returns an epoch's L2-to-L1 messages, grouped by checkpoint, block and transaction.
     ///
-    /// Only blocks are read, because a withdrawal may be claimed long after its checkpoint was deleted from the store.
+    /// The grouping is derived from the stored blocks and not from the stored checkpoints. A user may need the messages for a
+    /// withdrawal on L1 long after the archiver has deleted the checkpoint.
     pub(super) fn get_l2_to_l1_messages(&self, params: &Params) -> MethodResult {
         let messages = |block: &StoredBlock| {
             let effects = self.archiver.effects(block)?.ok_or(MethodError::Unavailable)?;

@@ -27,8 +27,8 @@ impl ChainApi {
         result(self.mempool.pool().runtime().allow_list().entries().map(allowed).collect::<Value>())
     }
 
-    /// Validates the function signatures and discards them. Official nodes use them only in their own log output, and a replica
-    /// does not log calls.
+    /// Handles `node_registerContractFunctionSignatures` by validating the signatures and discarding them. Official nodes use
+    /// them only to name functions in their log output, and a replica does not log calls.
     pub(super) fn register_contract_function_signatures(&self, params: &Params) -> MethodResult {
         params.items::<String>(0, MAX_QUERY_ITEMS).map(|_| None)
     }

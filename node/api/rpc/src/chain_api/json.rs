@@ -109,8 +109,8 @@ pub(super) fn instance(instance: &ContractInstance, current_class_id: Fr) -> Val
     })
 }
 
-/// Converts a contract class to JSON. The function lists are always empty, because individually broadcast functions are not
-/// stored.
+/// Converts a contract class to JSON. Its lists of private and utility functions are always empty, because a replica does not
+/// store the functions that are published separately from their class.
 pub(super) fn class(class: &ContractClass) -> Value {
     json!({
         "version": 1,

@@ -102,8 +102,8 @@ fn revert_reason(revert: &PhaseRevert) -> Value {
     })
 }
 
-/// Returns the revert message. Errors that compiled contracts can hit use the official node's wording, because applications match
-/// on it.
+/// Returns the message for a simulated transaction's revert. For errors that compiled contracts can hit, it uses the official
+/// node's wording, because applications match on that text.
 fn message(PhaseRevert { cause, duplicate }: &PhaseRevert) -> String {
     // The wallet decodes the revert data and appends the assertion's text to this prefix.
     let CallEnd::Halted(halt) = cause.end else { return "Assertion failed: ".to_owned() };

@@ -60,7 +60,8 @@ impl ChainApi {
 
     /// Returns the Merkle witness of a block hash in the archive tree.
     ///
-    /// The tree is the one that the requested block's header commits to, which is the archive as of the preceding block.
+    /// The first parameter names a reference block. The witness is for the archive as of the block before the reference block,
+    /// because that is the root in the reference block's header.
     pub(super) fn get_block_hash_membership_witness(&self, params: &Params) -> MethodResult {
         let Some(parent) = self.require_block_number(params)?.previous() else { return Ok(None) };
         let state = self.state_at(parent)?;

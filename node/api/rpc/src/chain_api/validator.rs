@@ -72,7 +72,8 @@ impl ChainApi {
         object([("validator", validator), ("allTimeProvenPerformance", proven), first, last, length])
     }
 
-    /// Returns a validator's missed and total duties for each proven epoch that starts within the window.
+    /// Returns a validator's missed and total duties for each proven epoch that starts within `window`, the range of slots that
+    /// the statistics cover.
     fn proven_performance(&self, window: &StatsWindow, history: &[SlotParticipation]) -> MethodResult {
         let schedule = self.l1.schedule();
         let proven = self.archiver.checkpoint(self.tips().proven.checkpoint.number)?.map(|last| schedule.epoch_of(last.slot()));
@@ -114,7 +115,8 @@ impl ChainApi {
 }
 
 impl StatsWindow {
-    /// Returns the JSON members that describe the window in both statistics responses.
+    /// Returns the JSON fields `initialSlot`, `lastProcessedSlot` and `slotWindow`, which state the range of slots that a
+    /// validator statistics response covers.
     fn json_members(&self) -> [(&'static str, MethodResult); 3] {
         [("initialSlot", result(self.first)), ("lastProcessedSlot", result(self.last)), ("slotWindow", result(self.length))]
     }

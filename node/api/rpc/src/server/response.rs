@@ -21,7 +21,6 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const KNOWN_METHODS: [Method; 7] =
     [Method::HEAD, Method::OPTIONS, Method::GET, Method::PUT, Method::PATCH, Method::POST, Method::DELETE];
 
-/// Builds a plain text response.
 pub(super) fn text(status: StatusCode, text: &'static str) -> Response {
     with_cors(plain(status, TEXT, Body::from(text)))
 }
@@ -36,7 +35,6 @@ pub(super) fn metrics(text: String) -> Response {
     plain(StatusCode::OK, PROMETHEUS, Body::from(text))
 }
 
-/// Builds a JSON response.
 pub(crate) fn json<T: Serialize>(status: StatusCode, document: &T) -> Response {
     match serde_json::to_vec(document) {
         Ok(bytes) => with_cors(plain(status, JSON, Body::from(bytes))),
@@ -58,7 +56,6 @@ pub(super) fn rpc(status: StatusCode, reply: &JsonRpcReply, share: MemoryReserva
     }
 }
 
-/// Builds the response for an unknown path.
 pub(super) fn not_found() -> Response {
     text(StatusCode::NOT_FOUND, "Not Found")
 }

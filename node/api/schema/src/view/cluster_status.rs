@@ -28,14 +28,11 @@ pub struct ClusterStatus {
     /// The phase of the signing log: `sealed` before the cluster is created, and `open` afterwards. Any other value is free-form,
     /// human-readable text.
     pub phase: String,
-    /// The rules version in force, and the versions that this replica supports.
     #[serde(default)]
     pub rules: RulesSection,
-    /// The identity and role of the replica that reports this status.
     pub replica: ReplicaSection,
     /// The leader known to this replica, or `null` during an election.
     pub leader: Option<ReplicaId>,
-    /// The current Raft term.
     pub term: u64,
     /// The last, committed and applied indexes of this replica's Raft log.
     pub log: LogPosition,
@@ -53,7 +50,6 @@ pub struct ClusterStatus {
     pub attesters: Vec<Address>,
     /// The state of this replica's L1 endpoints, and the latest L1 block.
     pub l1: L1Section,
-    /// The tips of the L2 chain.
     pub l2_tips: L2Tips,
     /// The transaction pool, the world state and the latest block. It is `null` on a replica that only signs or does not read L1.
     #[serde(default)]
@@ -75,7 +71,6 @@ pub struct ClusterStatus {
     pub frozen: Vec<FrozenAttester>,
     /// The problems that need an operator's attention. The list is empty when all is well.
     pub warnings: Vec<StatusWarning>,
-    /// The state of this replica's connection to the p2p network.
     pub p2p: P2pSection,
     /// The most recent change of leader that this replica has seen, or `null` if there was none since it started.
     pub last_failover: Option<LeaderChange>,
@@ -111,7 +106,8 @@ impl ClusterStatus {
     }
 }
 
-/// The status of the rules version, which determines how the signing log decides claims.
+/// The cluster's rules version, and the range of versions that this replica supports. The rules version determines how the
+/// signing log decides claims.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesSection {
     /// The rules version in force, according to the log entries that this replica has applied.
@@ -125,11 +121,10 @@ pub struct RulesSection {
 pub struct ReplicaSection {
     /// The replica's number in `cluster.json`.
     pub id: ReplicaId,
-    /// The replica's Raft id. It equals `id` for a founding member, and differs for a replica that was added or healed later.
+    /// The replica's Raft id. It equals the replica's number for a founder, and differs for a replica that was added or healed
+    /// later.
     pub raft_id: u64,
-    /// The replica's role in Raft.
     pub role: RoleName,
-    /// The state that shows whether this replica is the one that performs the attesters' duties.
     pub duty_state: DutyState,
     /// The Unix time at which the replica started, in milliseconds.
     pub started_ms: u64,
@@ -151,16 +146,16 @@ pub enum RoleName {
     Learner,
 }
 
-/// The state that shows whether a replica is the one that performs the attesters' duties.
+/// A replica's part in the attesters' duties. Only the active leader performs them, and the other replicas are on standby.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DutyState {
     /// The replica leaves the duties to another replica.
     #[default]
     Standby,
-    /// The replica has been elected, but is still applying earlier claims.
+    /// The replica has been elected leader, but performs no duties until it has applied all earlier log entries.
     CatchingUp,
-    /// The replica performs the duties.
+    /// The replica is the leader, has applied all earlier log entries, and performs the duties.
     Active,
 }
 
@@ -175,12 +170,10 @@ pub struct LogPosition {
     pub applied: Option<u64>,
 }
 
-/// One member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// The member's number in `cluster.json`. A member that is being healed is listed twice, under two Raft ids.
     pub id: ReplicaId,
-    /// The member's Raft id.
     pub raft_id: u64,
     /// The address at which the other replicas reach this member. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -226,7 +219,7 @@ pub struct L1Endpoint {
     pub healthy: bool,
     /// The number of the latest block that the endpoint reported.
     pub head: Option<L1BlockNumber>,
-    /// The error for which the endpoint was last skipped. *Admin only.*
+    /// The error that most recently caused this endpoint to be skipped in favour of another. *Admin only.*
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -234,7 +227,6 @@ pub struct L1Endpoint {
 /// The balance of an account that pays for L1 transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublisherBalance {
-    /// The account's L1 address.
     pub address: Address,
     /// The balance in wei, serialised as a decimal string.
     #[serde(with = "decimal")]
@@ -244,7 +236,6 @@ pub struct PublisherBalance {
 /// A summary of the signatures that the cluster sent out for one slot. It is recorded only after they were sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedSlot {
-    /// The slot that the signatures belong to.
     pub slot: Slot,
     /// The kinds of duty that were signed for the slot.
     pub kinds: Vec<DutyName>,
@@ -253,8 +244,8 @@ pub struct ReleasedSlot {
     /// The leaders that this replica saw during the slot, in order. There are several after a failover, and the last of them
     /// finished the slot.
     pub led_by: Vec<ReplicaId>,
-    /// The slot's protection against a failover, if this replica started building the slot. It is `null` otherwise, and after a
-    /// restart.
+    /// An indication of whether another replica had rehearsed the slot's checkpoint, so that it could finish the slot after a
+    /// failover. It is `null` unless this replica started building the slot and has not restarted since.
     #[serde(default)]
     pub protection: Option<ProtectionName>,
 }
@@ -263,7 +254,8 @@ pub struct ReleasedSlot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProtectionName {
-    /// Another replica had already executed the checkpoint.
+    /// Another replica had already executed the checkpoint when it was claimed, and could have finished the slot after a
+    /// failover.
     Ready,
     /// No other replica had executed the checkpoint in time. If the leader had crashed then, the slot might have been lost.
     Unprotected,
@@ -272,9 +264,7 @@ pub enum ProtectionName {
 /// A change of leader as observed by one replica, which polls the leader's identity four times a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
-    /// The previous leader.
     pub from: ReplicaId,
-    /// The new leader.
     pub to: ReplicaId,
     /// The term of the new leader.
     pub term: u64,
@@ -309,7 +299,6 @@ pub struct StatusWarning {
 /// showing its root reveals nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrozenAttester {
-    /// The address of the frozen attester.
     pub attester: Address,
     /// The slot of the duty that was signed elsewhere.
     pub slot: Slot,
@@ -317,6 +306,6 @@ pub struct FrozenAttester {
     pub kind: DutyName,
     /// The signing root that was signed elsewhere.
     pub root: B256,
-    /// A description of where the signature was seen.
+    /// The place where the foreign signature was seen, on L1 or in gossip, as text for the operator.
     pub seen: String,
 }

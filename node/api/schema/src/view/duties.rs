@@ -9,11 +9,11 @@ use super::DutyName;
 /// The attesters and bound duties in the signing log, as far as one replica has applied it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DutyList {
-    /// The cluster's id.
     pub cluster_id: String,
     /// The replica that produced this list.
     pub replica: ReplicaId,
-    /// The phase of the signing log: `unbound`, `bound`, `imported` or `open`.
+    /// The set-up phase of the signing log, which is `unbound` (no rollup or attesters yet), `bound`, `imported` (a signing
+    /// history was imported) or `open` (claims are granted).
     pub phase: String,
     /// The L1 chain id, or `null` before the cluster is bound to a rollup.
     pub chain_id: Option<u64>,
@@ -30,7 +30,7 @@ pub struct DutyList {
     pub audit: AuditPosition,
     /// The status of every attester that has ever been bound to the cluster.
     pub attesters: Vec<AttesterSummary>,
-    /// The total number of duties that match the query. `duties` may list fewer.
+    /// The total number of duties that match the query, including those that the query's limit leaves out of the list.
     pub total: usize,
     /// The newest matching duties, newest first.
     pub duties: Vec<ListedDuty>,
@@ -48,7 +48,6 @@ pub struct AuditPosition {
 /// The status of one attester in the signing log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttesterSummary {
-    /// The attester's address.
     pub address: Address,
     /// True if the attester is bound as drop-in, which means that official nodes perform its duties.
     #[serde(default)]
@@ -65,8 +64,8 @@ pub struct AttesterSummary {
     /// A description of where the signature that froze the attester was seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<String>,
-    /// The slot that was set when an operator unfroze the attester. No claim at or below it is granted, even for a duty that is
-    /// already bound.
+    /// The last blocked slot of an attester that an operator has unfrozen. None of the attester's claims at or below it is
+    /// granted, even for a duty that is already bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thawed: Option<Slot>,
 }
@@ -74,13 +73,10 @@ pub struct AttesterSummary {
 /// A duty that is bound to a signing root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedDuty {
-    /// The duty's slot.
     pub slot: Slot,
-    /// The kind of duty.
     pub kind: DutyName,
     /// The block's index within its checkpoint, or `null` if the duty is not a block proposal.
     pub index: Option<BlockIndex>,
-    /// The attester that the duty belongs to.
     pub attester: Address,
     /// The signing root that the duty is bound to. It is `null` until the slot is over, because the signature may not have been
     /// released yet.
@@ -96,7 +92,6 @@ pub struct MissedDuties {
     pub since: Option<Slot>,
     /// The last slot that the replica has checked for missed duties.
     pub until: Option<Slot>,
-    /// The missed duties, newest first.
     pub missed: Vec<MissedDuty>,
 }
 
@@ -107,17 +102,16 @@ pub struct MissedDuties {
 pub struct MissedDuty {
     /// The slot of the missed duty, or the first slot of a range.
     pub slot: Slot,
-    /// The last slot of the range. Not every slot in the range necessarily has a missed duty.
+    /// The last slot of the range that this entry covers. Not every slot in the range necessarily has a missed duty.
     pub until: Slot,
     /// The number of missed duties, counting one per attester and slot.
     pub count: u64,
-    /// The kind of duty. A missed checkpoint also stands for its blocks and its bundle.
+    /// The kind of the missed duty. When a checkpoint is missed, its blocks and its bundle are not listed separately.
     pub kind: DutyName,
     /// The attesters that missed the duty.
     pub attesters: Vec<Address>,
-    /// The reason why the duty was missed.
     pub reason: MissReason,
-    /// Human-readable details. For a range of slots, they describe the last slot.
+    /// A human-readable explanation of the miss. If the entry covers a range of slots, the text describes the last slot.
     pub detail: String,
 }
 
@@ -129,7 +123,7 @@ pub enum MissReason {
     NoQuorum,
     /// The leader changed during the slot, and too little time was left.
     Failover,
-    /// Another replica was the leader, and its record has the details.
+    /// Another replica was the leader in that slot, so that replica's list of missed duties has the actual reason.
     LedElsewhere,
     /// This replica was unfit to lead because of its disk, L1 connection, archiver or clock, and no other replica led.
     Unfit,
@@ -195,9 +189,7 @@ pub enum MissReason {
 /// The result of importing signing history from an interchange file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DutiesImported {
-    /// The cluster's id.
     pub cluster_id: String,
-    /// The number of duties imported.
     pub duties: usize,
     /// The attesters listed in the file.
     pub attesters: Vec<Address>,
@@ -210,12 +202,11 @@ pub struct DutiesImported {
 /// The result of adding, releasing or unfreezing an attester.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttesterChanged {
-    /// The attester's address.
     pub attester: Address,
     /// The slot at which the change takes effect. For an added or unfrozen attester, nothing is signed at or below it. For a
     /// released attester, nothing is signed above it.
     pub slot: Slot,
-    /// The Unix time at which `slot` ends, in seconds. Absent if the replica does not read L1.
+    /// The Unix time, in seconds, at the end of the slot after which the change applies. Absent if the replica does not read L1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over_at: Option<u64>,
 }

@@ -23,7 +23,6 @@ pub struct L2Tips {
 /// A reference to an L2 block by number and hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockRef {
-    /// The block number.
     pub number: BlockNumber,
     /// The hash of the block's header.
     pub hash: B256,
@@ -32,7 +31,6 @@ pub struct BlockRef {
 /// A reference to a checkpoint by number and hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointRef {
-    /// The checkpoint number.
     pub number: CheckpointNumber,
     /// The hash of the checkpoint's header.
     pub hash: B256,
@@ -47,7 +45,6 @@ pub struct CheckpointRef {
 pub struct CheckpointTip {
     /// The checkpoint's last block.
     pub block: BlockRef,
-    /// The checkpoint's number and hash.
     pub checkpoint: CheckpointRef,
 }
 

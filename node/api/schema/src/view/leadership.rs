@@ -13,14 +13,11 @@ pub struct LeadershipSection {
     pub decision: Option<String>,
     /// The fitness of each replica, starting with this replica.
     pub replicas: Vec<ReplicaFitness>,
-    /// Raft's timers, and the measured latencies that they are checked against.
     pub timers: TimersSection,
 }
 
-/// One replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaFitness {
-    /// The replica that this entry describes.
     pub id: ReplicaId,
     /// The replica's fitness class, or `null` before its first report.
     pub class: Option<FitnessName>,
@@ -40,7 +37,7 @@ pub enum FitnessName {
     Unable,
     /// The replica could lead, but an operator has drained it so that another replica leads.
     Draining,
-    /// The replica can lead, but works less well than it should.
+    /// The replica can lead, but has a problem, so a fit replica is preferred as leader.
     Degraded,
     /// The replica has no known problem.
     Fit,

@@ -11,14 +11,11 @@ use serde::{Deserialize, Serialize};
 pub struct NodeInfo {
     /// The version of the official node whose behaviour Ollin reproduces, `4.1.2`.
     pub node_version: String,
-    /// The L1 chain id.
     pub l1_chain_id: u64,
-    /// The rollup's version number.
     pub rollup_version: u64,
     /// The Ethereum Node Record (ENR) of this replica. Absent if p2p is disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enr: Option<String>,
-    /// The addresses of Aztec's contracts on L1.
     pub l1_contract_addresses: L1ContractAddresses,
     /// The addresses of the protocol's contracts on L2.
     pub protocol_contract_addresses: ProtocolContractAddresses,
@@ -89,11 +86,8 @@ impl Default for ProtocolContractAddresses {
 pub struct VersionHeaders {
     /// The version of the official npm packages, `4.1.2`.
     pub package_version: String,
-    /// The L1 chain id.
     pub l1_chain_id: u64,
-    /// The address of the rollup contract.
     pub l1_rollup_address: Address,
-    /// The rollup's version number.
     pub rollup_version: u64,
     /// The combined hash of the protocol's L2 contracts.
     pub l2_protocol_contracts_hash: B256,

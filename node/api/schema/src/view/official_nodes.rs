@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct OfficialNodesSection {
     /// The family of the official nodes, or `null` until the first drop-in attester is bound.
     pub family: Option<Family>,
-    /// The official releases in the nodes' family whose SQL statements this version of Ollin supports.
+    /// The versions of the official node, within the cluster's family, whose SQL statements the database port supports.
     pub releases: Option<String>,
     /// The database name that the official nodes must use in their database URL.
     pub database: String,
@@ -23,10 +23,10 @@ pub struct OfficialNodesSection {
     pub nodes: Vec<OfficialNode>,
     /// The requests that this replica refused, grouped by reason. *Admin only.*
     pub refusals: Vec<OfficialRefusal>,
-    /// The time by which a node's recent claim arrived too early according to this replica's clock, in milliseconds.
+    /// The number of milliseconds by which an official node's recent claim arrived too early, judged by this replica's clock.
     pub asked_early_ms: Option<u64>,
-    /// True if L1 is monitored for signatures of the attesters that are not in the signing log. This is possible only for the
-    /// checkpoint format of Aztec 4.1.2.
+    /// True if this replica watches L1 for foreign signatures, that is, signatures by our attesters that have no claim in the
+    /// signing log. It can do so only if the rollup uses the checkpoint format of Aztec 4.1.2.
     pub looks_for_foreign: bool,
 }
 
@@ -44,7 +44,6 @@ pub struct OfficialNode {
 pub struct OfficialRefusal {
     /// The machine-readable code of the reason.
     pub reason: String,
-    /// The number of refusals with this reason.
     pub count: u64,
     /// The human-readable message of the latest refusal.
     pub last: String,
