@@ -53,10 +53,10 @@ struct StartupResources {
     p2p: Option<P2pResources>,
 }
 
-/// The state of the first connection to L1 at the time when the signing log is opened.
+/// The progress of the first connection to L1 at the time when the signing log is opened.
 enum FirstL1Connection {
-    /// The connection was already attempted. A first start does that before it creates the store, so that wrong settings leave no
-    /// store behind.
+    /// Connecting to L1 was already attempted. A replica's first start does that before it creates the store, so that wrong
+    /// settings leave no store behind.
     Attempted(Box<Option<ConnectedRollup>>),
     /// The connection is still to be made. A restart opens the signing log first, because the log records which rollup to read.
     Pending,
@@ -230,8 +230,8 @@ impl ReplicaRuntime {
         leading
     }
 
-    /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]). The returned channel then
-    /// becomes true.
+    /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]), and returns a channel
+    /// whose value then becomes true. `read` is the rollup that this process reads, if any.
     fn watch_for_restart(&mut self, read: Option<RollupId>) -> watch::Receiver<bool> {
         let (search, log, mut admitted) = (RollupConnector::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);

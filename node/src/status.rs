@@ -33,8 +33,8 @@ use crate::transactions::Transactions;
 const GATHER_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which the publishers' balances are read from L1.
 const BALANCE_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The number of most recently finished slots whose duties are reread on every pass, because a follower may still be applying
-/// their entries.
+/// The number of most recently finished slots whose duties are reread each time the status is gathered. A follower may still be
+/// applying the log entries of those slots.
 const SETTLING_SLOTS: u64 = 2;
 
 /// The parts of the replica from which the status is read.

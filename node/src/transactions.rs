@@ -12,7 +12,8 @@ use ollin_mempool::{Mempool, Pool, PoolSync};
 use ollin_rpc::ChainApi;
 use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
 
-/// False because Ollin has no proof verifier yet. Wallets read this value from the node, and then skip proving.
+/// True if the node verifies transactions' proofs, which Ollin cannot do yet. The value is reported to wallets, which skip
+/// proving when it is false.
 pub(crate) const PROOFS_CHECKED: bool = false;
 
 /// The transaction pool, the block executor, and the JSON-RPC API on top of the pool and the archive.

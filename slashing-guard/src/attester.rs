@@ -19,8 +19,8 @@ pub struct AttesterState {
     /// The latest evidence that the attester's key has signed outside this cluster. While this is set, the attester is granted
     /// nothing. An operator clears it with `Unfreeze`.
     pub frozen: Option<ForeignSignature>,
-    /// The last slot in which the key may have signed outside this cluster, set when an operator unfreezes the attester. Nothing
-    /// is granted at or below it, not even duties that are already bound.
+    /// The last slot in which the key may have signed outside this cluster, set when an operator unfreezes the attester. The
+    /// attester is granted nothing at or below this slot, not even duties that are already bound.
     pub thawed: Option<Slot>,
 }
 
@@ -44,7 +44,7 @@ pub enum Sighting {
     L1 {
         /// The L1 block that contained the transaction at the time it was read.
         block: L1BlockNumber,
-        /// The hash of the L1 transaction that published the checkpoint.
+        /// The hash of the L1 transaction that published the checkpoint with the foreign signature.
         transaction: B256,
     },
     /// The signature was in a message on the p2p network. The log accepts this variant from rules version 3 onwards.

@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The chain, rollup and attesters that a cluster signs for. The chain and rollup are set once and never change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binding {
-    /// The L1 chain id.
     pub chain_id: u64,
-    /// The address of the rollup contract.
     pub rollup: Address,
     /// The attesters, each with its mode (native or drop-in).
     pub attesters: BTreeMap<Address, Usage>,

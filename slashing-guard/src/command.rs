@@ -11,7 +11,7 @@ use crate::{Binding, CommandRejection, Duty, Sighting, Usage, Verdict};
 /// The position of a variant is part of the log's format: append, never reorder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GuardCommand {
-    /// The first setup command, which sets the chain, rollup and attesters. It is accepted only once.
+    /// The first setup command, which sets the cluster's chain, rollup and attesters. It is accepted only once.
     Bind(Binding),
     /// A setup command that imports the signing history of an earlier signer, either completely or not at all. It is accepted at
     /// most once, between `Bind` and `Open`. The stop line becomes the initial floor, which `Open` cannot lower.
@@ -30,21 +30,19 @@ pub enum GuardCommand {
     Claim(Vec<Claim>),
     /// A command that raises the floor, so that no new duty is bound at or below `slot`. Duties that are already bound there can
     /// still be granted again. A slot below the current floor has no effect.
-    RaiseFloor {
-        /// The new floor.
-        slot: Slot,
-    },
+    RaiseFloor { slot: Slot },
     /// A command that raises the watermark to `slot` and deletes the records at or below it. The slot is capped at the highest
     /// bound slot minus [`crate::limit::KEEP_SLOTS`]. The floor is raised to at least the watermark. A slot below the current
     /// watermark has no effect.
     RaiseWatermark {
-        /// The requested watermark, before the cap is applied.
+        /// The requested watermark. The guard uses a lower slot if this one is too close to the highest bound slot.
         slot: Slot,
     },
     /// A command that deletes the payloads at or below `slot` and keeps their roots. The slot is capped at the highest bound slot
     /// minus [`crate::limit::KEEP_PAYLOAD_SLOTS`].
     DropPayloads {
-        /// The last slot whose payloads should be deleted, before the cap is applied.
+        /// The last slot whose payloads should be deleted. The guard uses a lower slot if this one is too close to the highest
+        /// bound slot.
         slot: Slot,
     },
     /// A command that adds an attester to an open cluster, with its own floor.
@@ -58,7 +56,6 @@ pub enum GuardCommand {
     },
     /// A command that permanently stops signing for an attester after `last_slot`, so that another signer can take over its key.
     ReleaseAttester {
-        /// The attester to release.
         attester: Address,
         /// The last slot in which the attester may still be granted duties.
         last_slot: Slot,
@@ -76,20 +73,16 @@ pub enum GuardCommand {
     /// A command that stops all grants at or below `slot`, even for duties that are already bound. It is used when the log may
     /// have lost claims (safety rule R7). The floor is raised to at least `slot`. A slot below the current closed slot has no
     /// effect.
-    Close {
-        /// The highest slot to close.
-        slot: Slot,
-    },
+    Close { slot: Slot },
     /// An operator's command that lets a frozen attester sign again in slots above `floor`. At or below `floor` the attester is
     /// granted nothing, not even duties that are already bound.
     Unfreeze {
-        /// The attester to unfreeze.
         attester: Address,
-        /// The last slot in which the key may have signed outside this cluster. The guard raises it to the slot of the evidence
-        /// or of the attester's latest bound duty, if either is higher.
+        /// The last slot in which the key may have signed outside this cluster. The guard raises it to the slot of the foreign
+        /// signature that froze the attester, or of the attester's latest bound duty, if either is higher.
         floor: Slot,
-        /// The slot of the latest outside signature that the operator knows of. The command is rejected if the guard's evidence
-        /// is for another slot, because the other copy of the key may still be running.
+        /// The slot of the latest foreign signature that the operator knows of. The command is rejected if the guard's latest
+        /// evidence is for another slot, because the other copy of the key may then still be signing.
         last_seen: Slot,
         /// The operator's explanation for the audit trail, 1 to [`crate::limit::MAX_REASON_BYTES`] bytes long.
         reason: String,

@@ -12,11 +12,10 @@ use serde::{Deserialize, Serialize};
 /// Duties are ordered by slot first. In a sorted map, the duties of a slot are therefore adjacent and the oldest form a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Duty {
-    /// The slot that the duty belongs to.
     pub slot: Slot,
     /// The kind of message that is signed, such as a block proposal or an attestation.
     pub kind: DutyKind,
-    /// The address whose key signs.
+    /// The address of the attester that has this duty.
     pub attester: Address,
 }
 

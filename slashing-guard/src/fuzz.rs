@@ -81,8 +81,8 @@ fn sealed(body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Checks that an accepted snapshot encodes back to the same bytes. Each mutated body gets a valid checksum, because otherwise no
-/// input would pass the checksum test.
+/// Checks that any snapshot that decodes successfully encodes back to the same bytes. Each mutated body gets a valid checksum,
+/// because otherwise no input would get past the checksum.
 #[test]
 fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
     let body = |count| {

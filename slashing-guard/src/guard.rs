@@ -85,7 +85,6 @@ impl Guard {
         self.state.no_evidence(evidence)
     }
 
-    /// Returns the stage that the cluster's setup has reached.
     pub fn phase(&self) -> SetupPhase {
         self.state.phase
     }
@@ -146,7 +145,7 @@ impl Guard {
     }
 }
 
-/// A compile-time check that `Guard` contains no cell, lock or atomic. Only `apply` may change the guard.
+/// A compile-time check that `Guard` contains no cell, lock or atomic, so that only `apply` can change it.
 const _: &Guard = &Guard::new();
 
 /// A compile-time check against interior mutability behind pointers in `Guard`, as far as auto traits can detect it. It also

@@ -76,7 +76,7 @@ impl Interchange {
         Ok(Self { chain_id: binding.chain_id, rollup: binding.rollup, attesters, duties })
     }
 
-    /// Builds the contents from the history of a signer that is not an Ollin cluster and has stopped for good.
+    /// Builds an interchange file from the history of a signer that is not an Ollin cluster and has stopped for good.
     ///
     /// `lines` gives the last slot in which each attester may have signed, and `duties` gives the known roots. Signatures whose
     /// roots are unknown are covered by the stop lines.
@@ -144,12 +144,10 @@ impl Interchange {
         }
     }
 
-    /// Returns the L1 chain id.
     pub const fn chain_id(&self) -> u64 {
         self.chain_id
     }
 
-    /// Returns the address of the rollup contract.
     pub const fn rollup(&self) -> Address {
         self.rollup
     }
@@ -164,7 +162,8 @@ impl Interchange {
         &self.duties
     }
 
-    /// Rejects contents that no export can produce, such as a duty of an unlisted attester or a duty above its stop line.
+    /// Rejects an interchange file that no export can produce, such as one with a duty of an unlisted attester or a duty above
+    /// its stop line.
     fn check(&self) -> Result<(), InterchangeError> {
         if self.attesters.is_empty() {
             return Err(InterchangeError::NoAttesters);

@@ -18,8 +18,8 @@ use super::refusal::{from_command_error, from_create_error, refused};
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl AdminContext {
-    /// Adds an attester for Ollin's own sequencer. It may sign only after the slots that have begun, and after `after`, the stop
-    /// line of its previous cluster if it had one (rules R7 and R9).
+    /// Adds a native attester (rules R7 and R9). Its floor is set past every slot that has begun. If the key comes from another
+    /// cluster, `after` is that cluster's stop line, and the attester signs only above it too.
     pub(super) async fn add(&self, attester: Address, after: Option<Slot>) -> Result<AttesterChanged, CommandRefused> {
         if !self.native_binding()?.attesters.contains_key(&attester) {
             let message = format!(

@@ -44,8 +44,8 @@ impl AdminContext {
         Ok(Binding { chain_id: rollup.chain_id, rollup: rollup.address, attesters: attesters.into_iter().collect() })
     }
 
-    /// Returns a binding of the keystore's attesters to Ollin's own sequencer. Fails if this replica does not run that sequencer,
-    /// which is the case on every public network.
+    /// Returns a binding in which all of the keystore's attesters are native. Fails if this replica was started without
+    /// `--sequencer`, which is always the case on a public network.
     pub(super) fn native_binding(&self) -> Result<Binding, CommandRefused> {
         let ChainHandles { archiver: Some(_), keystore, .. } = self.chain()? else {
             let message =
@@ -55,8 +55,8 @@ impl AdminContext {
         self.binding(keystore.attesters().map(|entry| (entry.address, Usage::Native)))
     }
 
-    /// Returns the latest slot for which any signer may have started work (rule R7). This includes the look-ahead of official
-    /// nodes, also for an attester that is about to be bound as `usage`.
+    /// Returns the latest slot for which any signer may have started work (rule R7). The look-ahead is added if the cluster signs
+    /// for official nodes, or if `usage` shows that it is about to.
     pub(super) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
         let chain = self.chain()?;
         let present = chain.horizon.advance().map(|present| present.as_secs());
@@ -70,8 +70,8 @@ impl AdminContext {
         Ok(self.log.with_lookahead(begun, usage))
     }
 
-    /// Checks, on a public chain, that the imported history ends less than a day ago, unless the operator has accepted an older
-    /// one. With an old history, the nodes may since have moved to another database and still be signing.
+    /// Checks, on a public chain, that an imported signing history ends less than a day ago, unless the operator has accepted an
+    /// older history. If it is older, the official nodes may since have moved to another database and still be signing.
     pub(super) fn require_recent(&self, stop_line: Slot, begun: Slot, accept: &[String]) -> Result<(), CommandRefused> {
         let yesterday = begun.saturating_sub(self.slots_per_day());
         if is_public_chain(self.chain()?.rollup.rollup().chain_id) { require_since(yesterday, stop_line, accept) } else { Ok(()) }

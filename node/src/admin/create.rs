@@ -21,7 +21,8 @@ use super::refusal::{UNREACHABLE, from_create_error, refused};
 const REACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between attempts to reach the other replicas during cluster creation.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The values of an import's `--accept` option that apply to the checks of cluster creation, not to the imported file.
+/// The values of an import's `--accept` option that waive the doppelganger check at cluster creation, rather than a check of the
+/// imported file.
 const CREATION_ACCEPT_VALUES: [&str; 2] = [UNHEARD, "at_work"];
 
 /// An import of duties that has passed validation but has not been written to the log yet.
@@ -129,8 +130,8 @@ impl AdminContext {
         }
     }
 
-    /// Validates an import without writing anything. It must find every reason for a refusal, because an import from PostgreSQL
-    /// revokes the old signers' write access.
+    /// Validates an import without writing anything. It must find every reason for a refusal in advance, because an import from
+    /// PostgreSQL then locks the old signers out of their database, and a later refusal would leave no signer running.
     pub(super) async fn validate_import(
         &self,
         file: &str,
@@ -162,8 +163,8 @@ impl AdminContext {
         Ok(ValidatedImport { file, accepted, accepted_for_creation: accepted_of_creation, binding, family })
     }
 
-    /// Runs the checks that cluster creation would make after this import. Only a dry run does so, because once the old database
-    /// is locked, refusing the import would leave no signer running.
+    /// Runs the checks that cluster creation would make after this import. They are run only in a dry run. A real import has
+    /// already locked the previous signers' database, so refusing it would leave no signer running.
     pub(super) async fn validate_creation(&self, import: &ValidatedImport) -> Result<(), CommandRefused> {
         let ValidatedImport { file, accepted_for_creation: accept, binding, family, .. } = import;
         let begun = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;

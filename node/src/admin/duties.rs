@@ -85,8 +85,8 @@ impl AdminContext {
     }
 }
 
-/// Checks whether `slot` has ended. The signing roots of other slots are not shown, because their signatures may not have been
-/// sent yet (rule R25).
+/// Checks whether `slot` has ended. Signing roots are shown only for slots that have ended, because until then their signatures
+/// may not have been sent (rule R25).
 fn is_over(slot: Slot, current: Option<Slot>) -> bool {
     current.is_some_and(|current| slot < current) || planted(Fault::RootShownEarly)
 }

@@ -1,5 +1,6 @@
-//! Determines the family of official nodes that a cluster signs for. The family is never guessed, because a cluster for 5 and 6
-//! signs a plain `eth_sign` request, which in 4.x would be a block signature.
+//! Determines the family of official nodes that a cluster signs for. The family is never guessed, because a wrong guess is
+//! unsafe. For versions 5 and 6 the cluster signs a plain `eth_sign` request, but in 4.x the result would be a valid block
+//! signature.
 
 use ollin_consensus::DropInRefusal;
 use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
@@ -10,7 +11,8 @@ use super::context::AdminContext;
 use super::refusal::refused;
 
 impl AdminContext {
-    /// Returns the family that the log holds or, if it holds none yet, the family to declare. Writes nothing.
+    /// Returns the family of official nodes that the signing log has recorded. If it has none yet, returns the family that should
+    /// be recorded for this request. Writes nothing.
     pub(super) fn family(&self, order: &DropInRequest) -> Result<Family, CommandRefused> {
         let l1 = &self.chain()?.rollup;
         let of_log = |refusal: DropInRefusal| Err(refused(refusal.code(), refusal.to_string()));
@@ -34,8 +36,8 @@ impl AdminContext {
     }
 }
 
-/// Chooses the family from the rollup's release and the operator's `--family` option. The two may differ only on the development
-/// chain, where clients of 5 and 6 are tested against a 4.1.2 rollup.
+/// Chooses the family of official nodes from the rollup's release and the operator's `--family` option. The two may differ only
+/// on the development chain, where nodes of versions 5 and 6 are tested against a 4.1.2 rollup.
 fn choose(chain_id: u64, of_rollup: Option<Family>, named: Option<Family>) -> Result<Family, CommandRefused> {
     match (of_rollup, named) {
         (Some(known), Some(named)) if known != named && chain_id != DEVELOPMENT_CHAIN => Err(refused(

@@ -10,12 +10,12 @@ use ollin_schema::{CommandRefused, MemberChange, MembersChanged};
 
 use super::refusal::{from_log_error, refused};
 
-/// Maximum number of hand-overs for one membership change. More than one is needed only if the successor fails at once and
-/// leadership returns.
+/// The maximum number of hand-overs for one membership change that removes the leader's vote. More than one is needed only if the
+/// successor fails at once and the old leader is elected again.
 const MAX_HAND_OVERS: u32 = 3;
 /// The time after a hand-over during which the membership change is retried at the new leader.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(30);
-/// The delay between two attempts at the new leader.
+/// The delay between two attempts to submit a membership change to the new leader after a hand-over.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The next step after the signing log has returned an error for a membership change.
@@ -23,7 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 enum MemberChangeStep {
     /// The change removes the leader's vote, so the leader hands over and the request goes to its successor.
     HandOver,
-    /// The request is retried. That is safe whatever the outcome of the earlier attempt was.
+    /// The membership change is submitted again. That is safe even if the earlier attempt took effect.
     Retry,
     /// The error is final and is returned to the client.
     Fail,

@@ -6,8 +6,8 @@ use ollin_consensus::{ClusterView, MemberKind, MemberView};
 use ollin_drop_in::{CompanionConfig, PortsConfig, database_name};
 use ollin_schema::CompanionSetup;
 
-/// Returns the database URL that connects an official node directly to this replica, or `None` without a database port. Its
-/// `query_timeout` is longer than any statement waits.
+/// Returns the database URL that connects an official node directly to this replica, or `None` without a database port. The URL
+/// sets a `query_timeout` that is longer than the port ever takes to answer a statement.
 pub(super) fn database_url(ports: &PortsConfig, view: &ClusterView) -> Option<String> {
     let port = ports.database_port?;
     let own = view.members.iter().find(|member| member.id == view.replica).map(host);

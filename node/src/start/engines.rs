@@ -37,7 +37,7 @@ pub(super) struct Engines<'a> {
     pub(super) shutdown: &'a CancellationToken,
 }
 
-/// The handles that exist only on a replica that builds blocks. The status is read from them.
+/// The handles that exist only on a replica that builds blocks. The task that gathers the replica's status reads from them.
 pub(super) struct BlockBuildingHandles {
     pub(super) transactions: Transactions,
     pub(super) readiness: DraftSender,

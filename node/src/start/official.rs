@@ -19,8 +19,8 @@ pub(super) struct OfficialPortsHandle {
 }
 
 impl OfficialPortsHandle {
-    /// Stops accepting connections, and waits a bounded time for the official nodes to close their open ones. A 4.x node exits if
-    /// the server closes one of its idle connections.
+    /// Stops accepting connections, and waits a bounded time for the official nodes to close their open connections. The replica
+    /// avoids closing them itself, because a 4.x node exits if the server closes one of its idle connections.
     pub(super) async fn drain(self) {
         self.stop.cancel();
         // An error only means that the task of the ports has ended already.

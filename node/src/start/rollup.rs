@@ -9,7 +9,8 @@ use ollin_consensus::{SigningLog, Usage};
 use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContracts};
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 
-/// The time allowed for one attempt to connect to L1. It is limited because another replica may need this replica's vote.
+/// The time allowed for one attempt to connect to L1 at startup. It is limited so that an unreachable L1 does not keep this
+/// replica from voting, which the other replicas may need for a quorum.
 const L1_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The delay between attempts to connect to an L1 that was unreachable at startup.
 const L1_RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -17,8 +18,8 @@ const L1_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const L1_SUCCESSES_BEFORE_RESTART: u32 = 2;
 /// The interval between log messages that explain why L1 is still unusable.
 const L1_WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// The chain id of Ethereum mainnet and its block time in seconds. If the development block time were configured there, the first
-/// claims of every slot would be refused as too early.
+/// The chain id of Ethereum mainnet and its block time in seconds. A replica refuses to start on mainnet with any other block
+/// time. With the development L1's block time, the first claims of every slot would be refused as too early.
 const MAINNET: (u64, u64) = (1, 12);
 
 /// The settings needed to connect to L1 and to decide how much of the rollup to read.

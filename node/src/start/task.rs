@@ -80,8 +80,8 @@ pub(super) async fn supervise(
     Ok(ShutdownReason::Stopped)
 }
 
-/// Waits for `left`, which hands leadership over and drains the ports for official nodes. The other tasks keep running, so that
-/// work in progress finishes. Returns true if a signal cut the wait short.
+/// Waits for `left`, the future that hands leadership over and drains the ports for official nodes at shutdown. The other tasks
+/// keep running, so that work in progress finishes. Returns true if another stop signal cut the wait short.
 pub(super) async fn wait_for_drain(left: impl Future, tasks: &mut Tasks, signals: &mut Signals) -> bool {
     let (_ends_anyway, anew) = watch::channel(false);
     tokio::select! {

@@ -9,8 +9,8 @@ use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
 
-/// The codes of the refusals that persist until an operator acts, and therefore cause a warning. Other refusals are temporary,
-/// have their own warning, or can be triggered by anyone who connects.
+/// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
+/// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
 const PERSISTENT_REFUSALS: [&str; 10] = [
     "unbound",
     "native",
@@ -23,7 +23,8 @@ const PERSISTENT_REFUSALS: [&str; 10] = [
     "other_database",
     "secret_file",
 ];
-/// The time for which a warning is shown after the last persistent refusal, in milliseconds.
+/// The time for which the status keeps warning after an official node's duty was last refused for a reason that only an operator
+/// can fix, in milliseconds.
 const WARNING_DURATION_MS: u64 = 600_000;
 
 /// Returns the status section about official nodes. Returns `None` if no port for them is configured and the cluster does not
@@ -63,7 +64,8 @@ pub(super) fn section(
     })
 }
 
-/// Returns the warnings about official nodes. Call it only if this replica has a port for them and the cluster is created.
+/// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and
+/// the cluster is created.
 pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<StatusWarning> {
     let closed =
         section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));

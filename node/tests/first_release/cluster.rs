@@ -21,7 +21,8 @@ use crate::fixture::{REPLICAS, UnpackedFixture};
 
 /// The timeout for anything that must succeed. It is generous because the machine may be busy.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-/// The latest slot that may be claimed. It is far beyond every slot in the fixture.
+/// The horizon that the test sets on each replica. It is far beyond every slot in the fixture, so no claim is refused as too
+/// early.
 const HORIZON: Slot = Slot::new(1_000_000);
 
 pub(crate) struct LoopbackCluster {
@@ -84,7 +85,7 @@ pub(crate) fn deadline() -> Instant {
     Instant::now() + WAIT_TIMEOUT
 }
 
-/// Opens a replica's files as a start would, closes them again, and returns any error.
+/// Opens a replica's stored files as it would at startup, closes them again, and returns any error.
 pub(crate) fn try_open(kept: &UnpackedFixture, replica: ReplicaId) -> Result<(), OpenError> {
     SigningLogParts::of(&config(kept, replica, (Ipv4Addr::LOCALHOST, 0).into())).map(drop)
 }

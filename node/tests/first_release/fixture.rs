@@ -40,7 +40,6 @@ impl UnpackedFixture {
         self.directory.path().join(name)
     }
 
-    /// Returns a replica's `DATA_DIRECTORY`.
     pub(crate) fn data(&self, replica: ReplicaId) -> PathBuf {
         self.path(&format!("data-{replica}"))
     }

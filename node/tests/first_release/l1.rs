@@ -35,7 +35,7 @@ struct FixtureRollup {
     genesis_archive: B256,
 }
 
-/// Starts the endpoint for a rollup that began with `genesis`, and connects to it.
+/// Starts a mock L1 endpoint for the fixture's rollup, whose initial state is `genesis`, and returns a client connected to it.
 pub(crate) async fn connect(kept: &UnpackedFixture, genesis: &Genesis) -> L1 {
     let rollup: FixtureRollup = serde_json::from_slice(&fs::read(kept.path("l1.json")).unwrap()).unwrap();
     let rollup = FixtureRollup { genesis_archive: genesis.archive().root.to_be_bytes().into(), ..rollup };

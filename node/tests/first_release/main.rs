@@ -168,8 +168,9 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
     cluster.shutdown().await;
 }
 
-/// Checks that a first-release archive is moved aside and replaced by an empty one. Nothing is lost: its schema has neither
-/// blocks nor state, and its checkpoints are empty, so they can be read from L1 again without blobs.
+/// Checks that an archiver database written by the first release is moved aside and replaced by an empty database. Nothing is
+/// lost, because that release stored neither blocks nor state. Its checkpoints had no transactions, so they can be read from L1
+/// again without blobs.
 #[tokio::test]
 async fn an_archive_is_moved_aside_unchanged_and_begun_anew() {
     let kept = UnpackedFixture::unpack();

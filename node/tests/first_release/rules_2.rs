@@ -36,15 +36,17 @@ const FIXTURE: &str = "rules-2.tar.gz";
 const WITH_CHAIN: [ReplicaId; 2] = [REPLICAS[0], REPLICAS[1]];
 const DROP_IN_ATTESTER: Address = address!("00000000000000000000000000000000000000a1");
 const FLOOR: Slot = Slot::new(441);
-/// The slot of the last checkpoint on L1. Every slot after the floor, up to this one, has a checkpoint.
+/// The slot of the last checkpoint that the fixture's cluster published to L1. Every slot between the cluster's floor and this
+/// slot has a checkpoint.
 const LAST_LANDED: Slot = Slot::new(445);
-/// The index of the last log entry that every replica knew to be committed. It binds the first block of the slot after the last
-/// checkpoint.
+/// The index of the last entry in the fixture's log that every replica knew to be committed. That entry claims the first block of
+/// the slot after the last published checkpoint.
 const LAST_INDEX: u64 = 62;
 const DUTIES: usize = 20;
 const AUDIT_RECORDS: u64 = 25;
 const AUDIT_HEAD: &str = "057b9b124cf82d7dda2a73b5f1e0d3fffe1aa7d80d1f92cfb8bd255d3fd1bad2";
-/// The number of mined transactions whose bodies each pool of [`WITH_CHAIN`] holds. Replica 1 had stored only 15 of the 18.
+/// The number of mined transactions whose bodies are in the fixture's pool, for each replica in [`WITH_CHAIN`]. Of the 18 mined
+/// transactions, replica 1 had stored only 15.
 const MINED_BODIES: [usize; 2] = [15, 18];
 
 #[test]
@@ -226,7 +228,8 @@ fn blocks(archive: &ArchiverHandle) -> Vec<(StoredBlock, Vec<TxEffect>)> {
     blocks.map(|block| (block.clone(), archive.effects(&block).unwrap().unwrap())).collect()
 }
 
-/// Compares a stored effect with the leader's JSON-RPC answer for it.
+/// Asserts that a transaction's stored effects equal `answer`, the JSON-RPC response that the fixture's leader gave for that
+/// transaction before it stopped.
 fn assert_effect(effect: &TxEffect, answer: &Value) {
     assert_eq!(json!(effect.tx_hash), answer["txHash"]);
     assert_eq!(json!(effect.transaction_fee), answer["transactionFee"]);

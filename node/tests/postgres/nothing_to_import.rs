@@ -1,5 +1,5 @@
-//! Tests imports that find no duty. Each test extracts the SQL statement and the commands from the advice that `ollin` prints,
-//! and runs them.
+//! Tests imports from a PostgreSQL database that holds no duty to import. `ollin` then prints advice with an SQL statement and
+//! commands, which each test extracts and runs.
 
 use alloy_primitives::{Address, B256};
 

@@ -25,7 +25,6 @@ pub(crate) struct OperatorShell {
     pub(crate) variables: BTreeMap<&'static str, String>,
 }
 
-/// The exit code and the output of a finished command.
 #[derive(Debug)]
 pub(crate) struct FinishedCommand {
     pub(crate) exit: i32,
@@ -154,7 +153,7 @@ pub(crate) async fn on_l1() -> (DevL1, OperatorShell, Address) {
     (l1, host, withdrawer.address)
 }
 
-/// Converts `count` ether or tokens to the smallest unit, with 18 decimals.
+/// Converts `count` whole ether or tokens to wei or the token's smallest unit, by multiplying by 10^18.
 pub(crate) fn whole(count: u128) -> U256 {
     U256::from(count * 10_u128.pow(18))
 }

@@ -65,8 +65,8 @@ impl GuardState {
         }
     }
 
-    /// Returns the reason that the still unbound `duty` may not be bound, or `None` if it may. The reasons are the attester's
-    /// release and the floor.
+    /// Returns the reason that the still unbound `duty` may not be bound, or `None` if it may. Its slot must be above the floor,
+    /// and not after the last slot of a released attester.
     fn refusal_to_bind(&self, duty: &Duty, attester: &AttesterState) -> Option<Refusal> {
         if let Some(last_slot) = attester.released.filter(|last_slot| duty.slot > *last_slot) {
             return Some(Refusal::Released { attester: duty.attester, last_slot });

@@ -15,8 +15,8 @@ impl GuardState {
 
     /// Stops all grants at or below `slot`, after the log may have lost claims.
     ///
-    /// Raising the floor is not enough, because a floor still lets bound roots be granted again. The root that is bound now may
-    /// come from an entry that was once superseded by a different claim, which was signed and then lost.
+    /// Raising the floor is not enough, because a floor still lets bound roots be granted again. A lost claim may have bound the
+    /// same duty to a different root that was signed, so granting the root that is bound now could sign twice.
     pub(super) fn close(&mut self, slot: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[SetupPhase::Open])?;
         self.closed = self.closed.max(Some(slot));
@@ -45,11 +45,11 @@ impl GuardState {
         Ok(())
     }
 
-    /// Caps `asked` at `keep` slots below the highest bound slot. Returns `None` if nothing is bound or the highest bound slot is
-    /// less than `keep`.
+    /// Limits `asked`, a slot up to which data is to be deleted, to `keep` slots below the highest bound slot. Returns `None` if
+    /// nothing is bound or the highest bound slot is less than `keep`.
     ///
-    /// The requested slot comes from the finality that an L1 endpoint reports, which may be wrong. The cap depends only on the
-    /// guard's own records (safety rule R19).
+    /// The requested slot comes from the finality that an L1 endpoint reports, which may be wrong. The limit therefore depends
+    /// only on the guard's own records (safety rule R19).
     fn at_most_below_highest(&self, asked: Slot, keep: u64) -> Option<Slot> {
         let highest = self.register.highest_slot()?.get();
         Some(asked.min(Slot::new(highest.checked_sub(keep)?)))

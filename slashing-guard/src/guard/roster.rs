@@ -77,8 +77,8 @@ impl GuardState {
         bound.map(|_| CommandRejection::NotForeign { duty })
     }
 
-    /// Unfreezes an attester, and blocks all its grants up to the highest of `floor`, the evidence's slot and its latest bound
-    /// slot.
+    /// Unfreezes an attester, but keeps refusing all its claims up to the highest of three slots: `floor`, the slot of the
+    /// foreign signature, and the slot of its latest bound duty.
     ///
     /// Raising only its floor would still let bound duties be granted again. Such a duty may be unsigned here but already signed
     /// by the other copy of the key.

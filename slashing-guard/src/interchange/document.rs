@@ -15,7 +15,7 @@ pub const FORMAT: &str = "ollin-interchange";
 /// The only version of the interchange format that this build reads and writes.
 pub const VERSION: u64 = 2;
 
-/// The maximum size of an interchange file. A hundred thousand duties take about a fifth of it.
+/// The maximum size of an interchange file. A file with a hundred thousand duties has about a fifth of this size.
 pub const MAX_BYTES: usize = 64 << 20;
 
 /// The two fields that every version of the interchange file has. They are checked before the rest is parsed.

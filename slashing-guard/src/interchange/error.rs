@@ -39,7 +39,7 @@ impl FromStr for ImportRisk {
     }
 }
 
-/// An error from parsing a string that is neither `unreleased` nor `frozen`.
+/// An error from parsing the name of an import risk that the operator accepts. The valid names are `unreleased` and `frozen`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{found} cannot be accepted, expected unreleased or frozen")]
 pub struct UnknownImportRisk {
@@ -51,10 +51,7 @@ pub struct UnknownImportRisk {
 pub enum ExportRefusal {
     /// The cluster's setup is not complete, so it has never granted a duty.
     #[error("the signing log is {phase}, nothing was signed yet: export after the cluster was created")]
-    NotOpen {
-        /// The guard's current setup phase.
-        phase: SetupPhase,
-    },
+    NotOpen { phase: SetupPhase },
     /// The requested attester was never added to this cluster.
     #[error("attester {attester} is not bound to this cluster")]
     Unbound { attester: Address },
@@ -67,16 +64,7 @@ pub enum ImportRefusal {
     #[error(
         "the file is of rollup {rollup} on chain {chain_id}, this cluster is for rollup {bound_rollup} on chain {bound_chain_id}"
     )]
-    OtherRollup {
-        /// The file's L1 chain id.
-        chain_id: u64,
-        /// The file's rollup.
-        rollup: Address,
-        /// The cluster's L1 chain id.
-        bound_chain_id: u64,
-        /// The cluster's rollup.
-        bound_rollup: Address,
-    },
+    OtherRollup { chain_id: u64, rollup: Address, bound_chain_id: u64, bound_rollup: Address },
     /// The file holds an attester that this cluster does not sign for.
     #[error("the file holds attester {attester}, which is not in this cluster's keystore: export only the attesters that move")]
     Unbound { attester: Address },
@@ -120,16 +108,9 @@ pub enum InterchangeError {
     Version { found: u64 },
     /// The file was changed or damaged after it was written.
     #[error("checksum is {found}, the contents have {computed}: the file was changed after it was written")]
-    Checksum {
-        /// The checksum stored in the file.
-        found: String,
-        /// The checksum computed from the file's contents.
-        computed: String,
-    },
-    /// The file lists a duty twice.
+    Checksum { found: String, computed: String },
     #[error("{duty} is listed twice")]
     Repeated { duty: Duty },
-    /// The file lists an attester twice.
     #[error("attester {attester} is listed twice")]
     RepeatedAttester { attester: Address },
     /// A block proposal lacks its block index, or a duty of another kind has a block index.
@@ -140,10 +121,8 @@ pub enum InterchangeError {
         /// True if the file gives a block index for the duty.
         indexed: bool,
     },
-    /// The file's list of attesters is empty.
     #[error("the file lists no attester")]
     NoAttesters,
-    /// A duty belongs to an attester that the file does not list.
     #[error("{duty} is of an attester that the file does not list")]
     UnlistedAttester { duty: Duty },
     /// A duty's slot is above its attester's stop line, so the stop line must be wrong.
@@ -157,10 +136,5 @@ pub enum InterchangeError {
     },
     /// The file's top-level stop line is not the highest of its attesters' stop lines.
     #[error("the file's stop line is {found}, but the highest stop line of its attesters is {computed}")]
-    StopLine {
-        /// The top-level stop line stored in the file.
-        found: Slot,
-        /// The highest stop line of the file's attesters.
-        computed: Slot,
-    },
+    StopLine { found: Slot, computed: Slot },
 }

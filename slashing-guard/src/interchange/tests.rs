@@ -40,7 +40,8 @@ fn foreign_in(duty: Duty) -> GuardCommand {
     GuardCommand::Foreign { duty, root: root(5), seen }
 }
 
-/// Returns a guard in which Alice has one duty of every kind bound in slot 20, and Bob has one attestation bound in slot 21.
+/// Returns a guard with two test attesters. Alice has one duty of every kind bound in slot 20, and Bob has one attestation bound
+/// in slot 21.
 fn worked() -> Guard {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
@@ -60,7 +61,7 @@ fn worked() -> Guard {
     guard
 }
 
-/// Returns the guard from `worked`, with Alice and Bob both released after slot 30.
+/// Returns a guard whose test attesters Alice and Bob have duties bound in slots 20 and 21, and are both released after slot 30.
 fn released() -> Guard {
     let mut guard = worked();
     for attester in [ALICE, BOB] {
@@ -107,8 +108,8 @@ fn the_stop_line_is_the_release_or_else_whatever_is_highest_by_now() {
     assert_eq!(exported(&guard).stop_line(), Slot::new(50));
 }
 
-/// Checks that an export omits a bound duty that Alice's key also signed elsewhere with a different root. No cluster may sign the
-/// bound root after that.
+/// Checks that an export omits a bound duty if the attester's key has also signed a different root for that duty elsewhere.
+/// Signing the bound root in any cluster would then be an equivocation.
 #[test]
 fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
     let stolen = duty(ALICE, 20, DutyKind::Attestation);

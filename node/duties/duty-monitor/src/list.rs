@@ -10,11 +10,10 @@ use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, Lis
 
 /// A copy of one replica's signing state, from which the list of duties is built.
 pub struct SigningStateView {
-    /// The cluster's id.
     pub cluster_id: String,
     /// The replica that this state was read from.
     pub replica: ReplicaId,
-    /// The name of the cluster's setup phase.
+    /// The stage of the cluster's setup, as the name that is shown to operators.
     pub phase: String,
     /// The chain, rollup and attesters that the cluster signs for.
     pub binding: Option<Binding>,

@@ -41,15 +41,15 @@ pub use file::read_missed;
 use file::{MissedDutyFile, merge_by_reason};
 use observation::{ClusterObservation, ObservationLog};
 
-/// The interval at which the recorder samples the replica's state and checks for slots to evaluate.
+/// The interval at which the recorder of missed duties samples the replica's state and looks for finished slots.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The capacity of each channel that carries reports to the recorder.
+/// The capacity of each channel on which the sequencer, the validator or the publisher reports its problems.
 const REPORT_QUEUE_CAPACITY: usize = 64;
-/// The number of recent slots that are evaluated one by one. Older slots are evaluated an epoch at a time, because the log may
-/// have dropped their records and its floor may have moved since.
+/// The number of recent slots that are checked for missed duties one by one. Older slots are checked an epoch at a time, because
+/// the log may have dropped their records and its floor may have moved since.
 const RECENT_SLOTS: u64 = 32;
-/// The number of L1 slots to wait after a slot ends before evaluating it. This leaves time for the slot's last L1 block and the
-/// publisher's final report.
+/// The number of L1 slots to wait after a slot ends before checking it for missed duties. This leaves time for the slot's last L1
+/// block and the publisher's final report.
 const SETTLING_L1_SLOTS: u64 = 2;
 /// The maximum age of the L1 head, in L1 slots. With an older head, L1 counts as not responding.
 const STALE_L1_SLOTS: u64 = 4;
@@ -64,17 +64,13 @@ pub fn empty_feed(replica: ReplicaId) -> MissedFeed {
 
 /// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
 pub struct MissReporters {
-    /// The channel for the sequencer's reports about our own slots.
     pub sequencer: mpsc::Sender<SlotReport>,
-    /// The channel for the validator's reports about slots that it did not attest.
     pub validator: mpsc::Sender<UnattestedSlot>,
-    /// The channel for the publisher's reports about sending checkpoints to L1.
     pub publisher: mpsc::Sender<PublishReport>,
 }
 
 /// The data sources that the recorder of missed duties reads.
 pub struct RecorderSources {
-    /// The signing log, which shows the bound duties.
     pub log: SigningLog,
     /// The handles for reading each slot's proposer and committee, the checkpoints on L1, and this replica's keys.
     pub chain: ChainHandles,
@@ -93,9 +89,9 @@ pub struct MissedDutyRecorder {
     feed: watch::Sender<Arc<MissedDuties>>,
     /// Our recent slots whose checkpoint is on L1, each with the record to write if a reorg removes the checkpoint.
     landed: BTreeMap<Slot, MissedDuty>,
-    /// The hash of the tip checkpoint when `landed` was last checked for reorgs.
+    /// The hash of the newest checkpoint on L1 at the last check for reorgs. The check is skipped while this hash stays the same.
     compared: Option<ollin_protocol::field::Fr>,
-    /// The next slot to evaluate, or `None` until the cluster is open.
+    /// The next slot to check for missed duties, or `None` until the cluster is open.
     next: Option<Slot>,
 }
 
@@ -218,7 +214,8 @@ impl MissedDutyRecorder {
             || (self.sources.log.drop_in().time_since_leader_contact().is_some() && view.applied >= view.committed)
     }
 
-    /// Returns the duties missed in `slots`, which is either a single slot at or after `alone_from` or a range of older slots.
+    /// Returns the duties missed in `slots`. `alone_from` is the first slot that is recent enough to be checked on its own, so
+    /// `slots` is either one such slot or a range of older slots.
     async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
         let mut official = Vec::new();
@@ -350,8 +347,9 @@ impl MissedDutyRecorder {
     }
 }
 
-/// Returns the last slot to evaluate together with `next`. For a recent slot this is `next` itself. For an old slot it is the end
-/// of its epoch, or the slot before `alone_from` if that is earlier.
+/// Returns the end of the range of slots, starting at `next`, that is checked for missed duties in one step. Slots from
+/// `alone_from` on are recent and are checked singly. Older slots are checked up to the end of their epoch, but never together
+/// with a recent slot.
 fn stretch_end(schedule: &Schedule, next: Slot, alone_from: Slot) -> Slot {
     let epoch_end = schedule.epoch_start(schedule.epoch_of(next).saturating_add(1)).saturating_sub(1);
     next.max(epoch_end.min(alone_from.saturating_sub(1)))

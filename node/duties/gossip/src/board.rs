@@ -30,25 +30,23 @@ const ROOTS_PER_OTHER_DUTY: usize = 3;
 #[derive(Debug, Default)]
 pub struct Board {
     slots: BTreeMap<Slot, SlotPosts>,
-    /// The sequence number of the latest post.
+    /// The sequence number of the message that was added last. Messages are numbered in the order of their arrival.
     sequence: u64,
 }
 
 /// A proposal or attestation stored on the board, with its duty and origin.
 #[derive(Clone, Debug)]
 pub struct Post {
-    /// The duty for which the message was signed.
     pub duty: Duty,
     /// The signing root that the message's signature covers.
     pub root: SigningRoot,
-    /// The decoded proposal or attestation.
     pub message: Arc<ConsensusMessage>,
     /// The source from which this replica first received the message.
     pub(crate) source: MessageSource,
     /// The post's position in the order of arrival. It is `None` for a block that arrived inside its checkpoint proposal, because
     /// the mirror does not send such a block separately.
     pub(crate) sequence: Option<u64>,
-    /// True if the message has arrived from a peer, in which case this replica has forwarded it.
+    /// True if the message has arrived from a p2p peer, and not only from another replica. This replica has then forwarded it.
     was_forwarded: bool,
 }
 
@@ -79,7 +77,7 @@ pub(crate) enum PostOutcome {
 
 #[derive(Debug, Default)]
 struct SlotPosts {
-    /// The posts of each duty, in the order of their arrival.
+    /// The stored messages of each duty, in the order of their arrival.
     duties: BTreeMap<Duty, Vec<Post>>,
     hash_bytes: usize,
 }
@@ -157,7 +155,7 @@ impl Board {
         self.slots.get(&slot).into_iter().flat_map(|posts| posts.duties.values().flatten())
     }
 
-    /// Returns the first post of this kind in a slot. `kind` must be a duty that only the slot's proposer has.
+    /// Returns the first message of this kind that arrived for a slot. `kind` must be a duty that only the slot's proposer has.
     fn first(&self, slot: Slot, kind: DutyKind) -> Option<&Post> {
         self.posts_of(slot).find(|post| post.duty.kind == kind)
     }

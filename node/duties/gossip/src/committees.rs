@@ -17,12 +17,11 @@ use crate::gossip::GossipParts;
 /// The maximum interval between checks for a committee that needs fetching. A check makes no L1 request unless a fetch is needed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The committee and the proposer of one slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotCommittee {
     /// The committee members, in the rollup's order. The list is empty if the rollup has no committee.
     pub committee: Arc<[Address]>,
-    /// The committee member that proposes in this slot.
+    /// The committee member that proposes in this slot, or `None` if the rollup has no committee.
     pub proposer: Option<Address>,
     /// True if the rollup's escape hatch is open for the slot's epoch. Nobody attests while it is open.
     pub is_hatch_open: bool,

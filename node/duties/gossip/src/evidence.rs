@@ -14,8 +14,8 @@ use crate::gossip::GossipState;
 /// The delay before a failed report is retried.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Queues a report about a signature by one of this cluster's attesters that the local signing log does not bind. Does nothing if
-/// the attester is already frozen, or if the signature is no evidence of a second signer on this chain.
+/// Queues a report that one of this cluster's attesters made a signature for which the local signing log has no claim. Does
+/// nothing if the attester is already frozen, or if the signature does not prove that a second signer is active on this chain.
 pub(crate) fn queue_report(shared: &GossipState, message: &ConsensusMessage, part: SignedPart) {
     let SignedPart { duty, root, .. } = part;
     let log = &shared.parts.log;
@@ -31,8 +31,8 @@ pub(crate) fn queue_report(shared: &GossipState, message: &ConsensusMessage, par
     let _ = shared.foreign.try_send(part);
 }
 
-/// Reports each queued signature to the signing log, and retries until the log accepts or refuses it. The leader first checks the
-/// signature against its own state, which may be ahead of this replica's.
+/// Reports each queued foreign signature to the signing log, and retries until the log accepts or refuses the report. The leader
+/// first checks the signature against its own state, which may be ahead of this replica's.
 pub(crate) async fn report(shared: &GossipState, mut foreign: mpsc::Receiver<SignedPart>) {
     let log = &shared.parts.log;
     while let Some(SignedPart { duty, root, signature }) = foreign.recv().await {

@@ -16,10 +16,11 @@ use tokio::time::sleep;
 use crate::gossip::{Gossip, GossipState};
 use crate::serve::MAX_BODIES_PER_RESPONSE;
 
-/// The number of concurrent request loops (lanes). One lane queries the peer that delivered the block, and three query other
-/// peers.
+/// The number of request loops that fetch a block's missing transactions concurrently. One queries the peer that delivered the
+/// block, and three query other peers.
 const CONCURRENT_LANES: usize = 4;
-/// The delay between two requests of one request loop. It keeps the loop below eight requests per second.
+/// The delay between two requests for missing transactions from the same request loop. It keeps each loop below eight requests
+/// per second.
 const PEER_REQUEST_INTERVAL: Duration = Duration::from_millis(130);
 /// The delay before the next request after a peer responds with a rate limit error.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
@@ -28,7 +29,6 @@ const REPLICA_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which the pool is checked for the missing transactions, which may also arrive by gossip.
 const POOL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The state needed to fetch the missing transactions of one block.
 struct Fetch<'a> {
     shared: &'a GossipState,
     slot: Slot,
@@ -81,8 +81,8 @@ impl Fetch<'_> {
         }
     }
 
-    /// Runs one request loop (lane), which requests missing transactions from one peer after another. Concurrent lanes query
-    /// different peers for different transactions, so an unresponsive peer stalls only one lane.
+    /// Runs the request loop number `lane`, which requests missing transactions from one peer after another. Concurrent loops
+    /// query different peers for different transactions, so an unresponsive peer stalls only one loop.
     async fn ask_peers(&self, lane: usize) -> Infallible {
         let mut round = 0;
         loop {
@@ -137,8 +137,8 @@ fn store_response(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u
     pool.hold(slot, &bodies).map(|()| None)
 }
 
-/// Chooses the peer that a request loop (lane) queries in the given round. Lane 0 always queries the peer that delivered the
-/// block, and the other lanes rotate through the remaining peers.
+/// Chooses the peer that request loop number `lane` asks for transactions in the given round. Loop 0 always asks the peer that
+/// delivered the block, and the other loops rotate through the remaining peers.
 fn choose_peer(mut connected: Vec<PeerId>, delivered_by: Option<PeerId>, lane: usize, round: usize) -> Option<PeerId> {
     let pinned = delivered_by.filter(|peer| connected.contains(peer));
     connected.retain(|peer| Some(*peer) != pinned);

@@ -28,15 +28,15 @@ use crate::outlet::{Release, wait_for_window};
 /// The longest wait for the local signing log to apply the claim behind one of this cluster's own signatures.
 pub(crate) const CLAIM_APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The validator for incoming proposals and attestations.
+/// The component that validates incoming proposals and attestations, and decides whether they are forwarded.
 pub(crate) struct Gate {
     gossip: Gossip,
     /// Single-permit semaphores that give proposals and attestations one blocking thread each for decoding and signer recovery. A
     /// flood of one kind therefore does not delay the other kind.
     proposal_thread: Arc<Semaphore>,
     attestation_thread: Arc<Semaphore>,
-    /// The proposer's signature from the latest attestation, cached to avoid recovering its signer again. The lock is held only
-    /// to copy the value.
+    /// The proposer's signature that was embedded in the latest attestation, with its recovered signer. All attestations of a
+    /// slot embed the same signature, so caching it saves a recovery each time. The lock is held only to copy the value.
     latest_proposal: Mutex<Option<SignedPart>>,
 }
 
@@ -185,7 +185,8 @@ impl Gate {
     }
 }
 
-/// Logs and counts an equivocation, if there is one. Returns an error if the message must not be forwarded.
+/// Converts the result of adding a message to the board into an error if the message must not be forwarded. Also logs and counts
+/// an equivocation.
 fn check_posted(posted: PostOutcome, recovered: &RecoveredMessage) -> Result<(), GateRefusal> {
     let equivocation = match posted {
         PostOutcome::Equivocation => Some(recovered.signer),

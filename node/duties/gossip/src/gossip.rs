@@ -30,16 +30,15 @@ use crate::{evidence, serve, transactions};
 /// The capacity of the queue of this cluster's signatures waiting to be published. It covers several slots of the largest
 /// committee.
 const RELEASE_QUEUE_CAPACITY: usize = 4096;
-/// The capacity of the queue of signatures by a second signer waiting to be reported. One signature is enough to freeze its
-/// attester.
+/// The capacity of the queue of foreign signatures that wait to be reported to the signing log. It can be small, because one
+/// signature is enough to freeze its attester.
 const EVIDENCE_QUEUE_CAPACITY: usize = 64;
-/// The capacity of the queue of transactions that replicas without peers have passed to this replica for publishing.
+/// The capacity of the queue of transactions that this replica gossips on behalf of replicas that have no peers.
 const DELEGATED_QUEUE_CAPACITY: usize = 256;
 
 /// The components of a replica that gossip depends on.
 #[derive(Clone)]
 pub struct GossipParts {
-    /// The handle to the p2p network.
     pub network: NetworkHandle,
     /// The signing log, which supplies the payloads of the cluster's own messages.
     pub log: SigningLog,
@@ -49,7 +48,6 @@ pub struct GossipParts {
     pub l1: L1,
     /// The archiver, which provides the chain's blocks and tips.
     pub archiver: ArchiverHandle,
-    /// The transaction pool.
     pub mempool: Mempool,
 }
 
@@ -78,8 +76,8 @@ pub(crate) struct GossipState {
     pub(crate) link: ServiceLink,
     pub(crate) foreign: mpsc::Sender<SignedPart>,
     pub(crate) delegated: mpsc::Sender<TxHash>,
-    /// The slot and signing root of the latest gossiped attestation by each key in the keystore. The gate writes it and the admin
-    /// port reads it.
+    /// The slot and signing root of the latest gossiped attestation by each key in the keystore. The gate writes them, and the
+    /// admin port reads them to detect a key that is in use elsewhere.
     pub(crate) observed_attestations: Mutex<BTreeMap<Address, (Slot, SigningRoot)>>,
 }
 

@@ -24,22 +24,24 @@ use crate::board::{Board, MessageSource};
 use crate::gate::Gate;
 use crate::gossip::GossipState;
 
-/// The replica-to-replica service that copies the board. A request is a [`MirrorBatch`], and the response is a [`MirrorStatus`].
+/// The service by which a replica copies its board to another replica. A request is a [`MirrorBatch`], and the response is a
+/// [`MirrorStatus`].
 pub(crate) const MIRROR: Service = Service { number: 5, version: 1, audience: Audience::FullMembers, queue: 16 };
 
-/// The minimum interval between two batches to the same replica.
+/// The minimum interval between two batches of mirrored gossip messages to the same replica.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum interval between two batches to the same replica. An empty batch serves as a heartbeat.
+/// The maximum interval between two batches of mirrored gossip messages to the same replica. If there are no new messages, an
+/// empty batch is sent as a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum total size of the messages in a batch, in bytes. A single larger message is skipped, because it would be a block
-/// too large for anyone to execute.
+/// The maximum total size of the gossip messages that are mirrored in one batch, in bytes. A single larger message is skipped,
+/// because it would be a block too large for anyone to execute.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time without a response after which another replica counts as unreachable.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum number of received batches that are validated concurrently.
+/// The maximum number of batches of gossip messages from other replicas that are validated concurrently.
 const MAX_CONCURRENT_BATCHES: usize = 64;
-/// The maximum number of peers that a replica lists as having refused its authentication.
+/// The maximum number of p2p peers that a replica reports to the other replicas as having refused its authentication.
 const MAX_REFUSED_BY: usize = 64;
 
 /// The component that copies the board to the other full replicas and tracks their status.
@@ -65,17 +67,18 @@ struct MirrorStatus {
     started_ns: u128,
     peer_id: Bytes,
     has_peers: bool,
-    /// The peers that have refused the replica's authentication.
+    /// The ids of the p2p peers that have refused this replica's proof that it is a validator.
     refused_by: Vec<Bytes>,
 }
 
 /// The progress of copying the board to one other replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Cursor {
-    /// The sequence number of the latest post that the replica has acknowledged.
+    /// The sequence number of the latest board message that the receiving replica has acknowledged.
     sent: u64,
-    /// The last sequence number of a full resend. Up to this number, posts received from other replicas are sent too. Later posts
-    /// from other replicas are skipped, because their original sender delivers them.
+    /// The sequence number of the last message that was on the board when a resend of the whole board began. Messages up to this
+    /// number are sent even if they came from another replica. Later messages from another replica are skipped, because that
+    /// replica delivers them itself.
     resend_until: u64,
 }
 
@@ -120,7 +123,8 @@ impl Mirror {
         stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_BATCHES, answer_one).await;
     }
 
-    /// Runs one `feed` task for each connected replica, and keeps the p2p layer updated with those replicas' peer ids.
+    /// Copies the board to every connected replica, with one task for each. Also keeps the p2p layer updated with those replicas'
+    /// peer ids.
     async fn feed_all(&self, shared: &GossipState) {
         let (mut fed, mut feeds, mut told) = (BTreeSet::new(), FuturesUnordered::new(), Siblings::default());
         let mut tick = tokio::time::interval(HEARTBEAT_INTERVAL / 2);
@@ -198,7 +202,8 @@ async fn ask(shared: &GossipState, replica: ReplicaId, batch: &MirrorBatch) -> O
     MIRROR.decode(&shared.link.ask(replica, &MIRROR.encode(batch), RESPONSE_TIMEOUT).await.ok()?)
 }
 
-/// Builds a batch from the oldest unsent posts that fit. Also returns the sequence number of the last post that the batch covers.
+/// Collects the oldest board messages that have not been sent to a replica yet, as many as fit in one batch. Also returns the
+/// sequence number of the last message that the batch covers.
 fn next_batch(board: &Board, cursor: Cursor) -> (MirrorBatch, u64) {
     let numbered = board.posts().filter_map(|post| Some((post.sequence.filter(|sequence| *sequence > cursor.sent)?, post)));
     let (mut batch, mut sent, mut room) = (MirrorBatch::default(), cursor.sent, MAX_BATCH_BYTES);

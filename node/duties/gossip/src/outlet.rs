@@ -31,11 +31,9 @@ const REMEMBERED_SLOTS: u64 = 4;
 /// A request to gossip one of the cluster's signatures. It carries no payload, because the payload is read from the signing log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// The duty that was signed.
     pub duty: Duty,
-    /// The attester's signature.
     pub signature: Signature,
-    /// The signature of the last block, if the duty is a checkpoint proposal that embeds that block.
+    /// The proposer's signature on the checkpoint's last block, if the duty is a checkpoint proposal that embeds that block.
     pub block_signature: Option<Signature>,
 }
 
@@ -48,7 +46,6 @@ pub(crate) struct Outlet {
     recorded: Mutex<BTreeSet<Duty>>,
 }
 
-/// The reason why a message was not sent.
 #[derive(Debug, thiserror::Error)]
 enum GossipSendError {
     #[error(transparent)]
@@ -63,7 +60,7 @@ enum GossipSendError {
     Network(PublishError),
 }
 
-/// The position of the current time relative to the window in which a message may be sent.
+/// The position of the current time relative to the period in which a slot's messages may be gossiped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SendTime {
     After(Duration),

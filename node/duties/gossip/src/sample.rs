@@ -34,7 +34,7 @@ pub(crate) fn turn() -> SlotCommittee {
     SlotCommittee { committee: [1, 2, 3, 4].map(address).into(), proposer: Some(address(PROPOSER)), is_hatch_open: false }
 }
 
-/// Returns checkpoint terms that differ for each `variant` but always have the same archive root.
+/// Returns the signed fields of a test checkpoint. Each `variant` has a different header, but all have the same archive root.
 pub(crate) fn terms(variant: u64) -> CheckpointSignedFields {
     let header = CheckpointHeader { slot: SLOT, timestamp: variant, ..CheckpointHeader::default() };
     CheckpointSignedFields { header, archive: Fr::ZERO, fee_asset_price_modifier: I256::ZERO }

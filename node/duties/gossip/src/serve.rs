@@ -105,8 +105,8 @@ fn hashes_of_block(shared: &GossipState, archive: Fr) -> Option<Vec<Fr>> {
     claimed().or_else(archived).or_else(heard)
 }
 
-/// Signs an authentication challenge from a peer on the configured list. The response is empty if the cluster signs for no
-/// attester in the keystore.
+/// Signs the challenge by which a peer on the configured list checks that this node is a validator. The response is empty if the
+/// cluster signs for no attester in the keystore.
 async fn authenticate(shared: &GossipState, bytes: &[u8]) -> PeerResponse {
     let Ok(AuthRequest { challenge, .. }) = AuthRequest::decode(bytes) else { return PeerResponse::BadRequest };
     let parts = &shared.parts;
@@ -134,8 +134,8 @@ async fn authenticate(shared: &GossipState, bytes: &[u8]) -> PeerResponse {
 mod tests {
     use super::*;
 
-    /// Returns the response of a replica that has only the transactions with even hashes. Each body is the hash's number as a
-    /// single byte.
+    /// Answers a peer's request for a block's transactions as a replica that has only the transactions with even hashes. In this
+    /// test, hashes are small numbers, and a transaction's body is its hash as a single byte.
     fn answer(listed: Option<u64>, explicit: &[u64], wanted: &[bool]) -> PeerResponse {
         let tx_hashes = explicit.iter().copied().map(Fr::from_u64).collect();
         let request = BlockTxsRequest { archive: Fr::from_u64(99), tx_hashes, wanted: wanted.iter().copied().collect() };

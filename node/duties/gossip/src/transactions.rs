@@ -23,15 +23,16 @@ use crate::gossip::GossipState;
 /// The longest time that the verdict on a peer's transaction is delayed while its anchor block (the block whose state it read)
 /// has not arrived.
 const ANCHOR_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time allowed for official nodes to execute a proposed block. Before that, they would reject a transaction anchored to the
-/// block and penalize this replica for sending it.
+/// The time that official nodes are given to execute a proposed block, before a transaction with that anchor block is gossiped.
+/// If it were sent earlier, they would reject the transaction and penalize this replica.
 const PEER_EXECUTION_DELAY: Duration = Duration::from_secs(2);
-/// The maximum number and total size of the transactions that wait for their anchor block to arrive.
+/// The maximum number of peers' transactions that may wait for their anchor block to arrive. Their total size has a separate
+/// limit.
 const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
 /// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
 const MAX_HELD_BACK: usize = 4096;
-/// The interval at which waiting transactions are checked again.
+/// The interval at which transactions that wait for their anchor block, here or on official nodes, are checked again.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of transaction gossip: the transactions that wait to enter the pool or to be sent to peers.
@@ -42,13 +43,13 @@ struct Relay<'a> {
     shown: ProposedBlockTimes,
 }
 
-/// A peer's transaction whose anchor block is ahead of this replica's chain. This can happen because official nodes expose empty
-/// proposed blocks, and Ollin does not.
+/// A peer's transaction whose anchor block this replica does not have yet. This can happen because official nodes let wallets use
+/// an empty proposed block as the anchor, and Ollin does not.
 struct UnanchoredTx {
     tx: CheckedTx,
     received_at: Instant,
-    /// The ticket for the pending gossip verdict. After `ANCHOR_TIMEOUT` it is dropped, so the transaction is not forwarded,
-    /// although it may still enter the pool.
+    /// The handle for telling the p2p layer whether to forward the transaction. It is dropped after `ANCHOR_TIMEOUT`. The
+    /// transaction is then not forwarded, although it may still enter the pool.
     ticket: Option<Ticket>,
 }
 
@@ -104,8 +105,8 @@ impl Relay<'_> {
         }
     }
 
-    /// Offers a peer's transaction to the pool, or queues it until its anchor block arrives. Dropping the ticket gives the
-    /// message the verdict `Ignore`.
+    /// Offers a peer's transaction to the pool, or queues it until its anchor block arrives. If the transaction is discarded
+    /// without a verdict, the p2p layer ignores the message and does not forward it.
     async fn admit(&mut self, mut waiting: UnanchoredTx) {
         let (hash, GlobalVariables { block_number: anchor, slot, .. }) = (waiting.tx.hash, anchor_of(&waiting.tx));
         if anchor > self.tips().proposed.block {

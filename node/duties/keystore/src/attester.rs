@@ -6,7 +6,6 @@ use ollin_protocol::field::Fr;
 /// An attester's address and settings from the keystore file, without its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttesterEntry {
-    /// The attester's address.
     pub address: Address,
     /// The L1 address that receives rewards. It defaults to the attester's own address.
     pub coinbase: Address,

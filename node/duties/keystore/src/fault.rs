@@ -22,10 +22,9 @@ pub enum KeystoreError {
     },
 }
 
-/// One validation failure in a keystore file.
+/// A problem that makes a keystore file invalid, with its location and a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeystoreFault {
-    /// The path of the invalid file.
     pub file: PathBuf,
     /// The path of the invalid field, such as `validators[0].attester[1]`. It is empty if the fault concerns the whole file.
     pub field: String,
@@ -33,7 +32,7 @@ pub struct KeystoreFault {
     pub found: String,
     /// A description of a valid value.
     pub expected: String,
-    /// A suggested fix. It is empty if `expected` makes the fix obvious.
+    /// A suggested fix. It is empty if the description of the expected value makes the fix obvious.
     pub remedy: String,
 }
 
@@ -65,7 +64,6 @@ pub(crate) struct FieldLocation {
 }
 
 impl FieldLocation {
-    /// Returns the location that refers to the whole file.
     pub(crate) fn file(file: &Path) -> Self {
         Self { file: file.to_owned(), field: String::new() }
     }
@@ -81,12 +79,11 @@ impl FieldLocation {
         Self { file: self.file.clone(), field: format!("{}[{index}]", self.field) }
     }
 
-    /// Returns the path of the file.
     pub(crate) fn path(&self) -> &Path {
         &self.file
     }
 
-    /// Creates a fault at this location.
+    /// Creates a validation error for this location, from descriptions of the value found, the value expected and the fix.
     pub(crate) fn fault(
         &self,
         found: impl Into<String>,

@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::key::Key;
 use crate::remote::read;
 
-/// Checks that any accepted response contains exactly the expected signature. L1 accepts only one encoding of a signature, and
-/// the fuzzer cannot create another valid signature without the key.
+/// Checks that a remote signer's response is accepted only if it contains exactly the expected signature. No other response can
+/// be valid, because L1 accepts only one encoding of a signature, and the fuzzer does not have the key.
 #[test]
 fn an_answer_is_taken_only_for_the_signature_that_was_asked_for() {
     let key = Key::from_bytes(&[7; 32]).unwrap();

@@ -21,7 +21,6 @@ pub(crate) enum Json {
 }
 
 impl Json {
-    /// Parses a complete JSON document.
     pub(crate) fn parse(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
@@ -45,7 +44,6 @@ impl Json {
         members.iter().find(|(key, value)| key == name && !matches!(value, Self::Null)).map(|(_, value)| value)
     }
 
-    /// Returns the string, or `None` if this value has another JSON type.
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),

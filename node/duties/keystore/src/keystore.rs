@@ -26,7 +26,8 @@ use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
 use crate::signer::Signer;
 use crate::transaction::{self, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction};
 
-/// The minimum number of signatures for each extra thread in a batch. Fewer do not justify starting a thread.
+/// The minimum number of signatures that each extra thread must get when a batch is signed in parallel. Fewer do not justify
+/// starting a thread.
 const SIGNATURES_PER_THREAD_MIN: usize = 16;
 
 /// The attester and publisher keys of one replica. Every signing method requires a grant from the signing log.
@@ -45,11 +46,8 @@ pub struct Keystore {
 /// A signature for a duty, together with the root and payload that it covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedDuty {
-    /// The duty that was signed.
     pub duty: Duty,
-    /// The root that was signed.
     pub root: SigningRoot,
-    /// The attester's signature over `root`.
     pub signature: Signature,
     /// The duty's payload, as stored in the signing log.
     pub payload: Arc<DutyPayload>,
@@ -147,7 +145,6 @@ impl Keystore {
         self.attesters.values().map(|(entry, _)| entry)
     }
 
-    /// Returns the attester with this address, if the keystore has it.
     pub fn attester(&self, address: &Address) -> Option<&AttesterEntry> {
         self.attesters.get(address).map(|(entry, _)| entry)
     }

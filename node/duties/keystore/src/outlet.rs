@@ -33,7 +33,7 @@ struct OutletFile {
     file: File,
     /// True if the file ends with a partially written line.
     is_torn: bool,
-    /// The error message of the latest write, if that write failed.
+    /// The error message of the latest write, or `None` if that write succeeded.
     fault: Option<String>,
 }
 
@@ -124,7 +124,7 @@ fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     Ok(fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (open.dev(), open.ino())))
 }
 
-/// The replica, chain and rollup, which are repeated in every line that this process writes to the outlet record.
+/// The replica, chain and rollup that this process names in every line that it writes to the outlet record.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct OutletContext {
     pub(crate) replica: ReplicaId,

@@ -83,8 +83,8 @@ pub(crate) fn client() -> Client {
 }
 
 impl RemoteSigner {
-    /// Requests a signature of the granted root and verifies it. The returned value gives no access to the signature until it is
-    /// recorded in the log.
+    /// Requests a signature of the granted root from the remote signer, and verifies it. The result is a wrapper that reveals the
+    /// signature only after it has been recorded in the signing log.
     pub(crate) async fn sign(
         &self,
         client: &Client,

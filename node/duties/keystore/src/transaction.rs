@@ -19,19 +19,16 @@ use ollin_protocol::units::{SigningRoot, Slot};
 /// keystore's own settings before signing.
 #[derive(Clone, Debug)]
 pub struct TransactionParts {
-    /// The L1 chain id.
     pub chain_id: u64,
-    /// The address of the Multicall3 contract.
     pub multicall: Address,
-    /// The address of the rollup contract.
     pub rollup: Address,
     /// The proposer's signature over the attestations and their signers. It is a separate duty, signed earlier with
     /// [`crate::Keystore::sign`].
     pub attestations_and_signers_signature: Signature,
 }
 
-/// A signed L1 transaction. It holds the hashes of its blobs, and the blobs themselves are attached by `raw`. The same attempt
-/// always gives the same bytes.
+/// A signed L1 transaction. It holds only the hashes of its blobs, and the blobs are attached when it is encoded for sending.
+/// Signing the same attempt again always gives the same bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedTransaction {
     envelope: SignedEnvelope,
@@ -39,7 +36,6 @@ pub struct SignedTransaction {
     pub hash: B256,
     /// The account that signed the transaction and pays for it.
     pub publisher: Address,
-    /// The publisher's nonce in this transaction.
     pub nonce: u64,
 }
 
@@ -50,7 +46,6 @@ enum SignedEnvelope {
 }
 
 impl SignedTransaction {
-    /// Checks whether this is a blob transaction (EIP-4844).
     pub fn holds_blobs(&self) -> bool {
         matches!(self.envelope, SignedEnvelope::Blob(_))
     }
@@ -140,15 +135,9 @@ pub enum TransactionError {
     BlobInput(#[from] BlobCodecError),
     /// The blob sidecar does not match the blobs that the transaction commits to.
     #[error("the sidecar holds {found} blob(s), expected the {expected} that the transaction commits to, with their proofs")]
-    Sidecar {
-        /// The number of blobs in the sidecar.
-        found: usize,
-        /// The number of blob commitments in the transaction.
-        expected: usize,
-    },
+    Sidecar { found: usize, expected: usize },
 }
 
-/// An L1 transaction that is built but not yet signed.
 #[derive(Debug)]
 pub(crate) enum UnsignedTransaction {
     Blob(TxEip4844),
@@ -164,7 +153,6 @@ impl UnsignedTransaction {
         })
     }
 
-    /// Attaches the signature and returns the signed transaction.
     pub(crate) fn signed(self, signature: &Signature, attempt: &RecordedAttempt) -> SignedTransaction {
         let [r, s] = [signature.r(), signature.s()].map(|half| U256::from_be_bytes(half.0));
         let signature = AlloySignature::new(r, s, signature.v() == 28);

@@ -12,13 +12,14 @@ use tokio::sync::watch;
 /// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
 pub struct ChainHandles {
-    /// The basic L1 client, which provides the endpoints, the rollup and its slot schedule.
+    /// The L1 client that works with any rollup release. It provides the endpoints, the rollup's address and its slot schedule.
     pub rollup: RollupBasics,
     /// The latest L1 block that this replica has seen.
     pub head: HeadFeed,
     /// The source of the current time, verified against L1. It also sets the log's horizon.
     pub horizon: HorizonUpdater,
-    /// The full L1 client. It is `None` if the rollup is not release 4.1.2, because its checkpoints then cannot be decoded.
+    /// The L1 client that can also decode checkpoints. It is `None` if the rollup is not release 4.1.2, the only release that
+    /// Ollin can decode.
     pub l1: Option<L1>,
     /// The archiver, or `None` on a replica that only signs and builds no blocks.
     pub archiver: Option<ArchiverHandle>,

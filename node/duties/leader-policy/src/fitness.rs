@@ -19,22 +19,24 @@ pub use decide::{
     should_skip_election,
 };
 
-/// The lag at which a replica's L1 head or archiver makes it degraded, as L1 blocks and milliseconds of L1 time. Both must be
-/// reached.
+/// The lag of a replica's L1 head or archiver at which the replica counts as degraded. The values are a number of L1 blocks and
+/// milliseconds of L1 time, and the lag must reach both.
 const LAG_DEGRADED: (u64, u64) = (2, 6_000);
-/// The lag at which a replica's L1 head or archiver makes it unable to lead, as L1 blocks and milliseconds of L1 time. Both must
-/// be reached.
+/// The lag of a replica's L1 head or archiver at which the replica counts as unable to lead. The values are a number of L1 blocks
+/// and milliseconds of L1 time, and the lag must reach both.
 const LAG_UNABLE: (u64, u64) = (4, 12_000);
 /// The free disk space, in bytes, below which a replica is degraded. Below `FREE_BYTES_UNABLE` it is unable to lead.
 const FREE_BYTES_DEGRADED: u64 = 1 << 30;
 const FREE_BYTES_UNABLE: u64 = 128 << 20;
-/// The clock offset from the cluster's reference above which a replica is degraded. Official peers tolerate only half a second,
-/// but our measurement is coarser because L1 blocks are seen slightly late.
+/// The offset from the other replicas' clocks above which a replica counts as degraded. Official peers tolerate only half a
+/// second. The limit here is higher because the offset is estimated from when each replica first sees an L1 block, which is
+/// imprecise.
 const CLOCK_DEGRADED_MS: u64 = 2_000;
-/// The earliest plausible time at which an L1 block is first seen, relative to its timestamp. A replica that sees blocks earlier
-/// has a clock that is behind.
+/// The lowest plausible delay between an L1 block's timestamp and the time at which a replica first sees the block. A replica
+/// that measures less has a clock that is behind.
 const TOO_EARLY_MS: i64 = -500;
-/// The clock offset above which a replica is unable to lead. If an L1 slot is longer than this, its length is the limit instead.
+/// The offset from the other replicas' clocks above which a replica counts as unable to lead. If an L1 slot is longer than this,
+/// its length is the limit instead.
 const CLOCK_UNABLE_MS: u64 = 6_000;
 
 /// The health measurements that a replica sends to the other replicas. They contain no secrets.
@@ -44,9 +46,8 @@ pub struct HealthReport {
     pub can_grant: bool,
     /// The replica's intent to give up leadership, because it is drained or stopping.
     pub leaving: LeaveIntent,
-    /// The share of the cluster's attesters that the replica can sign for.
+    /// The extent to which the replica can sign for the cluster's attesters: all, some or none.
     pub signs: KeyCoverage,
-    /// The number of configured L1 endpoints.
     pub l1_endpoints: u16,
     /// The number of L1 endpoints that respond.
     pub l1_endpoints_up: u16,
@@ -68,10 +69,11 @@ pub struct HealthReport {
     /// The ages of the replica's recent hand-overs in milliseconds, newest first. There are at most
     /// [`HealthReport::MAX_HAND_OVERS`].
     pub hand_overs_ms: Vec<u64>,
-    /// The rules versions that the replica's binary supports. Only Ollin's first release reads them from this report.
+    /// The rules versions that the replica's binary supports. The field exists for replicas that still run Ollin's first release,
+    /// since no later release reads it.
     pub rules: SupportedRules,
-    /// The number of the replica's p2p peers, if p2p is on. Version 2 of the report message appends it after the serialized
-    /// fields.
+    /// The number of the replica's p2p peers, or `None` if p2p is off. It is not serialized with the other fields, but is sent
+    /// after them in version 2 of the report message.
     #[serde(skip)]
     pub peers: Option<u16>,
 }
@@ -84,7 +86,7 @@ impl HealthReport {
 /// The share of the cluster's attesters that a replica can sign for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyCoverage {
-    /// The replica has keys for all attesters. Some of its remote signers may be unresponsive.
+    /// The replica has keys for all attesters. This also applies while some, but not all, of its remote signers are unresponsive.
     #[default]
     All,
     /// The replica's keystore lacks the keys of some attesters.
@@ -101,7 +103,6 @@ pub enum LeaveIntent {
     No,
     /// An operator has drained the replica, so it should not lead.
     Draining,
-    /// The replica is shutting down.
     Stopping,
 }
 
@@ -143,10 +144,8 @@ pub enum FitnessProblem {
     /// The replica's keystore lacks some keys, typically because it was not updated when an attester was added.
     #[error("its keystore lacks keys of the cluster's attesters")]
     KeysMissing,
-    /// The replica is shutting down.
     #[error("it is stopping")]
     Stopping,
-    /// An operator has drained the replica.
     #[error("an operator drained it")]
     Draining,
     /// None of the replica's L1 endpoints responds.
@@ -195,8 +194,9 @@ pub enum FitnessProblem {
 pub struct ClusterBaseline {
     /// The newest L1 block that any replica has seen.
     pub l1_head: Option<u64>,
-    /// The median of the replicas' delays in seeing a new L1 block, which serves as the reference for clock offsets. It is `None`
-    /// unless at least two replicas report a delay.
+    /// The median, over all replicas, of the delay between an L1 block's timestamp and the time the replica first saw it. A
+    /// replica's deviation from this value is taken as its clock offset. It is `None` unless at least two replicas report a
+    /// delay.
     pub l1_head_delay_ms: Option<i64>,
     /// The length of an L1 slot in milliseconds.
     pub l1_slot_ms: u64,

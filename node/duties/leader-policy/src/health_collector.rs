@@ -15,7 +15,7 @@ const DISK_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A collector of this replica's health data. It covers the L1 endpoints, the archiver, the clock, the disk and the signers.
 pub(super) struct HealthCollector {
-    /// The handles to L1, or `None` if this replica does not read L1, as a witness may not.
+    /// The handles to L1, or `None` on a replica that does not read L1, such as a witness without L1 settings.
     chain: Option<ChainHandles>,
     log: SigningLog,
     directory: PathBuf,

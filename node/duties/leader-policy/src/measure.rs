@@ -11,15 +11,15 @@ use ollin_protocol::units::ReplicaId;
 
 use crate::timers::{MeasuredLatency, TimerConflict};
 
-/// The number of samples per measurement. The fastest sample is used, because it shows what the disk or network is capable of.
-/// Typical latency is reported in the status output instead.
+/// The number of samples for each measurement of disk or network latency. The fastest sample is used, because it shows what the
+/// disk or network is capable of.
 const SAMPLES_PER_MEASUREMENT: usize = 7;
-/// The maximum number of measurement rounds before the timers are rejected. Repeating avoids mistaking a briefly busy host for a
-/// slow network.
+/// The maximum number of times that latency is measured before Raft's timers are rejected as too short. Repeating avoids
+/// mistaking a briefly busy host for a slow network.
 const MAX_ROUNDS: usize = 10;
-/// The delay between two measurement rounds.
+/// The delay before disk and network latency are measured again, after Raft's timers appeared too short.
 const ROUND_DELAY: Duration = Duration::from_millis(500);
-/// The size of each test write, which is about the size of a log entry.
+/// The size of each write that measures the disk's fsync time. It is about the size of a log entry.
 const RECORD_BYTES: usize = 4096;
 const ROUND_TRIP_TIMEOUT: Duration = Duration::from_secs(1);
 const FILE: &str = "sync-measured";

@@ -32,10 +32,10 @@ use crate::timers::{MeasuredLatency, TimerProfile, millis};
 
 /// The interval at which the loop re-evaluates who should lead.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The shorter polling interval used while a hand-over waits for a safe moment in the slot.
+/// The polling interval while a hand-over waits for a moment in the slot at which it interrupts no work.
 const SAFE_POINT_POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// The debounce delays for fitness changes. A change to unable takes effect after the shorter delay. Smaller changes and
-/// improvements take the longer delay.
+/// The times for which a change of a replica's fitness class must last before it takes effect. Becoming unable to lead takes
+/// effect sooner than any other change.
 const DEBOUNCE_DELAYS: DebounceDelays = DebounceDelays { unable_ms: 3_000, other_ms: 10_000 };
 
 /// The slot length assumed by a witness that does not read L1. The exact value matters little, because a witness hands over as
@@ -44,7 +44,6 @@ const WITNESS_SLOT_MS: u64 = 72_000;
 
 /// The dependencies and settings of the leadership loop.
 pub struct LeaderPolicyParts {
-    /// The signing log whose leadership the loop manages.
     pub log: SigningLog,
     /// The replicas' health reports. The caller must keep `HealthReports::exchange` running.
     pub reports: HealthReports,
@@ -58,11 +57,11 @@ pub struct LeaderPolicyParts {
     pub profile: TimerProfile,
     /// The Raft timers in effect.
     pub timers: RaftTimers,
-    /// The maximum time that a hand-over waits for a safe moment in the slot.
+    /// The maximum time that a hand-over waits for a moment in the slot at which it interrupts no work.
     pub safe_point_timeout: Duration,
 }
 
-/// A hand-over that has been decided and is waiting for a safe moment in the slot.
+/// A hand-over that has been decided, and waits for a moment in the slot at which it interrupts no work.
 struct PendingHandOver {
     /// The successor, or `None` to pick the best voter when the hand-over starts.
     to: Option<ReplicaId>,
@@ -94,8 +93,8 @@ pub struct LeaderPolicy {
     declined: BTreeMap<ReplicaId, Instant>,
     started: Instant,
     requests: mpsc::Receiver<PolicyMessage>,
-    /// The queue of requests from other replicas, and the handle that forwards them to this loop. `run` takes both when it
-    /// starts.
+    /// The queue of leadership requests from other replicas, and the handle that forwards them to this loop. It is `None` once
+    /// the loop has started.
     remote_requests: Option<(LeaderPolicyHandle, mpsc::Receiver<ServiceRequest>)>,
     view: watch::Sender<LeadershipSection>,
 }
@@ -183,8 +182,8 @@ impl LeaderPolicy {
         }
     }
 
-    /// Handles an operator's transfer request. It skips the backoff since the last hand-over, but a named successor must still be
-    /// able to lead.
+    /// Handles an operator's request to transfer leadership. Unlike an automatic hand-over, it need not wait for the backoff
+    /// after the previous hand-over. A successor that the operator names must still be able to lead.
     fn transfer(&mut self, to: Option<ReplicaId>, reply: oneshot::Sender<LeaderChangeResponse>) {
         let classes = self.classes();
         let refused = match to {

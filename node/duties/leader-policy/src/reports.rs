@@ -1,5 +1,5 @@
-//! Exchanges health reports between replicas. It takes time from the signing log's runtime, so that the deterministic simulation
-//! can run this same code.
+//! Exchanges health reports between replicas. It uses the clock and timers of the signing log's runtime, so that the
+//! deterministic simulation can run this same code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use crate::timers::millis;
 
 /// The service that exchanges health reports. Both request and response are a [`HealthReport`].
 pub(crate) const REPORT_SERVICE: Service = Service { number: 2, version: 1, audience: Audience::Members, queue: 32 };
-/// Version 2 of the report service, which adds the sender's number of p2p peers. Only a replica with p2p sends this version, and
-/// the response uses the request's version.
+/// Version 2 of the service that exchanges health reports, which adds the sender's number of p2p peers. Only a replica with p2p
+/// sends this version, and the response uses the request's version.
 const REPORT_SERVICE_WITH_PEERS: Service = Service { version: 2, ..REPORT_SERVICE };
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,9 +41,7 @@ struct LatestReports {
 /// Another member of the cluster, as seen by this replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberHealth {
-    /// The member's replica id.
     pub id: ReplicaId,
-    /// True if the member is a voter.
     pub voter: bool,
     /// True if the member is a witness, which may not lead.
     pub witness: bool,
@@ -74,7 +72,8 @@ impl HealthReports {
         join(self.serve(questions), tell_all).await;
     }
 
-    /// Updates this replica's measurements of L1, its keys and its disk. The signing log supplies the rest of the report.
+    /// Sets the parts of this replica's health report that concern L1, its keys and its disk. The signing log supplies the rest
+    /// of the report.
     pub fn set_readings(&self, readings: HealthReport) {
         {
             let mut known = self.known.lock();
@@ -136,7 +135,8 @@ impl HealthReports {
         self.known.lock().others.get(&replica).and_then(|(report, _)| report.peers)
     }
 
-    /// Decodes and stores another replica's report. `untold_peers` is used as the peer count if the report's version has none.
+    /// Decodes and stores another replica's health report. A version 1 report has no count of p2p peers, so `untold_peers` is
+    /// stored in its place.
     fn store_report(&self, from: ReplicaId, bytes: &[u8], untold_peers: Option<u16>) {
         let read = REPORT_SERVICE_WITH_PEERS.decode(bytes).or_else(|| Some((REPORT_SERVICE.decode(bytes)?, untold_peers)));
         let Some(mut report) = read.map(|(report, peers)| HealthReport { peers, ..report }) else {

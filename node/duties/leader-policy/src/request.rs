@@ -38,7 +38,6 @@ pub enum LeaderChangeResponse {
     Refused {
         /// A machine-readable error code.
         code: String,
-        /// An explanation for the operator.
         message: String,
     },
 }

@@ -12,7 +12,7 @@ struct SlotMilestones {
     claimed: bool,
     /// True if the checkpoint is waiting for attestations from peers. Every replica receives those by gossip.
     collecting: bool,
-    /// True if the log has recorded an L1 attempt for the slot. A successor finds the attempt by its nonce.
+    /// True if the log has recorded an L1 attempt for the slot, which a successor can find and continue.
     attempted: bool,
     /// True if the slot's checkpoint is on L1.
     landed: bool,
@@ -20,16 +20,16 @@ struct SlotMilestones {
 
 /// Checks whether a hand-over would interrupt no work in the slot.
 ///
-/// The only bad period is between the checkpoint's claim and the recorded L1 attempt, because the successor would have to redo
-/// those steps. Before it, the successor already has the claimed blocks, and a pending hand-over prevents new blocks. After it,
-/// the rest is up to L1. Collecting attestations is exempt, because it can take most of the slot and a successor resumes it
-/// immediately.
+/// It interrupts work only between the checkpoint's claim and the recorded L1 attempt, because the successor would have to redo
+/// those steps. Before the claim, the successor already has the claimed blocks, and a pending hand-over prevents new blocks.
+/// After the attempt, the rest is up to L1. A hand-over is also allowed while attestations are collected, because that can take
+/// most of the slot and a successor resumes it immediately.
 fn safe(facts: SlotMilestones) -> bool {
     !facts.claimed || facts.collecting || facts.attempted || facts.landed
 }
 
-/// Checks whether now is a good moment for a hand-over. Like the sequencer, it considers the slot of the next L1 block, so an
-/// unfinished slot stops delaying the hand-over once that slot is over.
+/// Checks whether a hand-over now would interrupt no work in the slot being built. That is the slot of the next L1 block, so
+/// unfinished work stops delaying a hand-over once its slot is over.
 pub(super) fn is_safe(log: &SigningLog, chain: Option<&ChainHandles>) -> bool {
     // A replica that builds no blocks has no work to interrupt.
     let Some(ChainHandles { rollup: outline, archiver: Some(archiver), peers, .. }) = chain else { return true };

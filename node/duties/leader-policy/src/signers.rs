@@ -33,7 +33,7 @@ pub async fn watch(keystore: Arc<Keystore>, shutdown: CancellationToken) {
 /// The problems that prevent this replica from signing for the cluster's attesters.
 #[derive(Debug, Default)]
 pub struct SigningFaults {
-    /// The number of native attesters. `native_faulty` counts how many of them this replica cannot sign for.
+    /// The number of the cluster's native attesters that have not been released.
     native: usize,
     native_faulty: usize,
     lacks_keys: bool,
@@ -69,10 +69,10 @@ impl SigningFaults {
         faults
     }
 
-    /// Summarizes the signing problems for this replica's health report.
+    /// Returns whether this replica can sign for all, some or none of the native attesters, for its health report.
     ///
-    /// One unresponsive remote signer among several does not lower the result, because it may be down for all replicas. Drop-in
-    /// attesters do not count either, because their duties are signed by whichever replica receives the request.
+    /// If only some remote signers are unresponsive, the result is still `All`, because they may be down for all replicas.
+    /// Drop-in attesters are ignored, because their duties are signed by whichever replica receives the request.
     pub fn signs(&self) -> KeyCoverage {
         match self.native_faulty {
             0 => KeyCoverage::All,

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use ollin_consensus::{LogIndex, MemberView, RaftId};
 use ollin_protocol::units::ReplicaId;
 
-/// The time for which a member's problem must last before it is reported. It is longer than a restart or a write to a slow disk
-/// takes.
+/// The time for which a running member must be unreachable, or fail to store entries, before that is reported. It is longer than
+/// a restart or a write to a slow disk takes.
 const REPORT_DELAY: Duration = Duration::from_secs(8);
 
 /// A tracker of members that are running but unreachable or not storing entries, with the time at which each problem began.
@@ -27,8 +27,8 @@ pub enum StragglerProblem {
 }
 
 impl Stragglers {
-    /// Updates the tracker from the current `members`, and returns the problems that have lasted long enough. A member with no
-    /// recent contact at all is considered down and is skipped.
+    /// Updates the tracker from the current `members`, and returns those that have been unreachable or lacked a committed entry
+    /// for at least `REPORT_DELAY`. A member with no recent contact at all is considered down and is skipped.
     pub fn poll(
         &mut self,
         members: &[MemberView],
@@ -80,8 +80,8 @@ mod tests {
         }
     }
 
-    /// Returns the lasting problems after two polls of one member. Entry 10 is committed at the first poll, and entry 20 at the
-    /// second.
+    /// Polls a tracker twice, with one member first in the state `first` and later in the state `second`, and returns the
+    /// problems that it reports. Entry 10 is committed at the first poll, and entry 20 at the second.
     fn lasting(first: MemberView, second: MemberView) -> Vec<(ReplicaId, StragglerProblem)> {
         let (mut stragglers, start) = (Stragglers::default(), Instant::now());
         assert_eq!(stragglers.poll(&[first], Some(LogIndex::new(10)), start), []);

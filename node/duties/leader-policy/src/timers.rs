@@ -6,8 +6,8 @@ use std::time::Duration;
 use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 
-/// The minimum heartbeat interval, in tenths of the round-trip time. A response must arrive within one interval, and the factor
-/// of 1.5 allows for jitter.
+/// The minimum ratio of Raft's heartbeat interval to the round-trip time, in tenths, so 15 means 1.5. A heartbeat's response must
+/// arrive within one interval, and the margin allows for jitter.
 const HEARTBEATS_TENTHS_PER_TRIP: u32 = 15;
 
 /// A preset of Raft timers for one kind of deployment.
@@ -34,7 +34,6 @@ impl TimerProfile {
         [Self::OneRegion, Self::MultiRegion].into_iter().find(|profile| profile.name() == name)
     }
 
-    /// Returns the profile's Raft timers.
     pub const fn timers(self) -> RaftTimers {
         match self {
             Self::OneRegion => RaftTimers::ONE_REGION,
@@ -43,7 +42,6 @@ impl TimerProfile {
     }
 }
 
-/// The measured latency of the disk and the network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MeasuredLatency {
     /// The time to fsync a small file on the signing log's disk.

@@ -13,7 +13,8 @@ use ollin_planted::{Fault, planted};
 
 use crate::origin;
 
-/// The time after which unresponsive endpoints are ignored, provided that no responding endpoint contradicts the absence.
+/// The time after which unresponsive L1 endpoints no longer prevent the conclusion that a transaction is absent from L1. All
+/// endpoints that do respond must still agree.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An error reporting that the L1 endpoints do not agree that a transaction is absent. It groups the endpoints by their response.
@@ -47,13 +48,15 @@ fn list(endpoints: &[String]) -> String {
     if endpoints.is_empty() { "none".to_owned() } else { endpoints.join(", ") }
 }
 
-/// A query for which transaction spent a nonce, with the attempts recorded at that nonce.
+/// A query to L1 for the transaction that spent one of a publisher account's nonces. It holds our recorded attempts at that
+/// nonce, which are the candidates.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SpenderQuery<'a> {
     pub(crate) publisher: Address,
     pub(crate) nonce: u64,
     pub(crate) open: &'a [RecordedAttempt],
-    /// The attempts that may still be signed again, each with its transaction hash.
+    /// The attempts whose transaction hash is known, each with that hash. A hash is obtained by signing the attempt again, which
+    /// is not allowed once, for example, its slot is closed.
     pub(crate) hashes: &'a [(RecordedAttempt, B256)],
 }
 
@@ -69,7 +72,7 @@ pub(crate) enum Spender {
 /// One L1 endpoint's view of a nonce.
 #[derive(Debug)]
 struct EndpointNonceView {
-    /// The number of the publisher's mined transactions.
+    /// The publisher account's transaction count on L1, which is its next unspent nonce.
     count: u64,
     ours: Option<(RecordedAttempt, L1Receipt)>,
 }
@@ -101,8 +104,8 @@ impl SpenderQuery<'_> {
         Ok(EndpointNonceView { count, ours: self.by_nonce(&l1).await? })
     }
 
-    /// Finds the attempt that spent the nonce by searching L1 for the nonce itself. This is needed only if some attempt can no
-    /// longer be signed again, so that its hash is unknown.
+    /// Finds the attempt that spent the nonce by searching L1 for the transaction with that nonce, rather than for known hashes.
+    /// This is needed only if an attempt's hash is unknown, because the attempt may no longer be signed again.
     pub(crate) async fn by_nonce(self, l1: &L1) -> Result<Option<(RecordedAttempt, L1Receipt)>, L1Error> {
         let Self { publisher, nonce, open, hashes } = self;
         if hashes.len() == open.len() {

@@ -7,14 +7,12 @@ use ollin_protocol::units::Slot;
 /// The inputs for choosing the publisher's next action while a bundle is not yet on L1.
 #[derive(Clone, Debug)]
 pub struct PublishFacts<'a> {
-    /// The bundle's slot.
     pub slot: Slot,
     /// The attempts recorded at the nonce that L1 mines next, oldest first.
     pub open: &'a [RecordedAttempt],
     /// True if a nonce with recorded attempts is spent on L1, and it is not yet known which attempt was mined.
     pub spent: bool,
-    /// True if L1 expects a lower nonce than the log's open nonce. Nothing at the open nonce can be mined until that gap is
-    /// filled.
+    /// True if L1 expects a lower nonce than the nonce of our pending attempts. They cannot be mined until that gap is filled.
     pub behind_gap: bool,
     /// The L1 time at which this process last sent the newest attempt, or `None` if it has not sent it.
     pub sent_at: Option<u64>,
@@ -39,11 +37,12 @@ pub struct PublishFacts<'a> {
 /// The publisher's next step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishAction {
-    /// The publisher looks up which attempt was mined at the open nonce.
+    /// The publisher looks up which of its pending attempts was mined, because L1 shows their nonce as spent.
     Resolve,
-    /// The publisher reopens the lower nonce that L1 still expects.
+    /// The publisher marks a nonce as unspent again in the log, because L1 still expects that nonce and mines no later one.
     CloseGap,
-    /// The publisher records a new attempt with this slot's bundle, at the open nonce or at a new nonce.
+    /// The publisher records a new attempt with this slot's bundle. It replaces the pending attempts at their nonce, or uses a
+    /// new nonce if none is pending.
     Record,
     /// The publisher sends the newest recorded attempt. A resend uses the same bytes.
     Send,
@@ -106,8 +105,8 @@ impl PublishFacts<'_> {
     }
 }
 
-/// Returns the L1 time from which the stall timeout runs for an attempt sent at `now`. A transaction sent in the last third of an
-/// L1 slot is too late for the next block, so its timeout starts one block later.
+/// Returns the L1 time from which an attempt sent at `now` counts as waiting to be mined, which determines when its fees are
+/// raised. A transaction sent in the last third of an L1 slot is too late for the next block, so its wait starts one block later.
 pub(crate) fn waits_since(head_time: u64, now: u64, l1_slot_duration: u64) -> u64 {
     let duration = l1_slot_duration.max(1);
     let passed = now.saturating_sub(head_time).saturating_add(duration / 3) / duration;

@@ -16,12 +16,14 @@ pub struct L1GasPrices {
     pub priority_fee_wei: u128,
 }
 
-/// The ratio of priority fee to market price above which the nonce is spent on a cancellation instead of a bundle. A cancellation
-/// uses a twentieth of the gas, and the bundle can then use the next nonce at market price.
+/// The factor by which an attempt's priority fee may exceed the market price. Above it, a cancellation is sent at that nonce
+/// instead of the bundle. The cancellation uses a twentieth of the gas, and the bundle can then use the next nonce at market
+/// price.
 const EXCESSIVE_TIP_FACTOR: u128 = 8;
 
 impl L1GasPrices {
-    /// Checks whether repeated doubling has pushed the priority fee in `fees` far above the market price.
+    /// Checks whether the priority fee in `fees`, which doubles with each attempt at a nonce, exceeds `EXCESSIVE_TIP_FACTOR`
+    /// times the current gas price.
     pub fn is_far_below(&self, fees: &Fees) -> bool {
         let asked = self.base_fee_wei.saturating_add(self.priority_fee_wei);
         fees.max_priority_fee_per_gas > asked.saturating_mul(EXCESSIVE_TIP_FACTOR)
@@ -77,9 +79,10 @@ pub struct AboveCap {
     pub what: &'static str,
     /// The name of the setting that defines the cap.
     pub setting: &'static str,
-    /// The price per unit that the market or the fee doubling of rule R20 requires, in wei.
+    /// The price per unit of gas that the next attempt must offer, in wei. It follows from the market price, or from doubling the
+    /// previous attempt's fee (rule R20).
     pub needed_wei: u128,
-    /// The configured cap per unit, in wei.
+    /// The highest price per unit of gas that the operator's settings allow, in wei.
     pub cap_wei: u128,
 }
 

@@ -9,7 +9,7 @@ use ollin_protocol::units::L1BlockNumber;
 pub struct NonceObservation {
     /// The block that contains our transaction, or `None` if no block does.
     pub block: Option<L1BlockNumber>,
-    /// The number of the publisher's mined transactions.
+    /// The publisher account's transaction count on L1, which is its next unspent nonce.
     pub count: u64,
     /// The latest finalized L1 block.
     pub finalized: L1BlockNumber,
@@ -26,15 +26,15 @@ pub enum NonceStatus {
     Gone,
 }
 
-/// Checks whether a mined nonce's receipt needs to be fetched, given the publisher's transaction `count`.
+/// Checks whether the receipt of a mined transaction must be fetched again. That is the case if the account's transaction `count`
+/// shows its nonce as unspent again, or if its block is finalized.
 ///
-/// While the nonce stays spent, this is unnecessary until its block is final. Otherwise an L1 that stops finalizing would be
-/// polled for hundreds of receipts again and again.
+/// Fetching it at other times would poll hundreds of receipts again and again while L1 is not finalizing.
 pub fn needs_receipt(mined: &MinedNonce, count: u64, finalized: L1BlockNumber) -> bool {
     count <= mined.nonce || mined.at.l1_block <= finalized
 }
 
-/// Returns the status of the `mined` nonce according to the observation `look`.
+/// Returns whether the `mined` nonce is spent, final or unspent again, according to `look`, the latest observation of L1.
 pub fn follow(mined: &MinedNonce, look: &NonceObservation) -> NonceStatus {
     let is_spent = look.count > mined.nonce;
     match look.block {

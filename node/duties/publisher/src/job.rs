@@ -17,7 +17,6 @@ pub(crate) struct PublishJob {
     /// The L1 account that sends the transaction.
     pub(crate) publisher: Address,
     pub(crate) material: SignedBundle,
-    /// The checkpoint's blobs.
     pub(crate) blobs: BlobTransactionSidecarVariant,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     pub(crate) sent_at: BTreeMap<(u64, u32), u64>,
@@ -30,9 +29,9 @@ pub(crate) struct PublishJob {
     obstacle: LatestMissCause,
 }
 
-/// The state of L1 and the log when the job last had nothing to do. The job stays idle for a while unless either changes.
+/// The state of L1 and the log at the time when publishing a bundle last had nothing to do. Publishing pauses for a while unless
+/// either changes.
 struct IdleState {
-    /// The hash of the L1 head.
     head: B256,
     state: PublisherState,
     since: Instant,

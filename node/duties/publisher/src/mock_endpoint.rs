@@ -12,7 +12,8 @@ pub(crate) const PUBLISHER: Address = Address::repeat_byte(1);
 /// An account for which every mock endpoint reports a zero balance.
 pub(crate) const EMPTY: Address = address!("0x70997970C51812dc3A010C7d01b50e0d17dc79C8");
 pub(crate) const TRANSACTION: B256 = B256::repeat_byte(4);
-/// The value that the mock returns for every rollup constant. It makes a slot eleven days long.
+/// The value that the mock L1 returns for every rollup constant. As the slot duration in seconds, it makes a slot last eleven
+/// days.
 const CONSTANT: u64 = 1_000_000;
 
 /// The state of the publisher's account that a mock endpoint reports.
@@ -23,7 +24,6 @@ pub(crate) struct MockAccount {
     pub(crate) balance: u64,
 }
 
-/// Starts a mock endpoint and returns its URL.
 pub(crate) async fn endpoint(view: MockAccount) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

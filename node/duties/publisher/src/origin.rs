@@ -8,8 +8,8 @@ use alloy::primitives::Address;
 use ollin_consensus::{AttemptContent, RecordedAttempt};
 use ollin_l1::SpentNonce;
 
-/// Returns the attempt in `open` with the same target, gas limit and fees as the mined transaction `spent`. At most one attempt
-/// can match, because each attempt at a nonce doubles the fees.
+/// Returns the pending attempt in `open` with the same target, gas limit and fees as the mined transaction `spent`. At most one
+/// attempt can match, because each attempt at a nonce doubles the fees.
 pub fn match_attempt<'a>(open: &'a [RecordedAttempt], multicall: Address, spent: &SpentNonce) -> Option<&'a RecordedAttempt> {
     open.iter().rev().find(|attempt| {
         let request = &attempt.request;

@@ -78,9 +78,10 @@ pub struct Publisher {
     /// The slot being published, once the archiver has read its checkpoint from L1. It is kept to detect a reorg that removes the
     /// checkpoint.
     read_on_l1: Option<Slot>,
-    /// The Raft term in which `job` and `concluded` were derived from the log. A new term resets both.
+    /// The Raft term in which this publisher last derived its progress from the log. A new term discards that progress.
     term: Option<Term>,
-    /// The publisher accounts with a nonce on which L1 and the log disagree, each with the number and time of the polls so far.
+    /// The publisher accounts with a nonce on which L1 and the log disagree. Each has the number of L1 polls that did not resolve
+    /// the disagreement, and the time of the last poll.
     unresolved: BTreeMap<Address, InconclusivePolls>,
     /// The transaction hashes of the attempts signed in this term. They are cached because L1 is polled for their outcome every
     /// few seconds.
@@ -236,8 +237,8 @@ impl Publisher {
         }
     }
 
-    /// Reports that publishing cannot be started for a claimed bundle. It is reported now because no job exists that would report
-    /// it at the end of the slot.
+    /// Reports that publishing a claimed bundle could not even be started. The report is sent at once, because the usual report
+    /// at the end of the slot is made only once publishing has started.
     fn not_ready(&mut self, slot: Slot, error: &PublishStepError) {
         self.not_ready_at = Some(Instant::now());
         let report = PublishReport { slot, cause: error.miss_cause(), detail: error.to_string() };
@@ -282,7 +283,7 @@ impl Publisher {
     }
 
     /// Chooses the publisher account for a slot's bundle. An account that already has an attempt for the slot comes first, even
-    /// from an earlier leader. Next is the first account without open attempts, since those would have to be outbid. The last
+    /// from an earlier leader. Next is the first account without unmined attempts, since those would have to be outbid. The last
     /// resort is the attester's first account.
     fn publisher_for(&self, duty: &Duty) -> Option<Address> {
         let publishers = self.keystore.publishers_of(&duty.attester);
@@ -343,8 +344,8 @@ impl Publisher {
         Ok(SignedBundle { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
     }
 
-    /// Takes the next action for the job. If that fails for a reason specific to the publisher account, tries to switch to
-    /// another account.
+    /// Takes the next action to publish the job's bundle. If that fails for a reason specific to the publisher account, such as
+    /// lack of funds, tries to switch to another account.
     async fn step(&mut self, job: &mut PublishJob, head: &L1Head) -> Result<PublishPollOutcome, PublishStepError> {
         match self.act(job, head).await {
             Err(error) if error.is_account_specific() => self.switch_account(job, error),

@@ -5,9 +5,7 @@ use ollin_protocol::units::Slot;
 /// A report that a slot's bundle was claimed but is not on L1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishReport {
-    /// The slot that the bundle belongs to.
     pub slot: Slot,
-    /// The category of the problem.
     pub cause: PublishMissCause,
     /// A description of the problem for the operator, with the values involved.
     pub detail: String,
@@ -28,7 +26,6 @@ pub enum PublishMissCause {
     NoQuorum,
     /// The signing log refused the request.
     Refused,
-    /// A signer failed to sign.
     SignerFailed,
     /// The slot ended before the transaction could be sent.
     Late,

@@ -12,7 +12,6 @@ use ollin_protocol::signature::Signature;
 pub(crate) struct SignedBundle {
     /// The duty under which the bundle was claimed.
     pub(crate) duty: Duty,
-    /// The claimed bundle.
     pub(crate) bundle: Arc<BundlePayload>,
     /// The proposer's signature over the bundle's attestations and signers.
     pub(crate) signature: Signature,

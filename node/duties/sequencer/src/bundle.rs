@@ -41,8 +41,8 @@ pub(crate) struct OwnAttestations {
     /// The signing root that all of these attestations sign.
     pub(crate) root: SigningRoot,
     pub(crate) signatures: BTreeMap<Address, Signature>,
-    /// The error that caused an attestation to be missing. If there were several, a temporary error is preferred, because it
-    /// means that signing should be retried.
+    /// The signing error of one of our attesters whose attestation is missing. If several failed, a temporary error is preferred,
+    /// because it means that signing should be retried.
     pub(crate) failure: Option<SignError>,
 }
 

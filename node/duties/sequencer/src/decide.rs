@@ -7,13 +7,12 @@ use ollin_protocol::units::Slot;
 /// The inputs for deciding what to do about the slot that is due to be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotFacts {
-    /// The slot that is due to be built.
     pub slot: Slot,
-    /// The time since the slot's build start, which is one L1 slot before the slot itself begins.
+    /// The time since building for the slot could begin, which is one L1 slot before the slot itself.
     pub elapsed: Duration,
-    /// The latest time at which a proposer may start, counted from the slot's build start.
+    /// The latest time at which a proposer may start building. It is counted from one L1 slot before the slot begins.
     pub initialize_deadline: Duration,
-    /// The end of the slot, counted from its build start. No later L1 block can include the checkpoint.
+    /// The end of the slot, counted from one L1 slot before the slot begins. No later L1 block can include the checkpoint.
     pub slot_end: Duration,
     /// True if the slot's proposer is one of our attesters.
     pub ours: bool,
@@ -54,7 +53,6 @@ pub enum WaitReason {
 /// The reason why the sequencer does no more work on a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum LeaveReason {
-    /// The slot belongs to another proposer.
     #[error("the slot belongs to another proposer")]
     NotOurs,
     /// The bundle is claimed, so the publisher takes over.
@@ -66,7 +64,6 @@ pub enum LeaveReason {
     /// Nothing was claimed before the deadline for starting the slot.
     #[error("the deadline for starting the slot has passed")]
     TooLateToStart,
-    /// The slot is over.
     #[error("the slot is over")]
     SlotOver,
     /// Too few transactions arrived, and empty checkpoints are disabled.

@@ -20,13 +20,14 @@ use crate::compat::has_earlier_release;
 use crate::draft_sender::{DRAFT_SERVICE, Draft, NotReady};
 use crate::outcome::Interrupt;
 
-/// The time allowed for a follower to sync L1 as far as the leader has.
+/// The time that a follower may spend catching up with the leader's view of L1 before it executes a draft.
 const L1_SYNC_TIMEOUT: Duration = Duration::from_millis(250);
 /// The time allowed for a follower to execute a checkpoint without transactions.
 const EMPTY_EXECUTION_TIME: Duration = Duration::from_millis(200);
 /// The interval between polls of L1 while this replica is behind the leader.
 const L1_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The upper limit on a leader's wait for a follower's response to a draft, however long the round trip is.
+/// The upper limit on the leader's wait for a follower to confirm a draft, however slow the network is. A draft with transactions
+/// gets additional time for executing them.
 const MAX_DRAFT_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// Returns how long a leader waits for another replica to confirm a draft. The wait never exceeds half an L1 slot, which matters

@@ -25,14 +25,14 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-/// Version 1 of the draft service, which every Ollin release understands. The request is a proposer and a single-block
-/// checkpoint, and the response is a `Result<DraftResult, NotReady>`.
+/// Version 1 of the service by which the leader sends drafts to followers. Every Ollin release understands it. The request is the
+/// proposer's address and a single-block checkpoint, and the response is a `Result<DraftResult, NotReady>`.
 pub(crate) const DRAFT_SERVICE: Service = Service { number: 4, version: 1, audience: Audience::FullMembers, queue: 4 };
-/// Version 2 of the draft service, for any [`Draft`] that is not a single-block checkpoint. The response is the same as in
-/// version 1. A leader sends one draft per block.
+/// Version 2 of the service by which the leader sends drafts to followers. It carries any [`Draft`] that is not a single-block
+/// checkpoint, and the leader sends one for each block. The response is a `Result<DraftResult, NotReady>`.
 const BLOCK_DRAFT_SERVICE: Service = Service { version: 2, ..DRAFT_SERVICE };
 
-/// The number of recent slots whose protection status is kept.
+/// The number of recent slots for which the leader remembers whether another replica rehearsed all of the slot's drafts.
 const MAX_TRACKED_SLOTS: usize = 32;
 /// The maximum number of characters kept from another replica's error message.
 const MAX_REASON_CHARS: usize = 300;
@@ -40,9 +40,9 @@ const MAX_REASON_CHARS: usize = 300;
 /// A block or a checkpoint that is about to be claimed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Draft {
-    /// The slot's proposer.
     pub(crate) proposer: Address,
-    /// The new payload together with all earlier blocks of the slot. The receiver may not have applied their claims yet.
+    /// The new payload together with all earlier blocks of the slot. The earlier blocks are included because the receiver may not
+    /// have applied their claims yet.
     pub(crate) claims: SlotClaims,
 }
 
@@ -129,7 +129,8 @@ impl DraftSender {
         }
     }
 
-    /// Returns the protection status of `slot`, if it is among the recent slots for which this process sent drafts.
+    /// Returns whether another replica rehearsed every draft of `slot`. Returns `None` unless it is among the recent slots for
+    /// which this process sent drafts.
     pub fn protection(&self, slot: Slot) -> Option<Protection> {
         self.slots.lock().get(&slot).copied()
     }

@@ -19,7 +19,8 @@ pub enum SlotOutcome {
     /// [`crate::decide::decide`] chose to do no more work on the slot.
     #[error("skipped: {0}")]
     Left(LeaveReason),
-    /// The slot was given up after its claim, because L1's inputs changed or re-execution did not reproduce the payload.
+    /// The slot was given up after its claim, because the L1 data that the payload depends on has changed, or because
+    /// re-execution did not reproduce the payload.
     #[error("given up: {0}")]
     Abandoned(#[from] AbandonReason),
     /// The log refused a claim, and a retry would not help.

@@ -11,9 +11,7 @@ use crate::outcome::{Retry, SlotOutcome};
 /// A report of one problem in one slot. A later report for the same slot replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotReport {
-    /// The slot in which the problem occurred.
     pub slot: Slot,
-    /// The category of the problem.
     pub cause: MissCause,
     /// A description of the problem for the operator, with the values involved.
     pub detail: String,
@@ -42,11 +40,10 @@ pub enum MissCause {
     NothingToBuild,
     /// The checkpoint could not be built or claimed.
     NotBuilt,
-    /// L1's inputs changed after the claim.
+    /// The L1 data that a payload was built from changed after the payload was claimed.
     InputChanged,
     /// The checkpoint got fewer attestations than L1 requires.
     TooFewAttestations,
-    /// A signer failed to sign.
     SignerFailed,
 }
 

@@ -43,7 +43,6 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(300);
 /// The timeout for one attempt to fetch a claimed block's transactions from peers.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The sequencer's settings.
 #[derive(Clone, Debug)]
 pub struct ProposerConfig {
     /// The official deadlines within a slot.
@@ -75,7 +74,7 @@ struct SlotWork {
     slot: Slot,
     /// The last claim that this process submitted. While its outcome is unknown, only the same root may be claimed again.
     pending_claim: Option<PendingClaim>,
-    /// The number of the slot's blocks that this process has signed, counted from the first.
+    /// The number of the slot's blocks that this process has signed. These are always the slot's first blocks.
     signed: usize,
     /// The first sub-slot in which another block may still be built.
     first_free: u64,
@@ -85,7 +84,6 @@ struct SlotWork {
     collecting: Option<AttestationCollector>,
 }
 
-/// The committee and proposer of one slot.
 #[derive(Clone, Debug)]
 struct SlotAssignment {
     slot: Slot,
@@ -93,7 +91,7 @@ struct SlotAssignment {
     proposer: Option<Address>,
 }
 
-/// The result of a successful call of [`Sequencer::propose`].
+/// The progress that one successful call of [`Sequencer::propose`] has made in a slot.
 enum Proposed {
     /// A block was signed, and the checkpoint stays open for the next block.
     Block,
@@ -312,8 +310,8 @@ impl Sequencer {
         Ok(Proposed::Checkpoint(Box::new(collecting)))
     }
 
-    /// Re-executes payloads that are claimed, or may be, before they are signed (rule R16). If a block's transactions are still
-    /// unavailable at the official deadline for starting a slot, the checkpoint is closed before that block.
+    /// Re-executes payloads that are or may be claimed, before they are signed (rule R16). If a block's transactions are still
+    /// unavailable at the deadline for starting a slot, the checkpoint ends before that block.
     async fn resume(&self, proposer: Address, claims: &SlotClaims) -> Result<ExecutedClaims, Interrupt> {
         let inputs = self.view.inputs(self.work.slot, proposer).await?;
         let repeat = async || self.executor.reexecute(claims.clone(), inputs.clone(), Author::Ours).await;
@@ -383,8 +381,8 @@ impl Sequencer {
 
     /// Builds a block and has another replica execute it before it is claimed (rule R17).
     ///
-    /// If no replica confirms the block and the slot can do without it, the block is discarded and its transactions stay pending.
-    /// This never happens twice in a row, so that slow followers cannot block transactions forever.
+    /// If no replica confirms a block with transactions, it is discarded and its transactions stay pending, unless the slot would
+    /// then get no checkpoint. Two blocks are never discarded in a row, so that slow followers cannot block transactions forever.
     async fn build_and_rehearse(
         &mut self,
         proposer: Address,
@@ -423,8 +421,9 @@ impl Sequencer {
         Ok(closed)
     }
 
-    /// Sends a draft to the followers, and returns true if any reproduced the result. A draft with transactions extends the wait
-    /// by twice `time`, which is the leader's own execution budget.
+    /// Sends a draft to the followers, and returns true if any reproduced the result. `time` is the time that the leader itself
+    /// had for executing the block. If the draft has transactions, the followers get twice that time in addition to the usual
+    /// timeout.
     async fn send_draft(&self, proposer: Address, executed: &ExecutedClaims, time: Duration) -> bool {
         let allowance = if executed.claims.transactions() == 0 { Duration::ZERO } else { time.saturating_mul(2) };
         let wait = draft_timeout(&self.schedule, self.draft_sender.round_trip()) + allowance;
@@ -435,8 +434,8 @@ impl Sequencer {
         ready.inspect(|replica| self.executor.note_rehearsal(self.work.slot, *replica)).is_some()
     }
 
-    /// Decides whether the block after `earlier` may be started now. The log does not record sub-slots, so each earlier block is
-    /// assumed to have used at least one.
+    /// Decides whether the slot's next block may be started now, given its `earlier` blocks. The log does not record sub-slots,
+    /// so each earlier block is assumed to have used at least one.
     fn pace(&self, earlier: &SlotClaims) -> Pace {
         if earlier.blocks.last().is_some_and(|block| block.is_last) {
             return Pace::Over;
@@ -460,8 +459,8 @@ impl Sequencer {
         SlotClaims::from_log(|kind| self.signing.attester.log.bound(&Duty { attester: proposer, slot: self.work.slot, kind }))
     }
 
-    /// Returns the reason to retry when too few transactions are pending. It counts as a problem only if the slot would otherwise
-    /// get no checkpoint.
+    /// Returns the reason to retry when too few transactions are pending for a block. The reason is a reported problem if the
+    /// slot would otherwise get no checkpoint, and a routine wait for the next block if not.
     const fn too_few(&self, earlier: &SlotClaims) -> Retry {
         if earlier.is_empty() && !self.config.policy.builds_if_empty {
             Retry::Unavailable(TransientError::TooFewTransactions)

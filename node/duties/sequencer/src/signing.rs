@@ -87,8 +87,8 @@ impl ProposalSigner {
         self.attester.log.bound(&Duty { attester: proposer, slot, kind }).is_some()
     }
 
-    /// Submits claims and returns their grants. A conflict becomes a retry that adopts the bound payload, and any other refusal
-    /// ends the slot.
+    /// Submits claims and returns their grants. If a duty is already bound to another payload, the step is retried and continues
+    /// with that payload. Any other refusal ends the slot.
     async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Interrupt> {
         let verdicts = self.attester.log.claim(requests, self.attester.deadline()).await?;
         verdicts

@@ -12,9 +12,7 @@ use ollin_protocol::payload::{AttestationPayload, DutyPayload};
 /// A handle that claims and signs attestations for our attesters.
 #[derive(Clone)]
 pub struct AttestationSigner {
-    /// The signing log in which attestations are claimed.
     pub log: SigningLog,
-    /// The keystore that signs the granted attestations.
     pub keystore: Arc<Keystore>,
     /// The timeout after which the outcome of a claim or a signature counts as unknown.
     pub timeout: Duration,

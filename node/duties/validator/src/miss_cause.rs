@@ -8,7 +8,6 @@ use ollin_protocol::units::{BlockIndex, Slot};
 /// A report that a slot ended without our attestation, for the recorder of missed duties.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnattestedSlot {
-    /// The slot that was not attested.
     pub slot: Slot,
     /// The last problem that prevented the attestation.
     pub cause: AttestationMissCause,
@@ -17,7 +16,6 @@ pub struct UnattestedSlot {
 /// A problem that prevents this replica from attesting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AttestationMissCause {
-    /// The slot's committee could not be read from L1.
     #[error("the slot's committee could not be read from L1")]
     CommitteeUnread,
     /// The rollup's escape hatch is open for this epoch, so the committee does not attest.
@@ -26,7 +24,7 @@ pub enum AttestationMissCause {
     /// No checkpoint proposal for the slot was received.
     #[error("no checkpoint proposal was heard by any replica; this one had {peers} peers")]
     CheckpointNotHeard {
-        /// The number of this replica's peers when it began to wait.
+        /// The number of this replica's p2p peers when it began to wait for the checkpoint proposal.
         peers: usize,
     },
     /// The checkpoint was received, but one of its blocks was not. The p2p network has no protocol for requesting a missed block
@@ -51,7 +49,6 @@ pub enum AttestationMissCause {
     /// The signing log refused the attestation.
     #[error(transparent)]
     Refused(Box<Refusal>),
-    /// A signer failed to sign.
     #[error("{0}")]
     SignerFailed(String),
 }

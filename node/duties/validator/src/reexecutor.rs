@@ -121,8 +121,8 @@ impl Reexecutor<'_> {
         Ok((block, inputs))
     }
 
-    /// Waits for the checkpoint after an invalid block was found. Like official validators, it still accepts a checkpoint that
-    /// ends before that block.
+    /// Waits for the checkpoint proposal after one of the slot's blocks turned out invalid. Like official validators, it still
+    /// accepts a checkpoint that ends before that block.
     async fn close_before(
         &self,
         repeated: &ReexecutedBlocks,
@@ -165,7 +165,8 @@ impl Reexecutor<'_> {
         }
     }
 
-    /// Returns L1's inputs for the slot, once L1 is synced up to the slot and its tip is the parent of the `first` block.
+    /// Returns the L1 data needed to execute the slot's blocks. It waits until the archiver has synced up to the slot and its
+    /// newest block is the parent of `first`, the slot's first block.
     async fn inputs(&self, first: &BlockProposal) -> L1Inputs {
         let (parent, fee) = (first.header.last_archive.root, first.header.global_variables.gas_fees.fee_per_l2_gas);
         self.note_waiting_for(AttestationMissCause::ParentUnknown(parent));

@@ -1,4 +1,5 @@
-//! The test cluster on which the doctor runs, with a record of the diagnoses seen so far. It uses the development L1's attester.
+//! The test cluster on which `ollin doctor` is run, using the development L1's attester. It also records which diagnoses the
+//! tests have caused so far.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -54,8 +54,8 @@ pub(super) async fn at_work(
         .assert_contains("drained");
 }
 
-/// Tests the doctor's check of the members' versions. The test has only one build, so it serves the replica's real status again
-/// with the versions changed.
+/// Tests the doctor's check that the members run compatible versions. Only one build of `ollin` is available, so a mock server
+/// serves a copy of the replica's real status with the versions changed.
 async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
     let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));

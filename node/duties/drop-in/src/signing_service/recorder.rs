@@ -1,4 +1,5 @@
-//! Writes the signatures that official nodes report to the log in the background, after their `UPDATE` has been answered.
+//! Writes the signatures that official nodes report to the signing log. This runs in the background, after the node's `UPDATE`
+//! has been answered.
 //!
 //! If a signature is lost before it is written, another node may sign the same root again.
 
@@ -14,8 +15,8 @@ const QUEUE_CAPACITY: usize = 4096;
 const MAX_BATCH_SIZE: usize = 256;
 /// The delay before a batch of signatures is written to the log.
 ///
-/// A node's next claim immediately follows its `UPDATE`, and should not queue behind this write's disk sync. The delay is well
-/// below the 100 ms between the polls of a waiting node.
+/// An official node claims its next duty right after it reports a signature, and the delay keeps that claim from queueing behind
+/// this write's disk sync. It is well below the 100 ms at which other nodes poll while they wait for the signature.
 const BATCH_DELAY: Duration = Duration::from_millis(25);
 
 /// The background task that writes reported signatures to the signing log in batches.

@@ -3,7 +3,7 @@
 use ollin_consensus::{BuilderRefusal, HoldRefusal, Refusal};
 use ollin_protocol::units::Slot;
 
-/// The reason why a duty will never be granted as it was requested.
+/// A refusal of an official node's duty that no retry can overcome, with a message for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct FinalRefusal {
@@ -21,8 +21,8 @@ impl FinalRefusal {
         Self { reason: "builder", text: refusal.to_string() }
     }
 
-    /// Converts a refusal from the log into a permanent refusal. Returns `None` if the refusal may be temporary, or if another
-    /// claim for the duty merely came first.
+    /// Converts a refusal from the log into a final refusal. Returns `None` if the refusal may be temporary, or if another claim
+    /// for the duty merely came first.
     pub(super) fn of(refusal: &HoldRefusal) -> Option<Self> {
         if let HoldRefusal::SameHash { .. } = refusal {
             return Some(Self { reason: "same_hash", text: format!("{refusal}; a rollup without a committee is not served") });

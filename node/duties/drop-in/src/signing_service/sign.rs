@@ -13,7 +13,8 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use super::refusal::FinalRefusal;
 use super::{ReplicaUnavailable, SigningService, is_unavailability};
 
-/// A message that a node wants signed. For typed data, this replica has validated the domain and computed the digest itself.
+/// A message that an official node wants signed. If it is EIP-712 typed data, this replica has already validated the domain and
+/// computed the digest itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageToSign {
     /// The message is a hash passed to `eth_sign`, which adds the Ethereum message prefix.
@@ -175,7 +176,8 @@ impl MessageToSign {
         }
     }
 
-    /// Checks whether the message's form, type and slot (if it has one) match the duty under which its hash was claimed.
+    /// Checks whether the message matches the duty under which its hash was claimed: in its form (prefixed hash or typed data),
+    /// in its EIP-712 type, and for a vote also in its slot.
     fn matches_duty(&self, duty: &Duty, family: Family) -> bool {
         match (*self, family.form(duty.kind)) {
             (Self::Prefixed(_), HashForm::Prefixed) => true,
@@ -190,9 +192,9 @@ impl MessageToSign {
 mod tests {
     use super::*;
 
-    /// Checks that a claimed digest is signed only for typed data of that exact duty.
+    /// Checks that a claimed EIP-712 digest is signed only if the request shows typed data of that exact duty.
     ///
-    /// Otherwise, any client that may insert could claim an arbitrary digest as a vote, such as the digest of an exit or a
+    /// Otherwise, any client of the database port could claim an arbitrary digest as a vote, such as the digest of an exit or a
     /// transaction, and have `eth_sign` sign it.
     #[test]
     fn a_bound_digest_is_signed_only_for_whoever_shows_typed_data_of_that_very_duty() {

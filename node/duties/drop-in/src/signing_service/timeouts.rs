@@ -1,18 +1,19 @@
-//! Computes how long the ports wait for a leader. Both timeouts are derived from Raft's timers, so that they outlast an election.
+//! Computes how long the database port and the signer port wait for a leader. The timeouts are derived from Raft's timers, so
+//! that they outlast an election.
 
 use std::time::Duration;
 
 const MIN_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The upper limit of a request's total waiting time.
+/// The longest time that an official node's request may wait at this replica.
 ///
-/// Ollin's manual sets a node's `query_timeout` to 4 s, and a companion also times out after 4 s. The remainder of the 4 s is
+/// It is just below the 4 s after which a companion, or a node configured as the manual advises, times out. The difference is
 /// left for the network round trip.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(3750);
 
 /// The timeouts of one replica's database and signer ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PortTimeouts {
-    /// The maximum total waiting time of one request.
+    /// The maximum total time that an official node's request may wait at this replica.
     pub(crate) request: Duration,
     /// The time without a leader after which the replica closes its ports, so that nodes use another replica.
     pub(crate) leader: Duration,

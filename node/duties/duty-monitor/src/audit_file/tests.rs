@@ -19,7 +19,7 @@ fn head(count: u64) -> AuditHead {
     (0..count).map(record).fold(AuditHead::default(), |head, record| head.after(&record))
 }
 
-/// Returns the audit page with records `first..end`, as the replicated state would.
+/// Returns a batch of audit records numbered `first..end`, in the form in which the replicated state returns them.
 fn page(first: u64, end: u64) -> AuditPage {
     AuditPage { base: head(first), records: (first..end).map(record).collect() }
 }

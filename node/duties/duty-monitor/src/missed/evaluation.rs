@@ -14,9 +14,7 @@ use super::observation::SlotObservations;
 pub(super) struct FinishedSlot {
     pub(super) slot: Slot,
     pub(super) replica: ReplicaId,
-    /// The slot's proposer.
     pub(super) proposer: Option<Address>,
-    /// The members of the slot's committee.
     pub(super) committee: Vec<Address>,
     /// The attesters whose keys are in this replica's keystore.
     pub(super) keys: BTreeSet<Address>,
@@ -28,7 +26,8 @@ pub(super) struct FinishedSlot {
     pub(super) bound: BTreeSet<Duty>,
     /// The signers of the slot's checkpoint on L1, or `None` if L1 has no checkpoint for the slot.
     pub(super) signers: Option<Vec<Address>>,
-    /// True if the archiver no longer has L1's history for this slot. `signers` is then meaningless.
+    /// True if the archiver no longer has L1's history for this slot, so it is unknown whether the slot has a checkpoint and who
+    /// signed it.
     pub(super) is_pruned: bool,
     /// True if the signing log has already dropped its records of this slot.
     pub(super) is_forgotten: bool,
@@ -214,7 +213,7 @@ pub(super) mod tests {
     const SLOT: Slot = Slot::new(20);
     const ME: ReplicaId = ReplicaId::new(1);
 
-    /// Returns the facts of a slot in which we were the proposer and this replica led throughout, but nothing was signed or
+    /// Returns a test slot in which our attester was the proposer and this replica led throughout, but nothing was signed or
     /// reached L1.
     pub(in crate::missed) fn facts() -> FinishedSlot {
         FinishedSlot {

@@ -34,8 +34,9 @@ struct RecentMisses {
     until: Option<Slot>,
     /// The most recent records, oldest first.
     missed: VecDeque<MissedDuty>,
-    /// The last slot of the previous line's range, and the number of trailing records in `missed` that belong to that range. It
-    /// is `None` if the previous line covered a single slot.
+    /// The range of slots that the latest line of the file covered, given as its last slot and the number of its records at the
+    /// end of `missed`. A line for the adjacent range is merged into those records. `None` if the latest line covered a single
+    /// slot.
     stretch: Option<(Slot, usize)>,
 }
 
@@ -52,7 +53,8 @@ impl RecentMisses {
         }
     }
 
-    /// Adds one line. Adjacent ranges of slots are merged, leaving one record per duty kind and reason.
+    /// Adds the records of one line of the missed-duties file. If consecutive lines cover adjacent ranges of slots, they are
+    /// merged into one record per duty kind and reason.
     fn add_line(&mut self, line: MissedDutyLine) {
         self.since.get_or_insert(line.since);
         self.until = self.until.max(Some(line.slot));
@@ -87,8 +89,8 @@ pub(super) fn merge_by_reason(missed: impl IntoIterator<Item = MissedDuty>) -> V
     records.into()
 }
 
-/// Merges `duty` into the record with the same kind and reason among the last `open` records, or appends it as a new record.
-/// Returns the new value of `open`.
+/// Merges `duty` into a record with the same kind and reason, or appends it as a new record. Only the last `open` records are
+/// candidates, because they belong to the current range of slots. Returns the new number of such records.
 fn fold(missed: &mut VecDeque<MissedDuty>, open: usize, duty: MissedDuty) -> usize {
     let first = missed.len().saturating_sub(open);
     let mut of_stretch = missed.range_mut(first..);
@@ -130,7 +132,7 @@ impl MissedDutyFile {
         Ok(Self { path, file, bytes: bytes.saturating_add(1), file_bytes: MAX_FILE_BYTES, recent: shown })
     }
 
-    /// Returns the last slot that was evaluated.
+    /// Returns the last slot that was checked for missed duties, or `None` if the file has no entry yet.
     pub(super) fn until(&self) -> Option<Slot> {
         self.recent.until
     }

@@ -9,8 +9,8 @@ use ollin_schema::view::MissReason;
 use ollin_sequencer::{MissCause, SlotReport};
 use ollin_validator::{AttestationMissCause, UnattestedSlot};
 
-/// The maximum number of unevaluated slots whose observations are kept separately. Observations of older slots are merged into
-/// one total.
+/// The maximum number of slots whose observations are kept separately until they are checked for missed duties. Observations of
+/// older slots are merged into one total.
 const MAX_TRACKED_SLOTS: usize = 128;
 
 /// One sample of the state of the cluster and L1.
@@ -26,7 +26,8 @@ pub(super) struct ClusterObservation {
 /// The observations collected during one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SlotObservations {
-    /// The number of samples taken during the slot. It is zero if this process was not running.
+    /// The number of times that the state of the cluster and L1 was sampled during the slot. It is zero if this process was not
+    /// running.
     pub(super) samples: u32,
     /// The number of samples in which the cluster had no leader.
     pub(super) leaderless: u32,
@@ -48,12 +49,12 @@ pub(super) struct SlotObservations {
     pub(super) unattested: Option<(MissReason, String)>,
 }
 
-/// The observations of all slots that have not been evaluated yet.
+/// The observations of all slots that have not been checked for missed duties yet.
 #[derive(Debug, Default)]
 pub(super) struct ObservationLog {
     slots: BTreeMap<Slot, SlotObservations>,
-    /// The first slot, last slot and merged observations of the slots evicted from `slots`. This is used only when a long L1
-    /// outage delays evaluation.
+    /// The merged observations of the slots that are too old to be kept separately, after the first and last of those slots. This
+    /// is needed only when a long L1 outage delays the check for missed duties.
     earlier: Option<(Slot, Slot, SlotObservations)>,
 }
 

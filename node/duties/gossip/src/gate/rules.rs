@@ -57,7 +57,8 @@ pub(crate) enum GateRefusal {
     UnlistedTransaction,
     #[error("wrong_transaction_hash")]
     WrongTransactionHash,
-    /// The message carries a signature by one of this cluster's attesters that the local signing log does not bind.
+    /// The message carries a signature by one of this cluster's attesters, but the local signing log has not bound the duty to
+    /// the signed root.
     #[error("unaccounted")]
     Unaccounted,
     #[error("known")]

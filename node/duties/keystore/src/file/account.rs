@@ -37,7 +37,7 @@ pub(super) enum AccountEntry {
     },
 }
 
-/// A parsed account entry, with its location in the file for error messages.
+/// An account entry of a keystore file, with its location in the file for error messages.
 pub(super) struct LocatedAccount {
     pub(super) place: FieldLocation,
     account: AccountEntry,
@@ -52,7 +52,7 @@ pub(super) struct LocatedSigner {
     pub(super) bls: Option<BlsSource>,
 }
 
-/// The purpose of an account entry, which determines the forms that it may take.
+/// The purpose of an account entry in a keystore file, which determines the JSON forms that the entry may take.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AccountRole {
     /// The entry is an attester, so the form `{eth, bls}` is also allowed.

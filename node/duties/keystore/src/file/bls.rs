@@ -19,7 +19,6 @@ pub enum BlsSource {
     Key(Zeroizing<[u8; 32]>),
     /// The key is in an encrypted EIP-2335 file.
     File {
-        /// The path of the key file.
         path: PathBuf,
         /// The password of the key file, if the keystore gives it.
         password: Option<Zeroizing<String>>,

@@ -21,7 +21,7 @@ impl LoadDiagnostics {
         self.faults.push(fault);
     }
 
-    /// Returns the value of an `Ok`. For an `Err`, records the fault and returns `None`.
+    /// Returns the value of an `Ok`. For an `Err`, adds the validation error to the collected errors and returns `None`.
     pub(super) fn ok_or_record<T>(&mut self, outcome: Result<T, KeystoreFault>) -> Option<T> {
         outcome.map_err(|fault| self.fault(fault)).ok()
     }

@@ -40,8 +40,8 @@ pub(super) struct ValidatorEntry {
     pub(super) place: FieldLocation,
     pub(super) attesters: Vec<LocatedAccount>,
     pub(super) coinbase: Option<Address>,
-    /// The validator's publisher accounts, or `None` if the field is absent. In that case the default publishers pay, or else the
-    /// attesters themselves. An empty list is rejected.
+    /// The accounts that pay for the validator's L1 transactions, or `None` if the file omits them. With `None`, the keystore's
+    /// default publishers pay, and without those the attesters pay themselves. An empty list is rejected.
     pub(super) publishers: Option<Vec<LocatedAccount>>,
     pub(super) fee_recipient: FeeRecipientField,
 }
@@ -51,11 +51,11 @@ pub(super) struct ValidatorEntry {
 pub(super) enum FeeRecipientField {
     Given(Fr),
     Absent,
-    /// The field is invalid, and a fault has already been recorded.
+    /// The field is invalid, and the validation error has already been recorded.
     Faulty,
 }
 
-/// The top-level settings of a schema 2 file, which apply to every validator that does not set its own.
+/// The top-level settings of a keystore file with schema version 2, which apply to every validator that does not set its own.
 #[derive(Default)]
 pub(super) struct Defaults {
     pub(super) publishers: Vec<LocatedAccount>,
@@ -208,7 +208,8 @@ fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, readi
     Defaults { publishers, coinbase, fee_recipient }
 }
 
-/// Validates the account field `name` and warns that it is unused. The official node also parses this field and then ignores it.
+/// Validates the accounts in the field `name`, and warns that Ollin does not use that field. The official node also parses the
+/// field and then ignores it.
 fn check_unused(place: &FieldLocation, json: &Json, name: &str, reading: &mut LoadDiagnostics) {
     let Some(json) = json.member(name) else { return };
     let place = place.key(name);

@@ -29,7 +29,7 @@ pub(super) struct ResolvedKeys {
     places: BTreeMap<Address, FieldLocation>,
 }
 
-/// The schema 2 defaults, merged from all keystore files.
+/// The top-level defaults for validators, merged from all keystore files with schema version 2.
 struct MergedDefaults {
     publishers: Vec<Key>,
     coinbase: Option<Address>,
@@ -185,8 +185,8 @@ impl ResolvedKeys {
         }
     }
 
-    /// Adds an attester, or records a fault if it was already added. A duplicate is either a mistake or would give one attester
-    /// two sets of recipients.
+    /// Adds an attester, or records a validation error if it is listed twice. A second entry is either a mistake, or would give
+    /// one attester two sets of reward and fee recipients.
     fn add_attester(&mut self, entry: AttesterEntry, attester: LocatedSigner, reading: &mut LoadDiagnostics) {
         let address = entry.address;
         if let Some(known) = self.places.get(&address) {

@@ -49,7 +49,6 @@ pub struct UnboundKeystore {
 pub struct KeystoreWarning {
     /// The machine-readable code: `keystore_mode`, `keystore_unused` or `keystore_recipient`.
     pub code: &'static str,
-    /// The message for the operator.
     pub message: String,
 }
 
@@ -64,12 +63,11 @@ impl UnboundKeystore {
         matches!(self.attesters.get(attester), Some((_, Signer::Varying(_))))
     }
 
-    /// Returns the attester's BLS key entry, if it has one. BLS keys are discarded when the keystore is bound.
+    /// Returns the attester's BLS key entry, if it has one. It is available only before `bind`, which discards all BLS keys.
     pub fn bls(&self, attester: &Address) -> Option<&BlsSource> {
         self.bls.get(attester)
     }
 
-    /// Returns the warnings that were raised while the files were loaded.
     pub fn warnings(&self) -> &[KeystoreWarning] {
         &self.warnings
     }
@@ -113,7 +111,7 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
 }
 
 /// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
-/// warning, or are faults if there is no keystore.
+/// warning. If no file is a keystore, they are reported as errors instead.
 fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldLocation, Json)>, KeystoreError> {
     let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
     for file in files {

@@ -1,5 +1,5 @@
-//! Detection of JSON files that are often stored next to keystores but are not keystores. An operator who followed the fixes for
-//! a broken keystore would destroy such a file.
+//! Detection of JSON files that are often stored next to keystores but are not keystores. If such a file were reported as a
+//! broken keystore, an operator who followed the suggested fixes would destroy it.
 
 use super::v3;
 use crate::json::Json;

@@ -63,7 +63,8 @@ fn load_one(document: &Value) -> UnboundKeystore {
     Folder::new(&[("keystore.json", document)]).load().unwrap()
 }
 
-/// Loads `document` and returns its only fault. Asserts that the fault's message names the file and reveals no key.
+/// Loads `document` as a keystore and returns its only validation error. Asserts that the error's message names the file and
+/// reveals no key.
 fn only_fault(document: &Value) -> KeystoreFault {
     let faults = Folder::new(&[("keystore.json", document)]).faults();
     assert_eq!(faults.len(), 1, "{faults:#?}");

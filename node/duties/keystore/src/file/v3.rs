@@ -23,7 +23,8 @@ const PBKDF2_ROUNDS_MAX: u64 = 10_000_000;
 /// The length of the derived key in bytes. One half is the decryption key, and the other half is the MAC key.
 const DERIVED_BYTES: u64 = 32;
 
-/// Decrypts one key file. `place` is the location of the keystore entry that refers to the file, and is used in faults.
+/// Decrypts one JSON V3 key file. `place` is the location of the keystore entry that refers to the file, and is used in error
+/// messages.
 pub(super) fn decrypt(
     place: &FieldLocation,
     file: &Path,
@@ -60,8 +61,8 @@ pub(super) fn crypto(json: &Json) -> Option<&Json> {
     json.member("Crypto").or_else(|| json.member("crypto"))
 }
 
-/// Copies the validated text into an in-memory file, renaming `Crypto` to `crypto`. The decryption library reads only from a path
-/// and accepts only the lower-case name.
+/// Copies the text of a validated key file into an in-memory file, and renames its `Crypto` member to `crypto`. The decryption
+/// library reads only from a path and accepts only the lower-case name.
 fn copy_to_memory_file(text: &str) -> std::io::Result<File> {
     let mut members: Map<String, Value> = serde_json::from_str(text)?;
     if let Some(crypto) = members.remove("Crypto").filter(|crypto| !crypto.is_null()) {

@@ -7,8 +7,8 @@ use super::{Assessment, FitnessClass};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DebouncedClass {
     settled: Option<FitnessClass>,
-    /// A pending change: the latest observed class, and the time since which observations have been continuously better, or
-    /// continuously worse, than `settled`.
+    /// A change of class that has been observed but has not taken effect yet. It holds the latest observed class, and the time in
+    /// milliseconds since which all observations have been better, or all worse, than the class in effect.
     pending_change: Option<(FitnessClass, u64)>,
 }
 
@@ -24,8 +24,8 @@ pub struct DebounceDelays {
 impl DebouncedClass {
     /// Records the assessment `seen` at `now_ms` and returns the debounced class.
     ///
-    /// Debouncing starts only with the first class other than unable. A starting replica is unable until it has read L1, and it
-    /// should count as able as soon as it has.
+    /// The first class other than `Unable` takes effect without a delay. Every replica starts as unable until it has read L1, and
+    /// should be able to lead as soon as it has.
     pub fn observe(&mut self, now_ms: u64, seen: &Assessment, patience: DebounceDelays) -> FitnessClass {
         let class = seen.class;
         let Some(settled) = self.settled else {

@@ -7,8 +7,8 @@ use super::FitnessClass;
 
 /// The maximum number of times that the backoff between hand-overs doubles.
 const DOUBLINGS_MAX: u32 = 6;
-/// The maximum number of backoff doublings for a leader that is unable to perform its duties. It is low because every slot spent
-/// waiting is lost.
+/// The maximum number of times that the backoff between hand-overs doubles if the leader is unable to perform its duties. It is
+/// low because every slot spent waiting is lost.
 const DOUBLINGS_UNABLE: u32 = 2;
 
 /// The thresholds for deciding on a hand-over.
@@ -18,15 +18,16 @@ pub struct HandOverRules {
     pub backoff_ms: u64,
     /// The age beyond which a hand-over no longer counts towards the backoff.
     pub window_ms: u64,
-    /// The age beyond which a replica's report is ignored.
+    /// The age beyond which a replica's health report is ignored.
     pub max_report_age_ms: u64,
     /// The maximum number of log entries that a voter may lack and still be given leadership.
     pub lag_max: u64,
 }
 
 impl HandOverRules {
-    /// Returns the thresholds for slots of `slot_ms` milliseconds. They allow at most one hand-over per slot and eight per
-    /// window, or [`HandOverRules::max_hand_overs_in_window`] per window if leaders are unable to perform their duties.
+    /// Returns the hand-over thresholds for slots of `slot_ms` milliseconds. They allow at most one hand-over per slot, and eight
+    /// within 64 slots. If leaders are unable to perform their duties, the second limit is
+    /// [`HandOverRules::max_hand_overs_in_window`] instead.
     pub fn for_slots(slot_ms: u64) -> Self {
         Self { backoff_ms: slot_ms, window_ms: slot_ms.saturating_mul(1 << DOUBLINGS_MAX), max_report_age_ms: 3_000, lag_max: 64 }
     }
@@ -41,11 +42,9 @@ impl HandOverRules {
 /// Another voter that could take over, as seen by the current leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SuccessorCandidate {
-    /// The voter's replica id.
     pub id: ReplicaId,
-    /// The voter's fitness class.
     pub class: FitnessClass,
-    /// The age of the voter's latest report, in milliseconds.
+    /// The age of the voter's latest health report, in milliseconds.
     pub age_ms: u64,
     /// The number of log entries that the voter lacks, or `None` if unknown.
     pub lag: Option<u64>,
@@ -59,7 +58,6 @@ pub struct HandOverHistory {
 }
 
 impl HandOverHistory {
-    /// Creates a history from hand-over times in any order.
     pub fn new(mut hand_overs_ms: Vec<u64>) -> Self {
         hand_overs_ms.sort_unstable();
         Self { hand_overs_ms }
@@ -83,22 +81,17 @@ pub struct HandOverInputs<'a> {
     pub now_ms: u64,
     /// The leader's own fitness class.
     pub own: FitnessClass,
-    /// The other voters.
     pub others: &'a [SuccessorCandidate],
-    /// The cluster's past hand-overs.
     pub history: &'a HandOverHistory,
 }
 
 /// A leader's decision to keep leading or to hand over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandOverDecision {
-    /// The leader keeps leading.
     Stay(StayReason),
     /// The leader hands over to a fitter voter.
     HandOver {
-        /// The voter that should take over.
         to: ReplicaId,
-        /// The fitness class of the voter that should take over.
         class: FitnessClass,
     },
 }
@@ -152,8 +145,8 @@ fn best(others: &[SuccessorCandidate], own: FitnessClass, rules: &HandOverRules)
 
 /// Checks whether an unable or drained follower should refrain from campaigning, so that a fitter voter wins the election.
 ///
-/// `leaderless_ms` is the time since a leader was last known. Once it shows that no fitter voter is winning, the follower
-/// campaigns after all.
+/// The follower campaigns after all once the time without a leader, `leaderless_ms`, reaches `rules.max_report_age_ms`, because
+/// no fitter voter has won by then.
 pub fn should_skip_election(own: FitnessClass, others: &[SuccessorCandidate], leaderless_ms: u64, rules: &HandOverRules) -> bool {
     let better = others.iter().any(|other| other.class > own && other.age_ms <= rules.max_report_age_ms);
     own < FitnessClass::Degraded && better && leaderless_ms < rules.max_report_age_ms

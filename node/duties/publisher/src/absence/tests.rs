@@ -30,8 +30,8 @@ fn attempt() -> RecordedAttempt {
     RecordedAttempt { number: 0, request, holds_blobs: false, root: None }
 }
 
-/// Queries the endpoints for the transaction that spent the nonce. The inner result is our attempt, or else the last nonce that
-/// other transactions spent.
+/// Asks the mock endpoints at `urls` which transaction spent the test's nonce. The inner result is our attempt if it did.
+/// Otherwise it is the highest nonce that someone else's transactions have spent.
 async fn spender(urls: &[&String]) -> Result<Result<RecordedAttempt, u64>, Disagreement> {
     let (open, hashes) = ([attempt()], [(attempt(), TRANSACTION)]);
     let sought = SpenderQuery { publisher: PUBLISHER, nonce: NONCE, open: &open, hashes: &hashes };

@@ -10,13 +10,14 @@ use super::{PublishStepError, Publisher};
 use crate::absence::{Disagreement, Dispute, Spender, SpenderQuery, confirm_gone, confirm_unspent};
 use crate::finality::{NonceObservation, NonceStatus, follow, needs_receipt};
 
-/// The number of polls that find no receipt of ours at a spent nonce before all endpoints are queried. An endpoint's receipts may
-/// lag behind its transaction count.
+/// The number of polls that may find a nonce spent, but no receipt for any of our attempts, before all L1 endpoints are asked who
+/// spent it. Several polls are allowed because an endpoint's receipts may lag behind its transaction count.
 const MAX_INCONCLUSIVE_POLLS: u32 = 30;
-/// The backoff before retrying a step that made no progress, where each try costs log entries or requests to L1.
+/// The delay before a publishing step that made no progress is tried again. It limits the log entries and L1 requests that
+/// retries cause.
 pub(super) const POLL_BACKOFF: Duration = Duration::from_millis(500);
 
-/// The count and latest time of the polls that failed to determine a nonce's outcome.
+/// The number of L1 polls that could not determine what happened to a nonce, and the time of the last poll.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InconclusivePolls {
     count: u32,
@@ -24,8 +25,8 @@ pub(super) struct InconclusivePolls {
 }
 
 impl Publisher {
-    /// Finds out which attempt was mined at the lowest open nonce, and records the outcome. Returns `None` if no nonce is open,
-    /// or if a transaction that is not ours spent it.
+    /// Finds out which attempt was mined at the lowest nonce that has no recorded outcome, and records the outcome. Returns
+    /// `None` if there is no such nonce, or if a transaction that is not ours spent it.
     pub(super) async fn resolve(
         &mut self,
         publisher: Address,
@@ -81,7 +82,8 @@ impl Publisher {
         Ok(None)
     }
 
-    /// Records the time of a poll for `publisher`, and adds `times` to its count of inconclusive polls. Returns the new count.
+    /// Records that L1 was just polled about an unresolved nonce of `publisher`. Adds `times` to the number of polls that gave no
+    /// answer, and returns the new number.
     fn note_poll(&mut self, publisher: Address, times: u32) -> u32 {
         let last = Instant::now();
         let looks = self.unresolved.entry(publisher).or_insert(InconclusivePolls { count: 0, last });
@@ -89,8 +91,8 @@ impl Publisher {
         looks.count
     }
 
-    /// Reopens a nonce that the log considers spent but L1 does not. This happens if L1 loses a transaction that was reported as
-    /// final or that someone else sent. Returns true if the nonce is open now.
+    /// Marks a nonce as unspent again, because the log considers it spent but L1 does not. This happens if L1 loses a transaction
+    /// that was reported as final or that someone else sent. Returns true if new attempts can now use the nonce.
     pub(super) async fn close_gap(
         &mut self,
         publisher: Address,
@@ -123,7 +125,8 @@ impl Publisher {
         self.unresolved.get(&publisher).is_some_and(|looks| looks.last.elapsed() < POLL_BACKOFF)
     }
 
-    /// Records a nonce's outcome in the log, and drops the dispute and cached hashes that it makes obsolete.
+    /// Records a nonce's outcome in the log. Then forgets the cached transaction hashes and any disagreement between L1 endpoints
+    /// that the outcome makes obsolete.
     async fn conclude(&mut self, publisher: Address, nonce: u64, outcome: NonceOutcome) -> Result<(), LogError<AttemptRefusal>> {
         self.log.record_outcome(outcome, self.deadline()).await?;
         self.disputes.remove(&(publisher, nonce));
@@ -161,7 +164,7 @@ impl Publisher {
         Ok(self.sign(material.as_ref(), grant)?.hash)
     }
 
-    /// Records that an attempt was mined.
+    /// Records in the signing log that an attempt was mined, and returns the attempt with its receipt.
     async fn mined(
         &mut self,
         attempt: &RecordedAttempt,
@@ -180,8 +183,8 @@ impl Publisher {
         Ok((*attempt, receipt))
     }
 
-    /// Tracks every publisher account's mined transactions until they are final, and resolves open nonces that the current job
-    /// does not handle.
+    /// Tracks every publisher account's mined transactions until they are final. Also finds out whether pending attempts were
+    /// mined, except for the account that is publishing the current slot.
     pub(super) async fn settle_all(&mut self) {
         let busy = self.job.as_ref().map(|job| job.publisher);
         for publisher in self.keystore.publishers() {
@@ -215,8 +218,8 @@ impl Publisher {
         Ok(())
     }
 
-    /// Reopens a mined nonce after one endpoint has reported its transaction as gone, provided that the other endpoints agree. If
-    /// they all merely lag, the transaction is later found mined again.
+    /// Marks a mined nonce as unspent again after one L1 endpoint has reported its transaction as gone, provided that the other
+    /// endpoints agree. If they all merely lag, the transaction is later found mined again.
     async fn open_again(&mut self, publisher: Address, mined: &MinedNonce) -> Result<(), PublishStepError> {
         let nonce = mined.nonce;
         if let Err(disagreement) = confirm_gone(&self.l1, publisher, nonce, mined.at.tx_hash).await

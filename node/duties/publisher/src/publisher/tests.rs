@@ -148,8 +148,8 @@ fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
-/// An unaffordable attempt must not be recorded, because every recorded attempt doubles the next attempt's fees even if it is
-/// never sent.
+/// Checks that an attempt is not recorded if the publisher account cannot pay for it. Every recorded attempt doubles the next
+/// attempt's fees, even if it is never sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_publisher_cannot_pay_is_not_recorded() {
     let mut bound = BoundBundleFixture::new().await;
@@ -186,7 +186,8 @@ async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again()
     assert_eq!(bound.recorded(), [bound.job.slot, earlier], "what is open behind it is no reason to pay more");
 }
 
-/// Fees at a nonce only rise, so without a cancellation the publisher account would be stuck forever.
+/// Checks that the publisher cancels a nonce once doubling its fees again would exceed the fee cap. Fees at a nonce only rise, so
+/// the publisher account would otherwise be stuck forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_nonce_for_which_no_bundle_can_pay_any_more_is_cancelled() {
     let mut bound = BoundBundleFixture::new().await;

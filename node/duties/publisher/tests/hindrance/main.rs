@@ -30,7 +30,8 @@ fn manner() -> ReplicaSetup {
     ReplicaSetup::default()
 }
 
-/// The cases run concurrently on one shared L1, which is possible because none of them publishes a checkpoint.
+/// Checks that the sequencer or the publisher reports the right reason for each problem that can block a checkpoint. The cases
+/// run concurrently on one shared L1, which is possible because none of them publishes a checkpoint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
     let dev = dev_l1().await;
@@ -80,8 +81,9 @@ async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_n
     replica.await_sequencer_report(|it| *it == MissCause::L1Behind, "").await;
 }
 
-/// Fees at a nonce double with each attempt and never fall, so without a cancellation no checkpoint could ever be published
-/// again. The keystore also lists an account without ether before the funded account.
+/// Checks that checkpoints land again after L1 has dropped our transactions until their doubling fees hit the fee cap. Fees at a
+/// nonce never fall, so the publisher must cancel that nonce. It must also skip the keystore's first publisher account, which has
+/// no ether.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() {
     let dev = dev_l1().await;
@@ -91,8 +93,8 @@ async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() 
     replica.lands_after(slot_now(&replica.l1)).await;
 }
 
-/// L1 accepts a checkpoint without verifying its attestations. The next proposer must invalidate a bad checkpoint in the same
-/// transaction as its own proposal, or it misses its slot.
+/// Checks that we lose no slot after another proposer has published a checkpoint with too few attestations. L1 accepts such a
+/// checkpoint unverified, so our proposer must invalidate it in the same transaction as its own proposal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slot_lands_on_top_of_what_anothers_bad_checkpoint_stood_on() {
     let dev = ollin_dev_l1::start(Options::new(RollupProfile::Committee)).await.unwrap();

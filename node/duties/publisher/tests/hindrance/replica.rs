@@ -36,11 +36,12 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplicaSetup {
     pub(crate) build_if_empty: bool,
-    /// True if the deadline for starting a slot has always passed already.
+    /// True to make the sequencer miss the deadline for starting a slot, in every slot.
     pub(crate) always_late: bool,
     /// True if a hand-over is pending, so that no new block may be started.
     pub(crate) handing_over: bool,
-    /// The number of slots between the current slot and the floor.
+    /// The number of slots by which the cluster's floor is ahead of the current slot. No duty can be claimed until they have
+    /// passed.
     pub(crate) slots_to_floor: u64,
     /// True if every write to the outlet record fails.
     pub(crate) outlet_full: bool,
@@ -49,7 +50,8 @@ pub(crate) struct ReplicaSetup {
     pub(crate) first_publisher: Option<&'static str>,
     /// True if the development L1's funded account is available as a publisher.
     pub(crate) has_funds: bool,
-    /// The number of the development L1's attesters that belong to someone else, counted from the end of the list.
+    /// The number of the development L1's attesters that this replica does not sign for. They are taken from the end of that L1's
+    /// attester list.
     pub(crate) others: usize,
 }
 
@@ -75,7 +77,8 @@ pub(crate) struct TestSequencerNode {
     sequencer: mpsc::Receiver<SlotReport>,
     publisher: mpsc::Receiver<PublishReport>,
     pub(crate) archiver: ArchiverHandle,
-    /// The last slot whose sequencer reports are ignored. The replica may have started too late for the slots up to here.
+    /// The last slot that may have begun before the replica was ready. The sequencer's reports about slots up to this one are
+    /// ignored.
     began: Slot,
     shutdown: CancellationToken,
     _directory: TempDir,

@@ -108,7 +108,8 @@ fn open_draft() -> Draft {
     Draft { proposer: PROPOSER, claims: SlotClaims { checkpoint: None, ..several(1, 2) } }
 }
 
-/// Receives the next draft. Panics if the leader's task `begun` ends first.
+/// Receives the next draft at a follower. Panics if `begun`, the leader's task that waits for a confirmation, ends first, because
+/// the leader would then claim an unconfirmed draft.
 async fn asked(drafts: &mut Receiver<ServiceRequest>, begun: &mut JoinHandle<()>) -> ServiceRequest {
     tokio::select! {
         biased;
