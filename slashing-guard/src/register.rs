@@ -63,7 +63,7 @@ impl Register {
         true
     }
 
-    /// Replaces the records with imported records, which have no payloads.
+    /// Replaces all bound duties with `records`, which come from an import and therefore have no payloads.
     pub(crate) fn import(&mut self, records: BTreeMap<Duty, SigningRoot>) {
         self.records = records;
     }

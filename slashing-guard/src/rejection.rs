@@ -12,20 +12,13 @@ pub enum CommandRejection {
     /// The command is not allowed in the current setup phase. The order is `Bind`, optionally `Import`, `Open`, and then all
     /// other commands.
     #[error("command out of order: the signing log is {phase}")]
-    OutOfOrder {
-        /// The guard's current setup phase.
-        phase: SetupPhase,
-    },
+    OutOfOrder { phase: SetupPhase },
     /// The `Bind` command lists no attester.
     #[error("a binding needs at least one attester")]
     NoAttesters,
     /// The cluster would have more than [`crate::limit::MAX_ATTESTERS`] attesters, including released attesters.
     #[error("{count} attesters, expected at most {limit}")]
-    TooManyAttesters {
-        /// The number of attesters that the cluster would have.
-        count: usize,
-        limit: usize,
-    },
+    TooManyAttesters { count: usize, limit: usize },
     /// The cluster does not sign for this attester.
     #[error("attester {attester} is not bound to this cluster")]
     Unbound { attester: Address },
@@ -45,16 +38,16 @@ pub enum CommandRejection {
         attester: Address,
         /// The highest slot in which the attester has a bound duty.
         bound_slot: Slot,
-        /// The last slot that the release command specified.
+        /// The slot that the rejected command gave as the attester's last.
         last_slot: Slot,
     },
     /// Two imported records give different roots for the same duty.
     #[error("import gives {duty} two roots: {first} and {second}")]
     ImportConflict {
         duty: Duty,
-        /// The earlier record's root.
+        /// The root in the import's first record for this duty.
         first: SigningRoot,
-        /// The later record's root.
+        /// The conflicting root in a later record for the same duty.
         second: SigningRoot,
     },
     /// The import has more than [`crate::limit::MAX_IMPORTED_DUTIES`] records.
@@ -87,9 +80,9 @@ pub enum CommandRejection {
     MixedBatch {
         /// The index of the claim within the command.
         claim: usize,
-        /// The claim's first duty.
+        /// The claim's first duty, against which its other duties are compared.
         first: Duty,
-        /// A duty whose slot or kind differs from that of `first`.
+        /// A duty whose slot or kind differs from that of the claim's first duty.
         other: Duty,
     },
     /// The command could take the number of stored duties over its limit. Raising the watermark frees space.
@@ -99,14 +92,14 @@ pub enum CommandRejection {
         live: usize,
         /// The number of duties in the command that are not bound yet.
         asked: usize,
-        /// The limit, [`crate::limit::MAX_LIVE_DUTIES`].
         limit: usize,
     },
-    /// The reported signature is over the root that this cluster bound, so it is not evidence of another signer.
+    /// A signature was reported as foreign, but it is over the root that this cluster bound for the duty. It is therefore not
+    /// evidence of another signer.
     #[error("{duty} is bound to the reported root")]
     NotForeign { duty: Duty },
-    /// The reported signature is at or below the floor, where the guard's records may be incomplete. It is therefore not evidence
-    /// of another signer.
+    /// A signature was reported as foreign, but its slot is at or below the floor, where the guard's records may be incomplete.
+    /// It is therefore not evidence of another signer.
     #[error("{duty} is not above the floor {floor}: no evidence of a foreign signer")]
     NoEvidence {
         duty: Duty,
@@ -119,11 +112,12 @@ pub enum CommandRejection {
     /// The reason in an `Unfreeze` command is blank or too long.
     #[error("the reason has {bytes} bytes, expected 1 to {limit}")]
     Reason { bytes: usize, limit: usize },
-    /// An imported record is above the import's stop line. The stop line must be wrong, so it cannot be used as the floor.
+    /// An imported duty is in a slot above the import's stop line. That contradicts the stop line, so it cannot be used as the
+    /// cluster's floor.
     #[error("import has {duty}, above its stop line {stop_line}")]
     ImportBeyondStopLine { duty: Duty, stop_line: Slot },
-    /// The `Unfreeze` command does not refer to the latest evidence. The other copy of the key may have signed again since the
-    /// operator checked.
+    /// The `Unfreeze` command does not name the slot of the latest foreign signature. Whoever else holds the key may have signed
+    /// again since the operator checked.
     #[error(
         "the last signature elsewhere with the key of {attester} is of slot {slot}, not {answered}: if you did not know of it, find what still \
          signs, and stop that first"
@@ -132,7 +126,7 @@ pub enum CommandRejection {
         attester: Address,
         /// The slot of the latest known signature from outside this cluster.
         slot: Slot,
-        /// The slot that the operator gave as `last_seen`.
+        /// The slot that the operator gave in the `Unfreeze` command (`last_seen`) as that of the latest foreign signature.
         answered: Slot,
     },
 }

@@ -7,10 +7,8 @@ use crate::guard::GuardState;
 /// The only snapshot version that this build reads and writes.
 const VERSION: u8 = 4;
 
-/// The length of the CRC-32 checksum, in bytes.
 const CHECKSUM_BYTES: usize = 4;
 
-/// An error from decoding a snapshot of the guard.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The snapshot is too short to hold a version byte and a checksum.
@@ -35,10 +33,7 @@ pub enum SnapshotError {
     NotCanonical,
     /// The state breaks an invariant, so no sequence of commands can have produced it.
     #[error("snapshot breaks a rule of the state: {rule}")]
-    Inconsistent {
-        /// A description of the broken invariant.
-        rule: &'static str,
-    },
+    Inconsistent { rule: &'static str },
 }
 
 pub(crate) fn encode(state: &GuardState) -> Vec<u8> {

@@ -18,8 +18,8 @@ pub enum Verdict {
     Refused(Refusal),
 }
 
-/// The reason that the guard refused the requested root for a duty. Every refusal except [`Refusal::Sealed`] is final for that
-/// root.
+/// The reason that the guard refused the requested root for a duty. Retrying the claim is pointless, except after
+/// [`Refusal::Sealed`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The duty is already bound to a different root. The caller must continue with the bound payload and must never sign the
@@ -29,7 +29,6 @@ pub enum Refusal {
         duty: Duty,
         /// The root that the duty is already bound to.
         bound: SigningRoot,
-        /// The root in the refused claim.
         requested: SigningRoot,
         /// The payload of the bound root. It is `None` if the duty was imported or the payload has been deleted.
         payload: Option<Vec<u8>>,
@@ -54,7 +53,6 @@ pub enum Refusal {
         attester: Address,
         /// The mode that the attester was added with.
         bound: Usage,
-        /// The mode of the refused claim.
         requested: Usage,
     },
     /// The attester is frozen, because its key has signed outside this cluster.
@@ -74,7 +72,7 @@ pub enum Refusal {
     #[error("{duty} is not above slot {closed}, closed because a replica may have lost claims")]
     Closed {
         duty: Duty,
-        /// The highest closed slot.
+        /// The slot up to which the cluster grants nothing.
         closed: Slot,
     },
     /// The attester has been unfrozen, but its key may have signed outside this cluster in the duty's slot. Even duties that are
@@ -82,7 +80,7 @@ pub enum Refusal {
     #[error("{duty} is not above slot {thawed}, up to which the attester was frozen")]
     Thawed {
         duty: Duty,
-        /// The highest slot in which the attester is granted nothing.
+        /// The highest slot in which the unfrozen attester is still granted nothing.
         thawed: Slot,
     },
 }

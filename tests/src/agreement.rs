@@ -23,16 +23,15 @@ const BALANCES: (Fr, Fr, u32) = (Fr::from_u64(5), Fr::from_u64(1), 4_015_149_901
 /// A JSON-RPC request, as a method name and its parameters.
 pub type RpcQuery = (String, Value);
 
-/// Counts of what the compared chain contained.
+/// Counts of the blocks, transactions and contracts on which the replicas and an official node were compared.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ComparedCounts {
     /// The number of blocks with at least one transaction.
     pub non_empty_blocks: usize,
     /// The number of blocks that are not the first in their checkpoint.
     pub later_blocks: usize,
-    /// The number of transactions.
     pub transactions: usize,
-    /// The number of published contract classes and instances.
+    /// The number of contract classes and instances that were published in the compared blocks.
     pub contracts: usize,
 }
 
@@ -70,8 +69,8 @@ pub async fn compare_all(
     compare(world, official, QueryBatch { what, questions, read: std::convert::identity }, outcome).await
 }
 
-/// Compares the responses to requests that were recorded from a wallet, like `compare_all`, but ignores their `l1` fields. The
-/// requests cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
+/// Compares the replicas' and the official node's responses to requests that were recorded from a wallet, ignoring the responses'
+/// `l1` fields. The requests cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
 ///
 /// # Errors
 /// When a node does not answer.
@@ -91,7 +90,7 @@ pub async fn compare_recorded(
 struct QueryBatch<'a> {
     what: &'a str,
     questions: &'a [RpcQuery],
-    /// A function that reduces a response to the part that is compared.
+    /// A function that extracts the part of a JSON-RPC response on which the official node and the replica must agree.
     read: fn(Value) -> Value,
 }
 
@@ -204,8 +203,8 @@ async fn comparable_response(node: &Rpc, (method, params): &RpcQuery) -> Result<
     Ok(json!({ "refused": error["code"], "words": (!has_own_words).then(|| &error["message"]) }))
 }
 
-/// Normalises a result for comparison. Removes the fields that the official client's schemas ignore, and those that depend on
-/// when the node was started.
+/// Normalises the result of a JSON-RPC call, so that a replica's result can be compared with an official node's. Removes the
+/// fields that the official client ignores, and those that depend on when the node was started.
 fn normalize(method: &str, result: Value) -> Result<Value> {
     // An official node serialises an empty `_cachedHash` promise in headers that it has hashed. It also writes `0.0` as `0`,
     // because JavaScript has only one number type.

@@ -44,7 +44,6 @@ pub const HOSTILE_PUBLISHER: Address = Address::repeat_byte(0xba);
 /// A prune on L1, in which the rollup contract dropped the checkpoints that were not proven in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prune {
-    /// The number of the L1 block in which the prune happened.
     pub l1_block: u64,
     /// The number of the last proven checkpoint, which is the tip after the prune.
     pub proven: u64,
@@ -55,10 +54,10 @@ pub struct Prune {
 /// A checkpoint that has been published on L1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LandedCheckpoint {
-    /// The details of the checkpoint that the oracles check.
+    /// The details of the checkpoint, such as its slot and L1 block, in the form in which the test oracles read them.
     pub fact: ChainFact,
-    /// The number of committee members that signed the checkpoint. A listed signer counts only if its address is recovered from a
-    /// signature in the bundle.
+    /// The number of committee members that signed the checkpoint. A member that the `propose` call names as a signer counts only
+    /// if one of the call's signatures is really by that member.
     pub signatures: usize,
     /// The account that sent and paid for the L1 transaction.
     pub publisher: Address,
@@ -67,17 +66,14 @@ pub struct LandedCheckpoint {
 }
 
 impl LandedCheckpoint {
-    /// Returns the checkpoint's slot.
     pub const fn slot(&self) -> u64 {
         self.fact.slot.get()
     }
 
-    /// Returns the checkpoint's number.
     pub const fn checkpoint(&self) -> u64 {
         self.fact.checkpoint.get()
     }
 
-    /// Returns the number of the L1 block that contains the checkpoint.
     pub const fn l1_block(&self) -> u64 {
         self.fact.l1_block.get()
     }

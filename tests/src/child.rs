@@ -13,14 +13,11 @@ use nix::unistd::Pid;
 
 use crate::wait::until;
 
-/// A description of a child process to start.
 #[derive(Clone, Debug)]
 pub struct ProcessSpec {
     /// The name of the process in error messages.
     pub name: String,
-    /// The path of the executable.
     pub program: PathBuf,
-    /// The command-line arguments.
     pub arguments: Vec<OsString>,
     /// The environment variables. Apart from these, the child inherits only `PATH`, `HOME`, `TMPDIR` and `OLLIN_CACHE`.
     pub environment: BTreeMap<String, String>,
@@ -96,8 +93,8 @@ impl Child {
         Ok(())
     }
 
-    /// Blocks until the process has exited. This is meant for `Drop` implementations, after a signal that stops the process at
-    /// once.
+    /// Blocks the thread until the process has exited. This is meant for `Drop` implementations, which cannot await, after they
+    /// have sent a signal that stops the process at once.
     pub fn wait(&mut self) {
         self.exit_status = self.process.wait().ok();
     }

@@ -19,7 +19,6 @@ pub struct LeaderlessPeriod {
 /// The facts about one slot that the harness can observe from L1, outlet records and failpoints.
 #[derive(Clone, Copy, Debug)]
 pub struct SlotEvidence {
-    /// The slot number.
     pub slot: u64,
     /// The number of the L1 block that contains the slot's checkpoint, if it was published.
     pub l1_block: Option<u64>,
@@ -28,8 +27,8 @@ pub struct SlotEvidence {
     pub claimed: bool,
 }
 
-/// Classifies every slot from `first` to `last` inclusive, using the outlet records, the checkpoints on L1 and the periods
-/// without a leader.
+/// Returns a verdict (landed, excused or lost) for every slot from `first` to `last` inclusive. It is based on the outlet records
+/// in `history`, the checkpoints on L1, and the periods without a leader (`gaps`).
 pub fn verdicts(
     (first, last): (u64, u64),
     history: &OutletHistory,
@@ -46,7 +45,6 @@ pub fn verdicts(
     (first..=last).map(judge).collect()
 }
 
-/// Returns the slot of a signature or L1 transaction from an outlet record.
 pub fn slot_of(emitted: &Emitted) -> u64 {
     match emitted {
         Emitted::Signature(signature) => signature.key.duty.slot.get(),
@@ -67,7 +65,8 @@ pub enum SlotVerdict {
 }
 
 impl SlotVerdict {
-    /// Classifies one slot. `gaps` lists all periods of the run without an active leader.
+    /// Decides whether a slot landed on L1, was excusably missed, or was lost. `gaps` lists all periods of the test run without
+    /// an active leader.
     pub fn of(facts: SlotEvidence, gaps: &[LeaderlessPeriod], clock: &SlotClock) -> Self {
         if let Some(l1_block) = facts.l1_block {
             return Self::Landed(l1_block);

@@ -25,7 +25,6 @@ pub struct SlotClock {
 }
 
 impl SlotClock {
-    /// Returns the slot schedule of a development L1.
     pub const fn of(facts: &DevL1Info) -> Self {
         let DevL1Info { genesis_time, slot_duration, ethereum_slot_duration, .. } = *facts;
         Self { genesis_time, slot_duration, ethereum_slot_duration }
@@ -71,7 +70,6 @@ impl SlotClock {
         self.build_start_ms(slot).checked_add(allowance_ms)
     }
 
-    /// Returns the duration of `slots` slots.
     pub fn slots(&self, slots: u32) -> Duration {
         Duration::from_secs(self.slot_duration) * slots
     }

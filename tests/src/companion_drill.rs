@@ -1,9 +1,9 @@
-//! The companion drill, in which official signers work through a steady stream of duties while replicas are killed, frozen,
+//! The companion drill, in which official signers work through a steady stream of duties while replicas are killed, paused,
 //! unplugged and restarted.
 //!
-//! Two pairs of nodes run the official signer classes of 4.1.2 through the same faults. One pair has companions and must lose no
-//! duty. The other pair connects directly to the replicas, which shows that the faults do cost duties. Each replica has its own
-//! network namespace.
+//! Two pairs of test nodes run the signer code of the official node 4.1.2 through the same faults. One pair has companions and
+//! must lose no duty. The other pair connects directly to the replicas, as a control that shows that the faults do cost duties.
+//! Each replica has its own network namespace.
 
 mod fault;
 mod stream;
@@ -39,7 +39,8 @@ pub struct CompanionDrillPlan {
     /// The number of times that a replica is paused with SIGSTOP for 10 s.
     #[arg(long, default_value_t = 50)]
     freezes: usize,
-    /// The number of times that a replica's host loses its network link and its power, so that no connection is reset.
+    /// The number of times that a replica's host loses its network link and its power at once. Its clients then get silence
+    /// instead of a connection reset.
     #[arg(long, default_value_t = 50)]
     vanished_hosts: usize,
     /// The number of rolling restarts. Each restarts all three replicas, one after the other.

@@ -13,7 +13,7 @@ use crate::workload::made::{Call, call, padded};
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);
-/// The tag in the first field of a log that publishes a contract class. `INSTANCE_TAG` is the tag for a contract instance.
+/// The value in the first field of a log that marks the log as the publication of a contract class.
 const CLASS_TAG: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93cd31cbd37c556c90bf7f244";
 const INSTANCE_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 const INSTANCE_REGISTRY: Fr = Fr::from_u64(2);
@@ -24,7 +24,6 @@ const SILOED_NULLIFIER: u32 = 57_496_191;
 /// A published contract instance, together with the class that was published for it.
 #[derive(Clone, Copy, Debug)]
 pub struct TestContract {
-    /// The address of the instance.
     pub address: Fr,
     /// The id of the class that the instance was deployed with.
     pub class_id: Fr,
@@ -39,7 +38,7 @@ impl TestContract {
     }
 }
 
-/// Returns the call that credits fee juice to a payer, as a claim from L1 does.
+/// Returns the public call that adds `amount` to the fee juice balance of `payer`, as happens when a deposit from L1 is claimed.
 pub fn deposit(payer: Fr, amount: u128) -> Call {
     let calldata = [selector("_increase_public_balance((Field),u128)"), payer, Fr::from_u128(amount)];
     Call { sender: FEE_JUICE, ..call(FEE_JUICE, &calldata) }

@@ -118,7 +118,6 @@ impl DrillName {
         }
     }
 
-    /// Returns the drill's name on the command line.
     pub fn cli_name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }

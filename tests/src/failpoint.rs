@@ -31,7 +31,7 @@ pub enum Failpoint {
     AttemptSent,
     /// A sync of the Raft log to disk has begun. This failpoint belongs to no slot.
     LogSync,
-    /// The leader has accepted a request to change the membership, but has changed nothing yet.
+    /// The leader has accepted an operator's request to change the cluster's membership, but has changed nothing yet.
     OrderTaken,
     /// A Raft id has been reserved for a new replica, which is not yet a member.
     IdReserved,
@@ -110,7 +110,7 @@ impl Failpoint {
         }
     }
 
-    /// Checks whether this is one of the slot's main failpoints that come after a committed claim.
+    /// Checks whether this failpoint is one of `SLOT_POINTS` and is reached only after a claim for the slot has been committed.
     pub const fn follows_claim(self) -> bool {
         matches!(
             self,
@@ -153,7 +153,6 @@ impl Failpoints {
         Ok(Self(path))
     }
 
-    /// Returns the path of the failpoint directory.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -190,7 +189,7 @@ impl Failpoints {
     }
 
     /// Delays the replica by `each_ms` milliseconds every time it passes `point`, until [`Failpoints::clear`] is called. This
-    /// works only for failpoints that belong to no slot.
+    /// works only for failpoints that are not a step of a slot, such as `LogSync`.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -216,7 +215,8 @@ impl Failpoints {
         Ok(until(format!("failpoint {point}"), patience, || std::future::ready(self.hit(point))).await?)
     }
 
-    /// Lets a replica that is waiting at `point` continue. A process paused by SIGSTOP continues once it is resumed.
+    /// Lets a replica that is blocked at `point` continue. If its process is also paused by SIGSTOP, it continues only after
+    /// SIGCONT.
     ///
     /// # Errors
     /// When the file cannot be written.

@@ -9,8 +9,8 @@ use ollin_protocol::schedule::Schedule;
 use crate::report::ScenarioOutcome;
 use crate::world::World;
 
-/// Runs the oracles and records a failed check in `outcome` for each violation. A summary check passes only if there is no
-/// violation and the oracles saw at least one signature and one checkpoint.
+/// Runs the oracles on the test cluster's history, and records a failed check in `outcome` for each violation. Also records one
+/// overall check, which passes only if there is no violation and the history has at least one signature and one checkpoint.
 ///
 /// # Errors
 /// When an outlet record or L1 cannot be read.

@@ -69,7 +69,8 @@ impl L1ProxyMode {
         }
     }
 
-    /// Rewrites the block tags in a request, for the `Lag` and `AllFinal` modes. `head` is the number of L1's newest block.
+    /// Rewrites the block tags in a request. In the `Lag` mode, `latest` and `pending` become a block number below `head`, which
+    /// is L1's newest block. In the `AllFinal` mode, `finalized` and `safe` become `latest`.
     fn rewrite_request(self, request: &mut Value, head: u64) {
         let (tags, shown) = if let Self::Lag(blocks) = self {
             (["latest", "pending"], quantity(head.saturating_sub(blocks)))
@@ -158,7 +159,6 @@ impl L1Proxy {
         Ok(Self { address, mode, _task: task })
     }
 
-    /// Returns the port on which the proxy listens.
     pub const fn port(&self) -> u16 {
         self.address.port()
     }

@@ -207,8 +207,8 @@ fn namespace_of(pid: u32) -> PathBuf {
     format!("/proc/{pid}/ns/net").into()
 }
 
-/// Checks whether the harness runs in a private network namespace. That is assumed if the only routes are those that an earlier
-/// test cluster created.
+/// Checks whether the harness runs in a private network namespace. That is assumed if the routing table is empty, or has only
+/// routes that an earlier test cluster created.
 ///
 /// # Errors
 /// When the routes cannot be read.

@@ -19,7 +19,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(180);
 pub(crate) const LOOPBACK_P2P_SETTINGS: [(&str, &str); 4] =
     [("P2P_ENABLED", "true"), ("P2P_PEER_CHECK_INTERVAL_MS", "1000"), ("P2P_IP", "127.0.0.1"), ("P2P_LISTEN_ADDR", "127.0.0.1")];
 
-/// A running official node.
 #[derive(Debug)]
 pub struct OfficialNodeProcess {
     child: Child,
@@ -171,12 +170,10 @@ impl OfficialNodeProcess {
         self.rpc.with_long_timeout()
     }
 
-    /// Returns the path of the node's log file.
     pub fn log(&self) -> &Path {
         self.child.log()
     }
 
-    /// Returns the id of the node's process.
     pub fn pid(&self) -> u32 {
         self.child.pid()
     }
@@ -223,8 +220,8 @@ fn recipe(facts: &DevL1Info, directory: &Path) -> Result<ProcessSpec> {
     })
 }
 
-/// Returns the environment variables that run an official node on the development L1. They were found by trial. See the official
-/// node's documentation and the `official-node` set-up script.
+/// Returns the environment variables that an official node needs to run on the development L1. The set was found by trial and
+/// error. See also the official node's documentation and `deploy/setup/official-node`.
 fn environment(facts: &DevL1Info, ports: &[u16], directory: &Path) -> BTreeMap<String, String> {
     let pairs = [
         ("ETHEREUM_HOSTS", facts.rpc_url.to_string()),

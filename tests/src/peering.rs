@@ -1,7 +1,8 @@
 //! Sets up a committee in which Ollin replicas and official validators share one p2p network.
 //!
-//! Our replicas hold the first two of the four keys. A checkpoint needs three attestations, so each one on L1 proves that one
-//! side has executed and attested the other's blocks.
+//! The replicas hold the first two of the committee's four keys, and the official validators hold the rest. A checkpoint needs
+//! three attestations, so each checkpoint on L1 proves that Ollin has executed and attested blocks of an official validator, or
+//! the reverse.
 
 mod listener;
 
@@ -27,7 +28,7 @@ use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::world::World;
 
-/// Number of the committee's keys that our replicas hold.
+/// The number of attester keys that the Ollin replicas hold, out of the test committee's four. Official validators hold the rest.
 pub const OUR_KEYS: usize = 2;
 /// The time allowed for a replica to connect to its configured peers. It covers the redial interval, with a margin for a busy
 /// machine.
@@ -40,12 +41,10 @@ alloy::sol! {
     function getProposerAt(uint256 timestamp) external returns (address);
 }
 
-/// The owner of a validator key, and so of the slots in which that key is the proposer.
+/// The holder of a validator key in a committee that Ollin and official validators share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyOwner {
-    /// The key belongs to the Ollin cluster.
     Ollin,
-    /// The key belongs to an official validator.
     Official,
 }
 
@@ -57,10 +56,10 @@ pub struct P2pIdentity {
     port: u16,
 }
 
-/// The official validators of a mixed committee, and the proxies through which each replica connects to them.
+/// The official validators that share a committee with the Ollin cluster, and the TCP proxies through which each replica connects
+/// to them.
 #[derive(Debug)]
 pub struct MixedCommittee {
-    /// The official validators, each with its p2p identity.
     pub validators: Vec<(OfficialNodeProcess, P2pIdentity)>,
     /// The TCP proxies of each replica, one for each official validator. They block connections until `connect` is called.
     links: BTreeMap<u64, Vec<TcpProxy>>,
@@ -143,7 +142,6 @@ impl MixedCommittee {
         Ok(Self { validators: validators.into_iter().zip(identities).collect(), links })
     }
 
-    /// Returns the first official validator.
     pub fn official(&self) -> &OfficialNodeProcess {
         &self.validators[0].0
     }

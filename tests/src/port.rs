@@ -29,10 +29,11 @@ pub fn free(count: usize) -> Result<Vec<u16>> {
     PORTS.lock().unwrap_or_else(PoisonError::into_inner).take(count)
 }
 
-/// The blocks of ports that this harness process has reserved.
+/// The state of this process's port allocation. It reserves ranges ("blocks") of ports, so that harnesses that run at the same
+/// time never use the same port.
 struct PortAllocator {
-    /// One abstract Unix socket for each reserved block, which acts as a lock. Like a port, its name is unique within a network
-    /// namespace and is released however the process exits.
+    /// The locks on the port ranges that this process has reserved. Each is an abstract Unix socket, because such a socket's name
+    /// is unique within a network namespace, like a port, and is released however the process exits.
     holds: Vec<UnixDatagram>,
     unused: Range<u16>,
 }

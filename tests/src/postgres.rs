@@ -29,7 +29,8 @@ pub struct PostgresServer {
     /// The temporary directory with the server's data and log. It is outside the scenario's directory, which the server's user
     /// may not be allowed to enter.
     directory: TempDir,
-    /// The parent of `directory` if the server syncs every commit to disk, or `None` if it never syncs.
+    /// The directory under which a durable server, which syncs every commit to disk, keeps its data. It is `None` for a server
+    /// that never syncs.
     durable_in: Option<PathBuf>,
 }
 
@@ -53,8 +54,8 @@ impl PostgresServer {
         Ok(postgres)
     }
 
-    /// Starts an independent server from a fresh backup of this server. Tests also use it to simulate a lagging standby that has
-    /// been promoted.
+    /// Starts an independent server from a fresh backup of this server. The copy receives no later writes, so tests also use it
+    /// to simulate a failover to a PostgreSQL standby that lags behind.
     pub async fn copy(&self) -> Result<Self> {
         self.start_from_backup(&[]).await
     }

@@ -50,7 +50,6 @@ impl TcpProxy {
         Ok(Self { address, state, _task: task })
     }
 
-    /// Returns the address on which the proxy listens.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
@@ -65,7 +64,6 @@ impl TcpProxy {
         self.state.send_modify(|state| state.cut = false);
     }
 
-    /// Delays each chunk of data by `delay`, in both directions.
     pub fn delay(&self, delay: Duration) {
         self.state.send_modify(|state| state.delay = delay);
     }

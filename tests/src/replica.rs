@@ -12,7 +12,6 @@ use crate::child::{Child, ProcessSpec};
 use crate::failpoint::Failpoints;
 use crate::rpc::Rpc;
 
-/// The address and ports on which one replica listens.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaPorts {
     /// The IP address at which the harness and the other replicas reach this replica.
@@ -97,12 +96,10 @@ impl ReplicaProcess {
         Self { prefix, ..self }
     }
 
-    /// Returns the replica's id in the cluster.
     pub const fn id(&self) -> u64 {
         self.id
     }
 
-    /// Returns the address and ports on which the replica listens.
     pub const fn ports(&self) -> ReplicaPorts {
         self.ports
     }
@@ -112,7 +109,6 @@ impl ReplicaProcess {
         &self.directory
     }
 
-    /// Returns a client for the replica's public port.
     pub const fn public(&self) -> &Rpc {
         &self.public
     }
@@ -122,7 +118,6 @@ impl ReplicaProcess {
         &self.admin
     }
 
-    /// Returns the controls for the replica's failpoints.
     pub const fn failpoints(&self) -> &Failpoints {
         &self.failpoints
     }
@@ -147,7 +142,6 @@ impl ReplicaProcess {
         self.environment.insert(name.to_owned(), value.into());
     }
 
-    /// Returns the value configured for one of the replica's environment variables.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.environment.get(name).map(String::as_str)
     }
@@ -204,7 +198,6 @@ impl ReplicaProcess {
         self.admin.get("/cluster/status").await.ok()
     }
 
-    /// Returns the path of the replica's outlet record.
     pub fn outlet_path(&self) -> PathBuf {
         self.environment.get("OLLIN_OUTLET_RECORD").map_or_else(|| self.directory.join("outlets.jsonl"), PathBuf::from)
     }

@@ -10,7 +10,6 @@ pub struct TextTable {
 }
 
 impl TextTable {
-    /// Creates an empty table with these column headings.
     pub fn new(heads: &[&str]) -> Self {
         Self { heads: heads.iter().map(|head| (*head).to_owned()).collect(), rows: Vec::new() }
     }
@@ -43,16 +42,13 @@ impl std::fmt::Display for TextTable {
 /// The result of one assertion in a scenario.
 #[derive(Clone, Debug)]
 pub struct Check {
-    /// A description of what was checked.
     pub what: String,
-    /// True if the check passed.
     pub passed: bool,
 }
 
 /// The results of one scenario, consisting of its checks, measurements and a table of observations.
 #[derive(Clone, Debug)]
 pub struct ScenarioOutcome {
-    /// The name of the scenario.
     pub name: String,
     /// The checks that decide whether the scenario passed.
     pub checks: Vec<Check>,
@@ -60,17 +56,15 @@ pub struct ScenarioOutcome {
     goals: Vec<Check>,
     /// The measurements for the final summary table, as pairs of label and value.
     pub figures: Vec<(String, String)>,
-    /// The scenario's detailed observations.
+    /// The table of detailed observations, such as one row for each slot, that is printed with the scenario's result.
     pub table: TextTable,
 }
 
 impl ScenarioOutcome {
-    /// Creates an empty result for the scenario `name`, whose table has the column headings `heads`.
     pub fn new(name: &str, heads: &[&str]) -> Self {
         Self { name: name.to_owned(), checks: Vec::new(), goals: Vec::new(), figures: Vec::new(), table: TextTable::new(heads) }
     }
 
-    /// Records a check with the description `what`, and whether it passed.
     pub fn check(&mut self, what: impl Into<String>, passed: bool) {
         self.checks.push(Check { what: what.into(), passed });
     }

@@ -41,7 +41,6 @@ impl Rpc {
         Self { timeout: Duration::from_secs(300), ..self.clone() }
     }
 
-    /// Returns the endpoint's URL.
     pub fn url(&self) -> &str {
         &self.url
     }

@@ -29,7 +29,7 @@ pub fn build_public_tx(world: &World, setup: &[Call], application: &[Call]) -> T
     Tx { hash: tx.data.tx_hash(), ..tx }
 }
 
-/// Returns the transaction with another priority fee, and with its hash computed again.
+/// Returns `tx` with its priority fee per unit of L2 gas replaced, and with its hash recomputed.
 pub fn with_priority_fee(mut tx: Tx, fee_per_l2_gas: u128) -> Tx {
     tx.data.constants.gas_settings.max_priority_fees_per_gas.fee_per_l2_gas = fee_per_l2_gas;
     Tx { hash: tx.data.tx_hash(), ..tx }

@@ -37,9 +37,7 @@ const MESSAGES: [Fr; 2] = [Fr::from_u64(1), Fr::from_u64(2)];
 /// being validated first.
 #[derive(Debug, Default)]
 pub struct Workload {
-    /// The contracts to deploy first.
     pub contracts: PublishedContracts,
-    /// The transactions to execute, in order.
     pub transactions: Vec<Tx>,
 }
 
@@ -48,19 +46,17 @@ pub struct Workload {
 pub struct TxRun {
     /// The effect and gas on which Ollin and the official simulator must agree, or `None` if the transaction failed.
     pub result: Option<IncludedTx>,
-    /// The error message, if the transaction failed.
     pub failure: Option<String>,
     /// The way in which each public call ended. This is empty for the official simulator, which does not report it.
     pub ends: Vec<CallEnd>,
-    /// The CPU time used, in microseconds. The official figure includes state tree updates, which cannot be measured separately.
-    /// Ollin's figure does not.
+    /// The CPU time that the execution used, in microseconds. For the official simulator it includes the updates of the state
+    /// trees, which cannot be measured separately. For Ollin it excludes them.
     pub processor_us: u64,
 }
 
 /// The effect and gas of a transaction that can be included in a block.
 #[derive(Debug, PartialEq, Eq)]
 pub struct IncludedTx {
-    /// The transaction's effect on the state.
     pub effect: TxEffect,
     /// The gas billed, followed by the total gas used.
     pub gas: [Gas; 2],

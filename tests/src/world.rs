@@ -34,7 +34,6 @@ const HEARTBEAT_MS: &str = "100";
 /// The time without a heartbeat after which a follower starts an election, in milliseconds.
 const ELECTION_TIMEOUT_MS: &str = "300";
 
-/// The kind of a replica that is added to a test cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestReplicaKind {
     /// The replica is a full replica, which holds the keys.
@@ -59,7 +58,6 @@ pub struct World {
     directory: PathBuf,
     ready_ms: u64,
     wakes: Vec<Wake>,
-    /// The L1 accounts from which validators outside this cluster publish their checkpoints.
     pub(crate) other_publishers: Vec<alloy::primitives::Address>,
     created: serde_json::Value,
 }
@@ -155,7 +153,6 @@ impl World {
         })
     }
 
-    /// Returns the handle that controls the development L1.
     pub const fn l1(&self) -> &DevL1 {
         &self.l1
     }
@@ -165,7 +162,6 @@ impl World {
         self.l1.info()
     }
 
-    /// Returns the rollup's slot schedule.
     pub const fn clock(&self) -> &SlotClock {
         &self.clock
     }
@@ -175,7 +171,6 @@ impl World {
         &self.chain
     }
 
-    /// Returns the directory with all files of this test cluster.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -193,7 +188,6 @@ impl World {
         self.network.as_ref().context("the replicas of this world are on one host")
     }
 
-    /// Returns the cluster's current replicas.
     pub fn replicas(&self) -> &[ReplicaProcess] {
         &self.replicas
     }
@@ -581,7 +575,7 @@ impl World {
         Ok((status.code(), output))
     }
 
-    /// Records for the oracles that a paused replica was resumed.
+    /// Records that a paused replica was resumed, so that the oracles can check what it did afterwards.
     pub fn record_wake(&mut self, wake: Wake) {
         self.wakes.push(wake);
     }

@@ -1,4 +1,4 @@
-//! Constants and helper functions for the guard's scripted tests.
+//! Constants and helper functions for the guard tests that apply hand-written sequences of commands.
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Refusal, Sighting, Usage, Verdict};
@@ -34,7 +34,7 @@ pub(crate) fn binding_of(attesters: impl IntoIterator<Item = Address>) -> Bindin
     Binding::native(31_337, Address::repeat_byte(0x77), attesters)
 }
 
-/// Returns an open guard with the attesters Alice and Bob and the floor at slot 10.
+/// Returns a guard that is ready to grant duties to the two test attesters, `ALICE` and `BOB`. Its floor is slot 10.
 pub(crate) fn open_guard() -> Guard {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));

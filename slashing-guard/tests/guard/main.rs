@@ -1,5 +1,5 @@
-//! Tests of the guard's public API, with scripted command sequences and with random sequences that are compared against a naive
-//! model.
+//! Tests of the guard's public API. Some apply hand-written sequences of commands, and others apply random sequences and compare
+//! the replies with those of a simple reference implementation.
 
 mod claim;
 mod entry;

@@ -18,8 +18,8 @@ fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: Some(Box::new(persistence)), ..ProptestConfig::default() }
 }
 
-/// Generates a slot from three small ranges. Having few slots makes commands collide, and the ranges are far enough apart for the
-/// watermark to pass the lower slots.
+/// Generates a slot from three small ranges. With so few slots, random commands often concern the same duty. The ranges are far
+/// enough apart for the watermark, which stays 64 slots behind, to pass the lower slots.
 fn any_slot() -> impl Strategy<Value = Slot> {
     prop_oneof![2 => 0..4_u64, 2 => 64..68_u64, 1 => 130..133_u64].prop_map(Slot::new)
 }
@@ -127,8 +127,8 @@ fn granted(command: &GuardCommand, reply: &GuardReply) -> Vec<(Duty, SigningRoot
     asked.zip(verdicts).filter(|(_, verdict)| matches!(verdict, Verdict::Granted { .. })).map(|(asked, _)| asked).collect()
 }
 
-/// Claims `root` for `duty` in mode `usage`, and checks whether it is granted as already bound. Such a grant leaves the guard
-/// unchanged. Returns false if the claim is refused or newly binds the duty.
+/// Claims `root` for `duty` in mode `usage`, and returns true if the guard grants it as a root that was already bound. Returns
+/// false if the claim is refused or newly binds the duty.
 fn is_granted_again(guard: &mut Guard, usage: Usage, duty: Duty, root: SigningRoot) -> bool {
     let claim = Claim { usage, duties: vec![duty], root, payload: vec![9] };
     guard.apply(&GuardCommand::Claim(vec![claim])) == GuardReply::Verdicts(vec![Verdict::Granted { newly_bound: false }])

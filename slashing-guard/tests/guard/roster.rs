@@ -145,8 +145,8 @@ fn who_has_signed_again_since_the_operator_looked_is_not_gone() {
     assert_eq!(claim(&mut guard, block(ALICE, 21, 0), R1), GRANTED);
 }
 
-/// Continues the scenario of `a_frozen_attester_is_not_granted_even_what_is_bound`. Unfreezing the attester must not make the
-/// bound duty grantable again.
+/// Checks that unfreezing an attester does not make a duty grantable that was bound before the freeze. Another copy of the key
+/// may have signed that duty with a different root.
 #[test]
 fn an_unfrozen_attester_signs_above_the_new_floor_and_nothing_below_it_not_even_what_is_bound() {
     let mut guard = open_guard();

@@ -15,10 +15,7 @@ use crate::BlockIndex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DutyKind {
     /// The proposer signs one block of its checkpoint. Each block index is a separate duty.
-    BlockProposal {
-        /// Position of the block in its checkpoint, from 0.
-        index: BlockIndex,
-    },
+    BlockProposal { index: BlockIndex },
     /// The proposer signs the slot's checkpoint.
     CheckpointProposal,
     /// A committee member attests to the slot's checkpoint.

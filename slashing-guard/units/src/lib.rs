@@ -24,12 +24,10 @@ macro_rules! number {
         pub struct $name(u64);
 
         impl $name {
-            /// Wraps a raw number.
             pub const fn new(number: u64) -> Self {
                 Self(number)
             }
 
-            /// Returns the raw number.
             pub const fn get(self) -> u64 {
                 self.0
             }
@@ -44,12 +42,10 @@ macro_rules! number {
                 self.0.checked_sub(1).map(Self)
             }
 
-            /// Adds `count`, saturating at `u64::MAX`.
             pub fn saturating_add(self, count: u64) -> Self {
                 Self(self.0.saturating_add(count))
             }
 
-            /// Subtracts `count`, saturating at zero.
             pub fn saturating_sub(self, count: u64) -> Self {
                 Self(self.0.saturating_sub(count))
             }
@@ -85,10 +81,7 @@ number!(
     /// Position of a block in its checkpoint, from 0.
     BlockIndex
 );
-number!(
-    /// Height of an L1 block.
-    L1BlockNumber
-);
+number!(L1BlockNumber);
 number!(
     /// The number that the operator assigned to a replica in `cluster.json`. It is separate from the replica's Raft id.
     ReplicaId
@@ -107,7 +100,6 @@ impl SigningRoot {
         Self(digest)
     }
 
-    /// Returns the 32-byte digest.
     pub const fn get(&self) -> &B256 {
         &self.0
     }

@@ -12,13 +12,13 @@ use crate::drop_in::{CompanionProcess, DropInCluster, STEP_TIMEOUT};
 use crate::network::VirtualNetwork;
 use crate::wait::until;
 
-/// The time for which a frozen replica stays paused. It is longer than every timeout of a companion.
+/// The time for which the drill keeps a replica paused with SIGSTOP. It is longer than every timeout of a companion.
 const FREEZE_DURATION: Duration = Duration::from_secs(10);
-/// The time for which a vanished host stays unplugged. It is longer than an election, and longer than the 4 s for which a request
-/// on a connection may stay unanswered.
+/// The time for which the drill keeps a replica's host unplugged and powered off. It is longer than an election, and longer than
+/// the 4 s for which a request on a connection may stay unanswered.
 const VANISH_DURATION: Duration = Duration::from_secs(6);
-/// The number of duties that the nodes with companions must attempt while a killed replica is down, and again after each
-/// recovery.
+/// The number of duties that the drill lets the nodes with companions attempt before it continues. It waits for that many while a
+/// killed replica is down, and again after each recovery.
 const STEPS_TO_AWAIT: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,13 +29,13 @@ pub(super) enum CompanionDrillFault {
     RollingRestart,
 }
 
-/// The targets of the faults (the replicas and their network), plus the companions and the duty counter that show when the nodes
-/// have recovered.
+/// The handles that the companion drill needs to inject a fault into a replica or the network, and to see when the signing nodes
+/// have recovered from it.
 pub(super) struct FaultInjector<'a> {
     pub(super) cluster: DropInCluster,
     pub(super) network: VirtualNetwork,
     pub(super) companions: &'a [CompanionProcess; 2],
-    /// The number of duties that the pair of nodes with companions has attempted so far, signed or not.
+    /// The number of duties, signed or not, that the two official signers that use companions have attempted so far.
     pub(super) steps: &'a Cell<u64>,
 }
 
@@ -55,8 +55,8 @@ impl fmt::Display for CompanionDrillFault {
 }
 
 impl FaultInjector<'_> {
-    /// Chooses the replica for the next fault. The choice rotates through the replica that each companion prefers and the leader,
-    /// so that no fault hits an unused replica.
+    /// Chooses the replica for the next fault. Successive rounds take the replica that the first companion prefers, the one that
+    /// the second prefers, and the leader, so that a fault always hits a replica in use.
     pub(super) async fn choose_victim(&self, round: usize) -> Result<u64> {
         let Some(companion) = self.companions.get(round % 3) else { return self.cluster.leader().await };
         let preferred = companion.preferred().await?;
@@ -92,7 +92,7 @@ impl FaultInjector<'_> {
     }
 
     /// Restarts every replica that has exited, as a supervisor would, and waits until both companions reach all replicas. A
-    /// replica that was frozen in the middle of a disk sync exits by itself.
+    /// restart may be needed even after a mere pause, because a replica that was paused during a disk sync exits by itself.
     async fn recover(&mut self) -> Result<()> {
         let deadline = Instant::now() + STEP_TIMEOUT;
         loop {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::drop_in::{OfficialSignerScript, SigningSetup, TestChain, TestDuty, TestDutyKind, signer_of};
 
-/// The pause between two duties. It only sets the rate of the load and does not wait for any event.
+/// The pause between two duties that the test signers request. It only limits the rate of the load.
 const STEP_INTERVAL: Duration = Duration::from_millis(30);
 /// The number of distinct error messages after which a `DutyTally` stops collecting them.
 const MAX_ERRORS_KEPT: usize = 5;
@@ -37,7 +37,7 @@ struct SignerNode {
 #[derive(Debug, Default)]
 pub(super) struct DutyTally {
     duties: Vec<DutyAttempt>,
-    /// The number of duties for which the nodes got signatures of two roots.
+    /// The number of duties for which two different signing roots were signed.
     pub(super) equivocations: usize,
     /// The number of times that a node's process exited and had to be restarted.
     pub(super) node_exits: usize,

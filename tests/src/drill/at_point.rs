@@ -12,7 +12,8 @@ use crate::failpoint::Failpoint;
 use crate::wait::until;
 use crate::world::World;
 
-/// The maximum number of retries when the leader misses the `AttemptSent` failpoint because its slot ended first.
+/// The maximum number of times that a drill tries again to block the leader at the `AttemptSent` failpoint. The leader misses
+/// that failpoint if its slot ends first.
 const MAX_RETRIES: u32 = 3;
 
 /// Picks a random failpoint: one that the leader passes during a slot, or the one in the log's disk sync.

@@ -13,8 +13,8 @@ use crate::world::{TestReplicaKind, World};
 
 /// The maximum delay, in milliseconds, from starting a membership command to killing or pausing a replica at a random moment.
 const MAX_INTERRUPT_DELAY_MS: u64 = 400;
-/// The possible lengths of a SIGSTOP pause, in milliseconds. Some are long enough for another replica to take over, and some are
-/// not.
+/// The times for which a replica may be paused with SIGSTOP during a membership change, in milliseconds. Some are long enough for
+/// another replica to take over, and some are not.
 const PAUSE_DURATIONS_MS: [u64; 3] = [100, 1_000, 6_000];
 
 /// The way in which a replica is interrupted during a membership command.
@@ -62,11 +62,11 @@ pub(super) async fn members(stage: &mut DrillContext<'_>) -> Result<()> {
     stage.world.remove_replica(id)
 }
 
-/// Runs `ollin cluster <words>`, and retries until it succeeds. The error code `done` also counts as success, because it means
-/// that an earlier try took effect.
+/// Runs the membership command `ollin cluster <words>`, and retries until it succeeds. The error code given in `done` also counts
+/// as success, because it means that an earlier try took effect.
 ///
-/// If `points` is given, one replica other than `newcomer` is killed or paused during the command, either at one of those
-/// failpoints or at a random moment.
+/// If `points` is given, one replica other than `newcomer` (the replica whose membership changes) is killed or paused during the
+/// command, either at one of those failpoints or at a random moment.
 async fn run_until_done(
     stage: &mut DrillContext<'_>,
     words: &[&str],
@@ -111,8 +111,8 @@ async fn run_until_done(
     bail!("`ollin cluster {}` is not carried out", words.join(" "))
 }
 
-/// Runs `ollin cluster <words>` and concurrently kills or pauses one of the `old` replicas, either at one of the `passed`
-/// failpoints or at a random moment.
+/// Runs `ollin cluster <words>` and meanwhile kills or pauses one of the replicas in `old`. This happens at a random moment or at
+/// one of the failpoints in `passed`, which are those that the command passes.
 ///
 /// Returns the command's result, and which replica was interrupted where. The latter is `None` if the command was refused before
 /// it reached the failpoint.

@@ -6,8 +6,8 @@ use rand::Rng;
 use super::context::DrillContext;
 use crate::fake_clock::{FakeClock, MonotonicClock};
 
-/// The possible clock jumps, in seconds. A jump of 3 s makes a replica's fitness `degraded`, 7 s is just enough to make it
-/// `unable`, and the rest are far beyond that limit.
+/// The amounts by which the drill may shift a replica's clock, in seconds. A shift of 3 s makes the replica's fitness `degraded`,
+/// 7 s is just enough to make it `unable`, and the rest are far beyond that limit.
 const JUMPS_S: [i64; 8] = [-7_200, -60, -7, -3, 3, 7, 60, 7_200];
 
 /// Runs one round that shifts one replica's clock, waits for a checkpoint to land, and sets the clock right again.

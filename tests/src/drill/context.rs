@@ -32,8 +32,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const L1_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which a wait for a replica checks whether its process has exited.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The number of slots within which a checkpoint must land once there is a leader. It allows for the first few slots being
-/// closed.
+/// The number of slots within which a checkpoint must land on L1 once the cluster has a leader again. The number is generous
+/// because a recovery may close the first few slots, so that nothing is signed in them.
 pub(super) const SLOTS_TO_LAND: u32 = 8;
 
 /// The state of a running drill, which each round uses to inject faults and to wait for recovery.
@@ -41,7 +41,6 @@ pub(super) const SLOTS_TO_LAND: u32 = 8;
 pub(super) struct DrillContext<'a> {
     pub world: &'a mut World,
     pub random: StdRng,
-    /// The faults that this drill has injected so far.
     pub faults: Vec<InjectedFault>,
     /// The periods without an active leader, each from a leader's fault until the harness saw the next leader.
     pub gaps: Vec<LeaderlessPeriod>,
@@ -77,12 +76,10 @@ impl DrillContext<'_> {
         }
     }
 
-    /// Returns the ids of all replicas except `one`.
     pub(super) fn others(&self, one: u64) -> Vec<u64> {
         self.world.replicas().iter().map(ReplicaProcess::id).filter(|id| *id != one).collect()
     }
 
-    /// Picks a random element of `these`.
     pub(super) fn pick<T: Copy>(&mut self, these: &[T]) -> Result<T> {
         these.choose(&mut self.random).copied().context("nothing to draw from")
     }
@@ -168,8 +165,8 @@ impl DrillContext<'_> {
         self.run_with_retries(0, words).await
     }
 
-    /// Runs `ollin cluster <words>` with retries, for a command that was sent before and may already have taken effect. The
-    /// refusal `alive` (the replica is already healed) counts as success.
+    /// Runs `ollin cluster <words>` with retries, for a command that was sent before and may already have taken effect. The error
+    /// code `alive`, with which `heal` refuses a replica that is already healed, therefore counts as success.
     pub(super) async fn repeat_command(&self, words: &[&str]) -> Result<()> {
         self.run_with_retries(1, words).await
     }

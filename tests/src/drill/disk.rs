@@ -13,10 +13,10 @@ use crate::failpoint::Failpoint;
 use crate::network::which;
 use crate::wait::until;
 
-/// The possible times for which a disk sync hangs, in milliseconds. They are below, between and above the disk watchdog's two
-/// limits (1 s to hand over leadership, 10 s to exit).
+/// The times for which the drill may make a disk sync hang, in milliseconds. A replica hands over leadership when a sync takes 1
+/// s and exits when it takes 10 s, and these times are below, between and above those limits.
 const HANG_DURATIONS_MS: [u64; 3] = [600, 4_000, 14_000];
-/// The possible durations of each sync on a slow disk, in milliseconds.
+/// The delays that the drill may add to every disk sync of a replica's log, in milliseconds.
 const SYNC_DELAYS_MS: [u64; 3] = [50, 300, 900];
 /// The mount option that sets the size of the small tmpfs disk. It fits the signing log and the archiver's database, with enough
 /// free space for the replica to be fit to lead.

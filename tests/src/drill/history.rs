@@ -1,5 +1,5 @@
 //! Saves a drill's history, so that `chaos judge` can check it again later. The history holds the outlet records, the checkpoints
-//! on L1, the resumes of paused replicas, and the injected faults.
+//! on L1, the injected faults, and a record of each time that a paused replica was resumed.
 
 use std::path::Path;
 
@@ -9,7 +9,6 @@ use serde::Serialize;
 
 use crate::world::World;
 
-/// The record of one injected fault.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct InjectedFault {
     /// The time of the fault on the harness's clock, in milliseconds since the Unix epoch.
@@ -20,8 +19,8 @@ pub(super) struct InjectedFault {
     pub what: String,
 }
 
-/// Writes a drill's history to `directory`: the outlet records, the checkpoints on L1, the resumes of paused replicas, and the
-/// injected faults.
+/// Writes a drill's history to `directory`. It holds the outlet records, the checkpoints on L1, the injected faults, and a record
+/// of each time that a paused replica was resumed.
 pub(super) fn write(world: &World, facts: &[ChainFact], faults: &[InjectedFault], directory: &Path) -> Result<()> {
     let outlets = directory.join("outlets");
     std::fs::create_dir_all(&outlets).with_context(|| format!("making {}", outlets.display()))?;

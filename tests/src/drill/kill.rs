@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::at_point::{self, hold_leader_at};
 use super::context::DrillContext;
 
-/// The maximum random delay, in milliseconds, for which the leader keeps working before it is killed.
+/// The upper bound of the random time, in milliseconds, that a drill round waits before it kills the leader.
 const MAX_KILL_DELAY_MS: u64 = 1_000;
 
 pub(super) async fn leader(stage: &mut DrillContext<'_>) -> Result<()> {

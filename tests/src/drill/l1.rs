@@ -8,7 +8,8 @@ use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::network::L1;
 
-/// A category of L1 endpoint fault. Each round picks a concrete proxy mode from its category.
+/// A category of L1 endpoint fault, such as lagging or returning false data. Each drill round picks one `L1ProxyMode` from the
+/// category.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndpointFault {
     Down,
@@ -49,8 +50,9 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
     stage.wait_until_healthy().await.map(|_| ())
 }
 
-/// Runs one round in which an L1 reorg removes a checkpoint that has just landed. In half of the rounds the leader is killed at
-/// the same time. Independently, in half of the rounds the endpoints had reported the checkpoint as final.
+/// Runs one round in which an L1 reorg removes a checkpoint that has just landed. Two variations are each applied with a
+/// probability of one half: the leader is killed at the same time, and the replicas' L1 endpoints falsely report the checkpoint
+/// as final before the reorg.
 pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
     let is_final = stage.random.random_bool(0.5);
     if is_final {

@@ -17,7 +17,6 @@ const FILE: &str = "report.json";
 pub struct DrillReport {
     /// The drill's name on the command line.
     pub name: String,
-    /// The number of faults that were injected.
     pub faults: usize,
     /// The safety violations that the oracles found.
     pub violations: Vec<String>,
@@ -25,9 +24,7 @@ pub struct DrillReport {
     pub stuck: Vec<String>,
     /// The duration of each failover, in milliseconds from the leader's fault until another replica was the active leader.
     pub takeovers_ms: Vec<u64>,
-    /// The counts of slots that ended, landed and were lost during the drill.
     pub slots: SlotCounts,
-    /// The duration of the drill, in seconds.
     pub seconds: u64,
 }
 
@@ -36,7 +33,7 @@ pub struct DrillReport {
 pub struct SlotCounts {
     /// The number of slots that ended during the drill.
     pub over: u64,
-    /// The number of ended slots whose checkpoint is on L1.
+    /// The number of slots that ended during the drill and have a checkpoint on L1.
     pub landed: u64,
     /// The number of slots with no checkpoint on L1, although a leader had started the slot or was active in time to start it.
     pub lost: u64,

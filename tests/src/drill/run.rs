@@ -20,18 +20,15 @@ use crate::world::World;
 
 /// The profile of the development L1 that drills use. Its slots last 6 s.
 pub const PROFILE: RollupProfile = RollupProfile::Demo;
-/// The number of rounds after which a test cluster is replaced. The limit exists because the cluster's whole L1 chain is read at
-/// the end of a drill.
+/// The number of drill rounds after which a test cluster is replaced by a fresh one. This keeps its L1 chain short, because the
+/// whole chain is read at the end of each drill.
 const MAX_ROUNDS_PER_CLUSTER: u32 = 100;
 /// The failover duration, in milliseconds, above which the replicas' log files are kept for diagnosis.
 const SLOW_TAKEOVER_MS: u64 = 1_500;
 
-/// A request to run one drill for a number of rounds.
 #[derive(Clone, Copy, Debug)]
 pub struct DrillRequest {
-    /// The drill to run.
     pub name: DrillName,
-    /// The number of rounds to run.
     pub times: u32,
     /// The seed for all random choices in the drill.
     pub seed: u64,

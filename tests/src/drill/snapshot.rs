@@ -15,8 +15,9 @@ use crate::failpoint::Failpoint;
 use crate::network::SNAPSHOT_EVERY;
 use crate::wait::until;
 
-/// The log index beyond which every replica has purged the start of its log. A replica keeps two snapshot intervals of entries
-/// before its latest snapshot.
+/// The log index after which every replica has deleted its first Raft log entries, so that an empty replica can catch up only
+/// from a snapshot. It is over three snapshot intervals, because a replica keeps two intervals of entries before its latest
+/// snapshot.
 const PURGED_LOG_INDEX: u64 = SNAPSHOT_EVERY * 3 + 10;
 /// The timeout for the log to grow beyond `PURGED_LOG_INDEX` entries. It is long because a slot adds only about six entries.
 const LOG_GROWTH_TIMEOUT: Duration = Duration::from_secs(900);

@@ -8,23 +8,22 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
-/// The host name that all test replicas share. Test clients are given its addresses directly and never use DNS.
+/// The host name that all test replicas share. Test clients are given the replicas' IP addresses directly, so the name is never
+/// looked up in DNS.
 pub const HOST_NAME: &str = "ollin.example";
 
 /// The addresses and credentials with which one official node connects to its database and its signer.
 #[derive(Clone, Debug)]
 pub struct NodeAccess {
-    /// The addresses of [`HOST_NAME`], in the order in which they are tried.
+    /// The IP addresses that [`HOST_NAME`] stands for, in the order in which the node tries them.
     pub hosts: Vec<Ipv4Addr>,
     /// The database port, which is the same on every host.
     pub database_port: u16,
     /// The signer port, or `None` if the node holds its own keys.
     pub signer_port: Option<u16>,
-    /// The database user name.
     pub user: String,
     /// The database password, which is also the path in the signer's URL.
     pub secret: String,
-    /// The database name.
     pub database: String,
     /// The path of the CA certificate that verifies the servers, or `None` to connect without TLS.
     pub authority: Option<PathBuf>,

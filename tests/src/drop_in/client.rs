@@ -16,9 +16,10 @@ use super::site::STEP_TIMEOUT;
 use super::statement;
 use super::wire::{PgResult, PgRow, PgTestClient};
 
-/// The delays before each retry of a failed insert, in milliseconds, as the official signer uses them.
+/// The delays, in milliseconds, before the first, second and third retry of a duty's failed `INSERT`. They equal those of the
+/// official signer.
 const BACKOFF_MS: [u64; 3] = [10, 20, 30];
-/// The interval at which the client repeats its insert while another node is signing the duty.
+/// The interval at which the client repeats a duty's `INSERT` while another node is signing that duty.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time after which the client stops waiting for another node to finish signing a duty.
 const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,7 +32,7 @@ const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct SignerClient {
     /// The family of official nodes whose SQL statements the client sends.
     pub family: Family,
-    /// The rollup for which the client signs.
+    /// The chain id and the contract addresses that go into the EIP-712 data that the client signs.
     pub rollup: TypedDataContracts,
     access: NodeAccess,
     connection: Option<PgTestClient>,
@@ -43,14 +44,15 @@ pub struct SignerClient {
 pub enum SigningOutcome {
     /// The node has the attester's signature and may send it.
     Signed,
-    /// The duty's row is already `signed` with the same hash, by the node with this id. An id of the form `ollin: <reason>` means
-    /// that the signing log refused the duty.
+    /// The database row for the duty shows that the node with this id has already signed the same message hash. An id of the form
+    /// `ollin: <reason>` instead means that the signing log refused the duty.
     AlreadySigned(String),
-    /// The duty's row is already `signed` with a different hash.
+    /// The database row for the duty shows that a different message hash has already been signed.
     OtherData,
     /// The node gave up after waiting 3 s for another node that held the duty.
     GaveUp,
-    /// The update that stores the signature matched no row (`UPDATE 0`), so a node of version 5 or 6 discards the signature.
+    /// The `UPDATE` that stores the signature in the database matched no row. A node of version 5 or 6 then discards the
+    /// signature.
     Discarded,
 }
 
@@ -68,8 +70,8 @@ impl SignerClient {
         Ok(Self { family, rollup, access, connection: None, http })
     }
 
-    /// Sends the statements that an official node sends at start-up. These are the schema version check and the clean-up
-    /// statements of every release in its family.
+    /// Sends the SQL statements that an official node sends at start-up. These check the schema version and delete outdated
+    /// duties. The deletions of every release in the client's family are sent.
     pub async fn start(&mut self) -> Result<()> {
         let expected = if self.family == Family::V4 { "1" } else { "2" };
         let rows = self.query(statement::VERSION, &[]).await?.rows;
@@ -245,13 +247,10 @@ impl SigningOutcome {
     }
 }
 
-/// A JSON-RPC error of the signer port.
 #[derive(Debug, serde::Deserialize, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct SignerRpcError {
-    /// The JSON-RPC error code.
     pub code: i64,
-    /// The error message.
     pub message: String,
 }
 

@@ -24,13 +24,12 @@ use crate::wait::until;
 use crate::world::{ADMIN_KEY, command, last_json, prepare_member, shared_environment};
 use crate::{backup, port};
 
-/// The names of the official nodes listed in the cluster's secrets file.
+/// The names under which official nodes can log in to the test cluster. Each has a password in the cluster's secrets file.
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
 /// A test cluster of drop-in replicas with ids 1, 2 and 3. Methods that wait for a process fail after [`STEP_TIMEOUT`].
 #[derive(Debug)]
 pub struct DropInCluster {
-    /// The replicas, ordered by id.
     pub replicas: Vec<ReplicaProcess>,
     /// The directory that holds the certificates (in `cluster/`), `secrets`, `keystore.json` and each replica's own directory.
     pub directory: PathBuf,
@@ -43,7 +42,6 @@ pub struct DropInCluster {
     anchors: TempDir,
 }
 
-/// The exit code and output of an `ollin` command.
 #[derive(Debug)]
 pub struct CommandOutput {
     /// The exit code, or `None` if a signal ended the command.
@@ -158,7 +156,6 @@ impl DropInCluster {
         backup::empty(&self.anchors.path().join(id.to_string()))
     }
 
-    /// Sends `signal` to a replica.
     pub fn signal(&self, id: u64, signal: Signal) -> Result<()> {
         self.replica(id).child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
     }
@@ -235,17 +232,15 @@ impl DropInCluster {
         }
     }
 
-    /// Returns the replica with this id.
     pub fn replica(&self, id: u64) -> &ReplicaProcess {
         self.replicas.iter().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
-    /// Returns the replica with this id, mutably.
     pub fn replica_mut(&mut self, id: u64) -> &mut ReplicaProcess {
         self.replicas.iter_mut().find(|replica| replica.id() == id).expect("an id from 1 to 3")
     }
 
-    /// Returns the three replica ids in rotation, starting with `first`.
+    /// Returns the replica ids 1, 2 and 3, rotated to start with `first`. For example, 2 gives `[2, 3, 1]`.
     pub const fn ids_starting_with(first: u64) -> [u64; 3] {
         [first, first % 3 + 1, (first + 1) % 3 + 1]
     }

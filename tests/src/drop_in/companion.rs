@@ -19,7 +19,6 @@ use crate::world::program;
 /// A running companion process, which is killed on drop.
 #[derive(Debug)]
 pub struct CompanionProcess {
-    /// The companion's process.
     pub child: Child,
     /// The ports and credentials with which an official node connects to this companion.
     pub access: NodeAccess,

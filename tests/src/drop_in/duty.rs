@@ -17,24 +17,18 @@ use crate::rpc::Rpc;
 /// A duty together with the payload that a test signs for it.
 #[derive(Clone, Debug)]
 pub struct TestDuty {
-    /// The attester that signs the duty.
     pub attester: DevAccount,
-    /// The slot of the duty.
     pub slot: u64,
-    /// The kind of duty.
     pub kind: TestDutyKind,
     /// A hash that stands in for the block, checkpoint or vote being signed.
     pub payload: B256,
 }
 
-/// The six kinds of duty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestDutyKind {
     /// The duty is a block proposal, with the block's index in its checkpoint.
     Block(u16),
-    /// The duty is a checkpoint proposal.
     Checkpoint,
-    /// The duty is an attestation to a checkpoint.
     Attestation,
     /// The duty is the proposer's signature over the collected attestations.
     Bundle,
@@ -47,9 +41,7 @@ pub enum TestDutyKind {
 /// The L1 chain id and the contract addresses that appear in EIP-712 typed data.
 #[derive(Clone, Copy, Debug)]
 pub struct TypedDataContracts {
-    /// The chain id of L1.
     pub chain_id: u64,
-    /// The address of the rollup contract.
     pub address: Address,
     /// The address of the contract that receives slashing votes.
     pub slashing_proposer: Address,

@@ -16,7 +16,6 @@ use crate::official::{OfficialNodeProcess, PeerDiscovery};
 /// The signing configuration of one official node.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct SigningSetup {
-    /// The node's environment variables.
     pub environment: BTreeMap<String, String>,
     /// The node's keystore, in the official JSON format.
     pub keystore: Value,
@@ -54,7 +53,6 @@ impl SigningSetup {
         Ok(setup.with("REPLICA_ADDRESSES", &access.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
     }
 
-    /// Returns the configuration with one environment variable set.
     pub fn with(mut self, name: &str, value: &str) -> Self {
         self.environment.insert(name.to_owned(), value.to_owned());
         self

@@ -19,11 +19,8 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 /// A development L1 and a working directory, for a scenario that creates its own clusters.
 #[derive(Debug)]
 pub struct TestChain {
-    /// The running development L1.
     pub l1: DevL1,
-    /// The rollup's slot schedule.
     pub clock: SlotClock,
-    /// The rollup's contract addresses.
     pub rollup: TypedDataContracts,
     /// The directory that holds all of the scenario's files.
     pub directory: PathBuf,

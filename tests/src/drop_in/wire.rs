@@ -23,7 +23,6 @@ trait PgStream: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + std::fmt::Debug> PgStream for S {}
 
-/// One connection to a database.
 #[derive(Debug)]
 pub struct PgTestClient(Box<dyn PgStream>);
 
@@ -35,13 +34,11 @@ pub type PgRow = BTreeMap<String, String>;
 pub struct PgResult {
     /// The name and type OID of each column.
     pub columns: Vec<(String, u32)>,
-    /// The returned rows.
     pub rows: Vec<PgRow>,
     /// The command tag, such as `UPDATE 1`.
     pub tag: String,
 }
 
-/// An error that the server sent.
 #[derive(Debug, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct PgServerError {
@@ -54,9 +51,9 @@ pub struct PgServerError {
 /// The format code that a `Bind` frame declares for a statement's parameters.
 #[derive(Clone, Copy, Debug)]
 pub enum ParameterFormat {
-    /// Parameters are declared as text, as the official signer does.
+    /// The parameters are declared as text, which is the format that the official signer uses.
     Text = 0,
-    /// Parameters are declared as binary, as most other clients do.
+    /// The parameters are declared as binary, which is the format that most PostgreSQL clients use.
     Binary = 1,
 }
 

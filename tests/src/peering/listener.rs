@@ -17,7 +17,6 @@ use crate::wait::until;
 pub struct HarnessPeer {
     /// The handle for publishing messages and inspecting the connected peers.
     pub handle: NetworkHandle,
-    /// The messages received from peers.
     pub inbound: Inbound,
     _running: DropGuard,
 }

@@ -64,7 +64,8 @@ async fn request_move(world: &World, via: u64, id: u64, address: &str) -> Result
     Ok(world.cluster_command(via, &["move", &id.to_string(), address], COMMAND_TIMEOUT).await?.1)
 }
 
-/// Checks whether, before a timeout, the membership warnings in the status of replica `id` become exactly the `expected` codes.
+/// Waits until the warnings about membership in the status of replica `id` have exactly the `expected` codes. Returns false if
+/// that does not happen before a timeout.
 async fn shows_warnings(world: &World, id: u64, expected: &[&str]) -> bool {
     let look = || async {
         let warnings = world.replica(id).ok()?.status().await?.warnings;

@@ -25,8 +25,8 @@ const SUB_SLOT_MS: u64 = 2_000;
 const INITIALIZATION_MS: u64 = 500;
 /// The receipt statuses of a transaction that is in a block.
 const MINED_STATUSES: [&str; 2] = ["proposed", "checkpointed"];
-/// The number of slow transactions that are sent at once. Together they fit the gas limit of one block, but take too long to
-/// execute in one block.
+/// The number of transactions with slow public calls that the scenario sends at once. Together they fit the gas limit of one
+/// block, but take too long to execute in one block.
 const SLOW_TX_COUNT: usize = 24;
 
 pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {
@@ -57,8 +57,8 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     Ok(outcome)
 }
 
-/// Publishes a contract and calls it while its block is only proposed. Then sends more slow calls than one block has time for.
-/// Returns the hashes of all transactions sent.
+/// Publishes a contract, and calls it before the block with the publication is on L1. Then sends more slow calls to it than one
+/// block has time to execute. Returns the hashes of all transactions sent.
 async fn contract(world: &World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
     let (node, (publication, address)) = (world.replicas()[0].public().with_long_timeout(), hasher::publication(world)?);
     wait_between_slots(world).await?;
@@ -119,8 +119,8 @@ async fn header(world: &World, receipt: &Value) -> Result<Value> {
     Ok(header["globalVariables"].take())
 }
 
-/// Returns the coinbase address in this replica's keystore. Each replica has a different address, so a block shows which
-/// replica's coinbase was used.
+/// Returns the coinbase address, which receives a block's fees, that the test puts into the keystore of `replica`. Each replica
+/// gets a different address, so a block's header shows which replica's address was used.
 fn coinbase(replica: u64) -> Address {
     Address::left_padding_from(&replica.to_be_bytes())
 }

@@ -16,16 +16,15 @@ use crate::world::{World, command};
 
 /// The timeout for one command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
-/// The exit code of a command that failed, for example because it could not connect.
+/// The exit code of an `ollin` command that failed, for example because it could not connect.
 const EXIT_FAILED: i32 = 1;
-/// The exit code of a command that was refused.
 const EXIT_REFUSED: i32 = 3;
 /// The maximum number of retries of a command that fails with `not_leader` because leadership has moved.
 const MAX_NOT_LEADER_RETRIES: usize = 5;
 /// An address whose private key nobody has.
 const KEYLESS_ADDRESS: &str = "0x00000000000000000000000000000000000000ff";
 
-/// The target that a command works on.
+/// The place where an `ollin` command does its work, either a running replica or local files.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CommandTarget {
     /// The command is sent to a replica's admin port.
@@ -34,7 +33,6 @@ enum CommandTarget {
     Files,
 }
 
-/// The test case for one `ollin` command.
 struct CommandCase {
     words: Vec<String>,
     at: CommandTarget,
@@ -43,8 +41,9 @@ struct CommandCase {
     /// Arguments with which the command succeeds, and a field that its JSON output must have. `None` if another scenario covers
     /// the successful case.
     done: Option<(Vec<String>, &'static str)>,
-    /// Arguments with which the command is refused, and the expected error code. The code is `None` if the command's normal
-    /// output reports the input as invalid. The whole field is `None` if another scenario covers the refusal.
+    /// Arguments with which the command must be refused, and the error code that it must give. The code is `None` for a command
+    /// that reports invalid input in its normal output instead of as an error. The whole field is `None` if another scenario
+    /// covers the refusal.
     refused: Option<(Vec<String>, Option<&'static str>)>,
 }
 

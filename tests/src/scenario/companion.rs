@@ -1,5 +1,5 @@
-//! Tests a companion in front of three replicas that sign for family 5/6. Covers signing while replicas fail, wrong settings, and
-//! bad input.
+//! Tests a companion in front of three replicas that sign for official nodes of versions 5 and 6. Covers signing while replicas
+//! fail, wrong settings, and bad input.
 
 mod bad_input;
 mod failures;
@@ -24,7 +24,7 @@ struct CompanionScenario<'a> {
     site: &'a TestChain,
     cluster: DropInCluster,
     attesters: Vec<DevAccount>,
-    /// The number of companions that were started. Each has a directory of its own.
+    /// The number of companions started so far, which is used to give each its own directory.
     companions: usize,
     outcome: ScenarioOutcome,
 }

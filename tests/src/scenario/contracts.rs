@@ -82,8 +82,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 }
 
 impl ContractsFixture<'_> {
-    /// Publishes a contract that logs `number`, and calls it. Both transactions are timed to land in the same block, proposed by
-    /// `side`.
+    /// Publishes a contract that logs `number`, and calls it. Both transactions are timed to land in the same block. `side`
+    /// selects whether Ollin or the official validator proposes that block.
     async fn publish_and_call(&mut self, number: u64, side: KeyOwner) -> Result<TestContract> {
         let (publication, contract) = contract::publication(self.world, &logging(number))?;
         let (publication, calling) = (traffic::with_priority_fee(publication, 1), self.calling(&[contract]));
@@ -98,10 +98,11 @@ impl ContractsFixture<'_> {
         Ok(contract)
     }
 
-    /// Announces upgrades of one contract in two blocks of the same checkpoint.
+    /// Announces conflicting upgrades of one contract in two blocks of the same checkpoint, so that the announcements have equal
+    /// timestamps.
     ///
-    /// The announcement in the earlier block has the higher position within its block. Official nodes order announcements with
-    /// equal timestamps by that position, so the earlier announcement wins.
+    /// Official nodes break such a tie by each announcement's position within its own block, and the higher position wins. The
+    /// test gives the higher position to the announcement in the earlier block, which must therefore win.
     async fn upgrade_twice_in_a_checkpoint(&mut self, contract: TestContract, [first, second]: [TestContract; 2]) -> Result<()> {
         let delay = self.short_delay();
         let earlier = traffic::build_public_tx(
@@ -118,8 +119,9 @@ impl ContractsFixture<'_> {
         Ok(())
     }
 
-    /// Announces an upgrade for both contracts, but for `reverted` in a transaction phase that reverts. Then calls both in every
-    /// slot until the upgrade has taken effect, and checks which class runs.
+    /// Announces an upgrade of the contracts `upgraded` and `reverted` to the class of `new`. The announcement for `reverted` is
+    /// undone by a revert in its transaction. Then calls both contracts in every slot until the upgrade has taken effect, and
+    /// checks which class runs.
     async fn upgrade_in_time(&mut self, [upgraded, reverted]: [TestContract; 2], new: TestContract) -> Result<()> {
         let announcing = traffic::build_public_tx(self.world, &[], &upgraded.upgrade(self.short_delay(), new));
         let failing: Vec<Call> =
@@ -146,8 +148,8 @@ impl ContractsFixture<'_> {
         Ok(())
     }
 
-    /// Announces an upgrade with such a long delay that its effective time overflows in the registry's storage, and appears to be
-    /// in the past.
+    /// Announces a contract upgrade with a delay of `u32::MAX` seconds. The time at which it takes effect then overflows in the
+    /// storage of the contract instance registry, and appears to be in the past.
     async fn upgrade_with_wrapped_time(&mut self, contract: TestContract, new: TestContract) -> Result<()> {
         self.mined(self.send(&traffic::build_public_tx(self.world, &[], &contract.upgrade(u32::MAX.into(), new))).await?).await?;
         let calling = self.calling(&[contract]);
@@ -164,8 +166,8 @@ impl ContractsFixture<'_> {
         Ok(())
     }
 
-    /// Returns the delay, in seconds, to request for an upgrade that takes effect after [`DELAY_SLOTS`]. The registry refuses
-    /// short delays but stores only the low 32 bits, so this adds 2^32.
+    /// Returns the delay, in seconds, to request for a contract upgrade that takes effect after [`DELAY_SLOTS`]. The contract
+    /// instance registry refuses short delays but stores only the low 32 bits, so this adds 2^32.
     fn short_delay(&self) -> u64 {
         (1 << 32) + DELAY_SLOTS * self.world.clock().slot_duration
     }
@@ -178,7 +180,8 @@ impl ContractsFixture<'_> {
         )
     }
 
-    /// Waits until the current slot's checkpoint has landed and `side` is the proposer of the next slot.
+    /// Waits until the current slot's checkpoint has landed on L1 and the next slot's proposer belongs to `side`, which is Ollin
+    /// or the official validator.
     async fn before_slot_of(&self, side: KeyOwner) -> Result<()> {
         for _ in 0..MAX_SLOTS_PER_WAIT {
             wait_between_slots(self.world).await?;

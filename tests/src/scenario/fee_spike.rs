@@ -1,5 +1,5 @@
-//! Raises L1's base fee in the middle of a slot, above the fee cap of the pending attempt. The slot must land through a new
-//! recorded attempt with higher fees.
+//! Raises L1's base fee in the middle of a slot, above the fee cap of the checkpoint's pending L1 transaction. The slot must
+//! still land, through a new attempt with higher fees.
 
 use std::time::Duration;
 

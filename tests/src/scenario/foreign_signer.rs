@@ -17,7 +17,8 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The timeout for the admin ports of the second cluster, which uses our key, to start responding.
+/// The timeout for the admin ports to start responding at the second cluster, which the scenario starts to sign with the same
+/// attester key.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a restarted replica to find the foreign signature on L1 and report the attester as frozen.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);

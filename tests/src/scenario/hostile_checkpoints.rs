@@ -19,7 +19,7 @@ use crate::world::World;
 use crate::{agreement, peering};
 
 const OUR_KEYS: usize = 3;
-/// The maximum number of slots to wait for a slot with the wanted proposer.
+/// The maximum number of slots that the scenario searches for one in which a given committee member is the proposer.
 const MAX_SLOTS_PER_WAIT: u64 = 60;
 
 pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) -> Result<ScenarioOutcome> {

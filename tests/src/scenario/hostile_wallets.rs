@@ -14,17 +14,18 @@ use crate::workload::made::{Call, call, endless, padded, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 
-/// The number of transactions in one attack. Any attack that can fill a block fills several blocks with this many.
+/// The number of hostile transactions that one attack sends. This many are enough for several full blocks, if that kind of
+/// transaction can fill a block at all.
 const TXS_PER_ATTACK: usize = 40;
 const PAYERS: u64 = 10;
 /// The number of contract classes of maximum size that one hostile transaction calls.
 const CLASSES: u64 = 18;
 const LONGEST_CODE_BYTES: usize = 92_969;
 
-/// The calls that the attacks make to their published contracts.
+/// The expensive public calls from which the hostile transactions are built.
 struct AttackCalls {
-    /// A call that hashes for 3.5 million gas and then exceeds the limit on storage writes by one. Its transaction fails and pays
-    /// no fee.
+    /// A call that spends 3.5 million gas on hashing, and then makes one storage write more than a transaction may. The
+    /// transaction cannot be included in a block, so it wastes execution time and pays no fee.
     unpaid: Call,
     /// A call that hashes until it runs out of gas.
     slow: Call,
@@ -63,8 +64,9 @@ pub(super) async fn run_scenario(world: &World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Sends the `hostile` transactions with a priority fee of 1, then ordinary transactions without one, and checks how soon the
-/// ordinary transactions land. Their fee payer is a test account, or the attacker's payer `shared` if that is given.
+/// Sends the `hostile` transactions with a priority fee of 1, then ordinary transactions without a priority fee, and checks how
+/// soon the ordinary transactions land. If `shared` is given, the ordinary transactions use that fee payer, which the attacker
+/// uses too.
 async fn attack(world: &World, name: &str, hostile: Vec<Tx>, shared: Option<Fr>, outcome: &mut ScenarioOutcome) -> Result<()> {
     let node = world.replicas()[0].public();
     let hostile: Vec<Tx> = hostile.into_iter().map(|tx| traffic::with_priority_fee(tx, 1)).collect();

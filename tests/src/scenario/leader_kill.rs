@@ -19,7 +19,8 @@ use crate::world::World;
 /// The maximum time that a scenario waits for a new leader.
 pub(super) const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The time needed before a slot's building starts to send a few transactions and arm a failpoint, in milliseconds.
+/// The time, in milliseconds, that a test needs to send a few transactions and arm a failpoint before the leader starts building
+/// a slot.
 const PREPARATION_MS: u64 = 1_500;
 
 /// The result of killing the leader once: which replica took over, how long that took, and whether the slot landed.
@@ -30,7 +31,8 @@ pub(super) struct LeaderKillReport {
     pub old_leader: u64,
     pub new_leader: u64,
     pub gap: LeaderlessPeriod,
-    /// The time in milliseconds from the kill until another replica's outlet record has its first entry for this slot.
+    /// The time in milliseconds from the kill until another replica first released a signature or L1 transaction for the
+    /// interrupted slot, or `None` if none did.
     pub next_grant_ms: Option<u64>,
     pub landed: Option<LandedCheckpoint>,
     pub verdict: SlotVerdict,
@@ -207,8 +209,8 @@ pub(super) fn logged_miss_reason(world: &World, slot: u64) -> Result<Option<Stri
     Ok(None)
 }
 
-/// Checks that L1 has received the latest attempt for `slot` but has not mined it. Otherwise the `AttemptSent` failpoint would
-/// not be testing the intended state.
+/// Checks that L1 has received the latest transaction sent for `slot` but has not mined it. A kill at the `AttemptSent` failpoint
+/// is meant to test exactly this state.
 async fn check_unmined(world: &World, slot: u64) -> Result<()> {
     let (_, sent) = attempts(&world.outlets()?, slot).pop().context("attempt-sent was reached without an outlet record of it")?;
     let look = || async { world.chain().transaction(sent).await.ok().flatten() };

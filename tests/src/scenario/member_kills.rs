@@ -22,7 +22,6 @@ use crate::world::{TestReplicaKind, World};
 /// The exit codes that a command may return when the leader to which it was forwarded dies: 0 for success, and 1 for an unknown
 /// result.
 const ALLOWED_EXIT_CODES: [i32; 2] = [0, 1];
-/// The id of the replica that joins the cluster.
 const NEW_REPLICA: u64 = 9;
 const NEW_REPLICA_NAME: &str = "9";
 

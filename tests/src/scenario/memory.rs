@@ -11,7 +11,7 @@ use crate::world::World;
 
 /// The limit on the resident memory of an idle replica, in MiB.
 const LIMIT_MIB: f64 = 150.0;
-/// The number of slots over which CPU time is measured.
+/// The number of slots over which the scenario measures each replica's CPU time.
 const SLOTS: u64 = 2;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {

@@ -85,7 +85,6 @@ pub enum RunLength {
 }
 
 impl RunLength {
-    /// Returns `push` in the short form, and `full` in the full form.
     pub fn pick<T>(self, push: T, full: T) -> T {
         match self {
             Self::Push => push,
@@ -97,7 +96,6 @@ impl RunLength {
 /// The options for a run of scenarios.
 #[derive(Clone, Copy, Debug)]
 pub struct ScenarioOptions {
-    /// The choice between the short and the full form of each scenario.
     pub form: RunLength,
     /// The seed for random choices, such as the order of failpoints and the times of kills.
     pub seed: u64,
@@ -235,8 +233,8 @@ pub enum ScenarioName {
 }
 
 impl ScenarioName {
-    /// Returns the profile of the development L1 that this scenario needs, and whether a prover runs. Consecutive scenarios with
-    /// the same result can share a test cluster.
+    /// Returns the profile of the development L1 that this scenario needs, and whether a prover runs. Consecutive scenarios for
+    /// which both are equal can share a test cluster.
     fn l1(self) -> (RollupProfile, Prover) {
         match self {
             Self::Committee
@@ -324,14 +322,15 @@ impl ScenarioName {
         }
     }
 
-    /// Checks whether this scenario is part of every sampled run, and so runs for every commit. Such scenarios test Ollin's main
-    /// promises: a failover signs nothing twice and keeps the slot, and an official node agrees with our chain.
+    /// Checks whether this scenario runs for every commit, even when `--sample` selects only a tenth of the scenarios. Such
+    /// scenarios test Ollin's main promises: a failover signs nothing twice and keeps the slot, and an official node agrees with
+    /// our chain.
     pub const fn is_always_run(self) -> bool {
         matches!(self, Self::Failover | Self::Follower | Self::Peer)
     }
 
-    /// Checks whether this scenario is left out of every sampled run. Such a scenario runs only when it is named, or in the full
-    /// form.
+    /// Checks whether this scenario is always left out when `--sample` selects a tenth of the scenarios. Such a scenario runs
+    /// only when it is named, or in the full form.
     pub const fn is_never_sampled(self) -> bool {
         matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets)
     }
@@ -358,7 +357,6 @@ impl ScenarioName {
         })
     }
 
-    /// Returns the scenario's name on the command line.
     pub fn cli_name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }

@@ -25,8 +25,8 @@ use crate::world::program;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
 
-/// Shell functions for `ollin` and `aztec`, the two programs that the manual page calls. The page assumes a replica's host and
-/// gives no admin address, so the `ollin` function adds `--admin-url`.
+/// Shell functions that stand in for `ollin` and `aztec` when the test runs the manual's commands. The manual assumes that they
+/// run on a replica's host and gives no admin address, so the `ollin` function adds `--admin-url`.
 const PROGRAMS: &str = r#"
 ollin() { if [[ $* == *--api-key-file* ]]; then "$OLLIN" "$@" --admin-url "$ADMIN_URL"; else "$OLLIN" "$@"; fi; }
 aztec() { "$AZTEC" "$@"; }
@@ -217,13 +217,14 @@ impl ManualRunner<'_> {
         Ok(companion)
     }
 
-    /// Returns the Unix time, in seconds, at which the pause in signing that the manual's `section` announces would end if it
-    /// began now.
+    /// Returns the Unix time, in seconds, by which signing must have resumed if a migration begins now. The longest allowed pause
+    /// is read from the manual's `section`.
     fn pause_end_s(&self, section: &ManualSection) -> Result<u64> {
         Ok(now_ms() / 1000 + section.pause_slots()? * self.site.clock.slot_duration + self.site.clock.ethereum_slot_duration)
     }
 
-    /// Returns a block duty in `slot` whose block index is too high for the official nodes ever to use.
+    /// Returns a block proposal duty in `slot` with block index 9. The running official nodes never reach that index, so the test
+    /// can sign the duty without conflicting with them.
     fn block(&self, slot: u64) -> TestDuty {
         TestDuty::new(&self.site.l1_info().validators[0], slot, TestDutyKind::Block(9))
     }

@@ -24,12 +24,13 @@ use crate::wait::until;
 use crate::wallet::OfficialWallet;
 
 const PAIR: [&str; 2] = ["node-1", "node-2"];
-/// The number of extra slots to wait for the slower node of the HA pair to sign a duty before its partner does.
+/// The maximum number of extra slots to wait until each of the two high-availability nodes has signed a duty. The nodes race for
+/// every duty, so the slower node may need several slots to win once.
 const MAX_EXTRA_SLOTS: usize = 4;
 
 struct OfficialCommittee<'a> {
     site: &'a TestChain,
-    /// The running official nodes: first the node that holds its own keys, then the two nodes of the HA pair.
+    /// The running official nodes. The first holds its own keys, and the other two are the high-availability pair.
     nodes: Vec<OfficialNodeProcess>,
     sent: Vec<TxHash>,
     outcome: ScenarioOutcome,
@@ -90,8 +91,8 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
 }
 
 impl OfficialCommittee<'_> {
-    /// Runs the HA pair on PostgreSQL with local keys for `slots` slots, and then imports its duty table into `cluster`. Returns
-    /// the number of slots that landed.
+    /// Runs the high-availability pair of official nodes for `slots` slots, with PostgreSQL and their own keys, and then imports
+    /// their duty table into `cluster`. Returns the number of slots that landed on L1.
     async fn on_postgres(&mut self, cluster: &mut DropInCluster, slots: u64) -> Result<usize> {
         let (facts, postgres) = (self.site.l1_info(), PostgresServer::start().await?);
         let database = postgres.create_database("duties").await?;
@@ -115,7 +116,8 @@ impl OfficialCommittee<'_> {
         Ok(landed)
     }
 
-    /// Starts the HA pair, and waits for a checkpoint that the pair has signed.
+    /// Starts the high-availability pair of official nodes, and waits for a checkpoint that the pair has signed. `setup` returns
+    /// the configuration for the node with a given index.
     async fn start_pair(&mut self, setup: impl Fn(usize) -> Result<SigningSetup>) -> Result<()> {
         let record: String = self.nodes[0].rpc().call("node_getEncodedEnr", json!([])).await?;
         let start = async |index: usize| setup(index)?.start(self.site, PAIR[index], PeerDiscovery::Bootstrap(&record)).await;
@@ -149,8 +151,8 @@ impl OfficialCommittee<'_> {
         Ok(())
     }
 
-    /// Checks that both nodes of the HA pair have signed a duty, using the last SQL query in the manual. The nodes race for each
-    /// duty, so this may take several slots.
+    /// Checks that both nodes of the high-availability pair have signed a duty, by running the last SQL query from the manual's
+    /// section "Look at the duties". The nodes race for each duty, so this may take several slots.
     async fn both_sign(&mut self, access: &NodeAccess) -> Result<()> {
         let [queries] = ManualSection::read("Look at the duties")?.blocks("sql")?;
         let query = queries.trim().split_inclusive(';').next_back().context("no query")?;

@@ -21,8 +21,8 @@ use crate::drop_in::manual::ManualSection;
 use crate::drop_in::{DropInCluster, TestChain, attester, statement};
 use crate::report::ScenarioOutcome;
 
-/// The maximum number of tries for one case. Cases depend on the 2 s timeout for replacing a silent holder and the 3 s timeout of
-/// a statement, which a stalled machine can exceed.
+/// The maximum number of tries for one test case. A stalled machine can change a case's result by triggering one of two timeouts,
+/// the 2 s after which a duty's silent holder is replaced or the 3 s allowed for an SQL statement.
 const TRIES: usize = 3;
 
 pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<ScenarioOutcome> {
@@ -60,7 +60,8 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
 struct SignerCase<'a> {
     name: &'a str,
     steps: &'a [SignerStep],
-    /// The expected result for each backend, in the order of [`BackendUnderTest::ALL`].
+    /// The expected result on PostgreSQL, on Ollin, and on Ollin through companions, which is the order of
+    /// [`BackendUnderTest::ALL`].
     expected: [&'a str; 3],
     told: fn(&SignerCaseResult) -> String,
 }

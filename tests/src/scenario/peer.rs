@@ -1,5 +1,5 @@
-//! The scenario in which our replicas and an official validator share one committee. Each side must attest to the other's blocks,
-//! and killing our leader must not cost a slot or an attestation.
+//! The scenario in which the Ollin cluster and an official validator share one committee. Each must attest to the other's blocks,
+//! and killing Ollin's leader must not cost a slot or an attestation.
 
 mod context;
 mod extras;
@@ -22,8 +22,8 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The failpoints at which the leader is killed, each paired with the side (Ollin or the official validator) that proposes in
-/// that slot.
+/// The failpoints at which Ollin's leader is killed. Each is paired with the proposer, Ollin or the official validator, of the
+/// slot in which the kill happens.
 const KILLS: [(Failpoint, KeyOwner); 10] = [
     (Failpoint::BeforeFirstClaim, KeyOwner::Ollin),
     (Failpoint::ClaimCommitted, KeyOwner::Ollin),

@@ -13,7 +13,8 @@ use crate::traffic::{self, wait_for_receipts};
 use crate::wait::until;
 use crate::world::World;
 
-/// The number of transactions sent for the failover under load. It equals one checkpoint's worth on a public network.
+/// The number of transactions that are sent to test a failover under load. It is the number in one full checkpoint on a public
+/// network.
 const LOAD_TRANSACTIONS: usize = 72;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {

@@ -25,10 +25,10 @@ use crate::{backup, port};
 const VICTIM: u64 = 3;
 /// The total time that a replica may spend waiting while it handles one SQL statement.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The number of seconds by which the clocks of the cluster in `late_clocks` are behind.
+/// The number of seconds by which the `late_clocks` test sets back the clocks of all replicas.
 const CLOCK_LAG_S: u64 = 10;
-/// The number of attesters. The scenario rotates through them so that each block is its proposer's first in the slot. It never
-/// signs this many blocks in one slot.
+/// The number of test attesters. Each block that the scenario signs uses the next attester in rotation, so that every block can
+/// have index 0 without a conflict. The scenario never signs this many blocks in one slot.
 const ATTESTERS: usize = 32;
 
 struct PortFaultScenario<'a> {
@@ -101,8 +101,8 @@ impl PortFaultScenario<'_> {
         Ok(started.elapsed())
     }
 
-    /// Kills the leader, then sends a single insert, without retries, over a connection opened before the kill. Returns the time
-    /// until the insert was granted.
+    /// Kills the leader, and then claims a duty with a single `INSERT`, without retries, over a connection to a follower that was
+    /// opened before the kill. Returns the time until the duty was granted.
     async fn leader_killed(&mut self) -> Result<Duration> {
         let (mut node, leader) = (self.connect_to_following_victim().await?, self.wait_until_victim_follows().await?);
         let started = Instant::now();
@@ -167,8 +167,8 @@ impl PortFaultScenario<'_> {
         Ok(())
     }
 
-    /// Checks that `node` signs a block through the next replica while the first replica in its list is in the faulty `state`.
-    /// The client retries no more often than an official node does.
+    /// Checks that `node` still gets a block signed, through another replica, while the replica that it tries first is faulty.
+    /// `state` describes the fault for the report. The client retries no more often than an official node does.
     async fn check_signs_elsewhere(&mut self, mut node: SignerClient, slot: u64, state: &str) {
         let verdict = node.sign(&self.next_block()).await;
         let (what, now) = (format!("the replica at the first address {state}"), self.site.clock.slot_now());
@@ -261,10 +261,11 @@ impl PortFaultScenario<'_> {
     }
 }
 
-/// Checks that a cluster whose clocks are `CLOCK_LAG_S` seconds behind rejects a timely insert as too early, and warns about it.
+/// Checks that a cluster whose clocks are `CLOCK_LAG_S` seconds behind rejects a node's punctual `INSERT` as too early, and warns
+/// about it.
 ///
-/// The cluster's view of L1 is delayed by the same amount, as it can be between two mainnet blocks. Otherwise the timestamp of a
-/// newer L1 head would correct the time.
+/// The test also delays the cluster's view of L1 by that many seconds, as can happen between two mainnet blocks. Otherwise the
+/// cluster would correct its time from the timestamp of a newer L1 block.
 async fn late_clocks(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
     let (mut cluster, l1) =
         (DropInCluster::prepare(site, "late", &[]).await?, L1Proxy::start(site.l1_info().rpc_url.as_str()).await?);

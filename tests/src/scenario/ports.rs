@@ -125,8 +125,9 @@ async fn before_creation(cluster: &DropInCluster, outcome: &mut ScenarioOutcome)
     Ok(())
 }
 
-/// Cuts the power of all replicas between a node's insert and its update, which closes the slot, and checks that the update and
-/// the signing call are refused. Nodes of 5 and 6 get `UPDATE 0`. Nodes of 4.x ignore that result, so they get an error.
+/// Cuts the power of all replicas between a node's `INSERT` and its `UPDATE`, which makes the cluster close the slot. Checks that
+/// the `UPDATE` and the signing request are then refused. Nodes of versions 5 and 6 get the result `UPDATE 0`. Nodes of 4.x would
+/// ignore that result, so they get an error.
 async fn closed_while_signing(
     site: &TestChain,
     cluster: &mut DropInCluster,

@@ -7,7 +7,8 @@ use super::official_keys::ollin;
 use crate::report::ScenarioOutcome;
 use crate::world::World;
 
-/// Checks the reported rates of the whole committee and of its last member. That member must already have missed an attestation.
+/// Checks the attestation and proposal rates that `ollin sequencer status` reports, for the whole committee and for the
+/// development L1's last validator. That validator must already have missed an attestation.
 pub(super) async fn run_scenario(world: &World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let facts = world.l1_info();
     world.wait_for_slot_end(world.chain().landed().await?.into_keys().last().context("no checkpoint")?).await?;

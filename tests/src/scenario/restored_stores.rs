@@ -14,7 +14,8 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The maximum number of slots to wait for a checkpoint after the recovery. It allows for the first few slots being closed.
+/// The maximum number of slots to wait for a checkpoint after the cluster has recovered. The recovery may close the first few
+/// slots, so that nothing is signed in them.
 const MAX_RECOVERY_SLOTS: u32 = 5;
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {

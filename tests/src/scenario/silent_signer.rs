@@ -17,8 +17,8 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::World;
 
-/// The maximum number of slots to wait for a checkpoint. The attester with the unreachable signer proposes one slot in four, so
-/// some of these slots will have another proposer.
+/// The maximum number of slots to wait for a checkpoint. One of the four attesters cannot sign in this scenario, so the wait must
+/// be long enough to include a slot with another proposer.
 const SLOTS_TO_LAND: u32 = 8;
 
 /// Restarts a follower with an unreachable remote signer for one attester, and makes it the leader. Checks that a checkpoint

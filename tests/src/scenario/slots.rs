@@ -33,8 +33,8 @@ pub(super) async fn run_scenario(world: &mut World, count: u64) -> Result<Scenar
     Ok(outcome)
 }
 
-/// Checks that another replica rehearsed at least one of the slots in the leader's status before it was claimed. A busy machine
-/// may leave some slots unprotected, so not all are required.
+/// Checks that at least one of the slots listed in the leader's status was rehearsed by another replica before the leader claimed
+/// it. One is enough, because on a busy machine a rehearsal may come too late.
 async fn check_rehearsals(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<()> {
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
     let status = world.replica(leader)?.status().await.context("the leader's status")?;

@@ -10,8 +10,8 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
-/// The timeout for `ollin status` to show a change. It covers the 3 s until a member counts as unreachable, and the lease within
-/// which a leader without a quorum steps down.
+/// The timeout for `ollin status` to show a change. It covers the 3 s until a member counts as unreachable, and the time that a
+/// leader needs to step down after losing its quorum.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {

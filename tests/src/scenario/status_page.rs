@@ -74,7 +74,8 @@ async fn newest_landed_slot(browser: &Browser) -> Option<u64> {
     page(browser).await?["landed"].as_array()?.iter().filter_map(Value::as_u64).max()
 }
 
-/// Checks that the page shows every part of the public status, and no address that is reserved for the admin port.
+/// Checks that the status page shows every part of the public status, and none of the addresses that only the admin port may
+/// reveal.
 async fn check_rendering(world: &World, browser: &Browser, leader: u64, outcome: &mut ScenarioOutcome) -> Result<()> {
     let complete = || async {
         let shown = page(browser).await?;

@@ -16,7 +16,6 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, command};
 
-/// The exit code of an `ollin` command that was refused.
 const EXIT_REFUSED: i32 = 3;
 /// The maximum number of slots to wait for the survivor's first checkpoint.
 const MAX_RECOVERY_SLOTS: u32 = 4;
@@ -87,8 +86,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Starts the lost leader again with its old data, keys and cluster file. Checks that it halts because its cluster was retired,
-/// also after a restart. Then discards its store.
+/// Restarts the former leader, which the survivor has declared lost, with its old data, keys and cluster file. Checks that it
+/// halts because its cluster was retired, and that it halts again after another restart. Then discards its store.
 async fn check_old_replica_halts(
     world: &mut World,
     outcome: &mut ScenarioOutcome,
@@ -138,8 +137,8 @@ async fn check_recover_refused(
 
 /// Runs `ollin cluster recover` on the survivor, and returns the exit code and the JSON output.
 ///
-/// Retries with `--accept-audit-ahead` if the audit files are ahead of the store. That is safe here, because the cause is the
-/// kill and not a restored backup.
+/// If the command refuses because the audit files have more records than the store, retries with `--accept-audit-ahead`. That is
+/// safe here, because the difference comes from the test killing the replica and not from a restored backup.
 async fn recover(world: &World, survivor: u64, lost: &[u64]) -> Result<(i32, Value)> {
     let (exit, answer) = ask_to_recover(world, survivor, lost, &[]).await?;
     if answer.pointer("/error/code").and_then(Value::as_str) != Some("audit_ahead") {

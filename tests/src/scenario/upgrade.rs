@@ -12,7 +12,6 @@ use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, last_json};
 
-/// The exit code of an `ollin` command that was refused.
 const EXIT_REFUSED: i32 = 3;
 /// The environment variable that makes a test build support the next rules version.
 const NEXT_RULES: &str = "OLLIN_NEXT_RULES";
@@ -74,11 +73,10 @@ async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.restart(id).await
 }
 
-/// The result of running `ollin cluster upgrade`.
 struct UpgradeResponse {
     exit: i32,
-    /// The error code if the upgrade was refused. Otherwise the output's `already` flag, which is true if there was nothing to
-    /// raise.
+    /// The error code if the upgrade was refused. Otherwise the `already` flag from the command's JSON output, which is true if
+    /// the cluster already had the newest rules version.
     code_or_already: Value,
     /// The error message if the upgrade was refused. Otherwise the cluster's rules version.
     message_or_version: String,
@@ -105,8 +103,9 @@ async fn request_upgrade(world: &World, outcome: &mut ScenarioOutcome, via: u64,
     })
 }
 
-/// Checks that every replica applies rules version `version`, under which the floor advances behind the claimed slots. Also
-/// checks that all replicas have the same audit chain head, and so reached the same verdicts.
+/// Checks that every replica has switched to the test-only rules version `version`. That version makes the floor follow the
+/// claimed slots, so the floor must be at most two slots behind `slot`. Also checks that all replicas have the same audit trail,
+/// and so reached the same verdicts.
 async fn check_replicas_agree(world: &World, outcome: &mut ScenarioOutcome, version: u16, slot: u64) -> Result<()> {
     for replica in world.replicas() {
         let look = || async {

@@ -105,8 +105,8 @@ fn list<T: Default + PartialEq, const N: usize>(items: Vec<T>) -> Padded<T, N> {
     Padded::new(items).expect("the lists above are short")
 }
 
-/// Adds a contract class log with two fields to `tx`. The declared `length` and the `hash` function are parameters so that either
-/// can be wrong.
+/// Adds a contract class log with two fields to `tx`. The caller supplies the log's declared `length` and the function that
+/// computes its `hash`, so that a test can make either wrong.
 fn add_class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> Fr) {
     let fields = list(vec![ONE; 2]);
     side_effects(tx).contract_class_logs =
@@ -114,7 +114,8 @@ fn add_class_log(tx: &mut Tx, length: u32, hash: fn(&ContractClassLogFields) -> 
     tx.contract_class_logs = vec![fields];
 }
 
-/// Adds a log to `tx` that publishes a contract instance at address 1, with the curve's generator as its incoming viewing key.
+/// Adds a log to `tx` that publishes a contract instance with the given `version`. Nearly all of its other fields, including the
+/// address, are 1. One public key, the incoming viewing key, is set to the curve's generator point.
 fn add_instance_log(tx: &mut Tx, version: u64) {
     let field = |text: &str| text.parse().expect("a field element");
     let mut fields = [ONE; 16];

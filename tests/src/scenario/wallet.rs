@@ -15,8 +15,8 @@ use crate::wallet::OfficialWallet;
 use crate::world::World;
 use crate::{agreement, traffic};
 
-/// Kills the leader at `points` randomly chosen failpoints, each time with three pending transfers (one sent through each
-/// replica). Then checks the balances, and compares the replicas' responses with an official node's.
+/// Kills the leader at `points` randomly chosen failpoints, each time while three token transfers are pending (one sent through
+/// each replica). Then checks the token balances, and compares the replicas' JSON-RPC responses with an official node's.
 pub(super) async fn run_scenario(world: &mut World, seed: u64, points: usize) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("wallet", &LeaderKillReport::HEADINGS);
     let directory = world.directory().join("wallet");

@@ -8,11 +8,11 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
-/// The number of memory cells that a generated program normally returns. They cover its registers and the output area that starts
-/// at `ROWS`.
+/// The number of AVM memory cells that a generated program normally returns. The range covers the cells that the program uses as
+/// registers, and the area for multi-cell results that starts at `ROWS`.
 pub(super) const OUTPUT_CELLS: u16 = 80;
 
-/// The base address from which relative operands are counted.
+/// The AVM memory address from which a generated program's relative operands are counted.
 const BASE: u16 = 20;
 /// The start of the memory cells that hold pointers for indirect addressing, one for each operand of an instruction.
 const POINTERS: u16 = 30;
@@ -23,7 +23,7 @@ const SCRATCH: u16 = 40;
 const REGISTERS: u16 = 240;
 /// The start of the memory area that receives multi-cell outputs, such as copied data and hash results.
 const ROWS: u16 = 270;
-/// The address of the curve point that receives the result of each `EcAdd` instruction.
+/// The AVM memory address at which a generated program stores the result of each elliptic curve addition (`EcAdd`).
 const POINT: u16 = 316;
 
 const MODULUS: U256 = uint!(0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001_U256);
@@ -164,8 +164,8 @@ impl ProgramGenerator<'_> {
         self.code.bytecode[behind - 4..behind].copy_from_slice(&target.to_be_bytes());
     }
 
-    /// Emits code that negates the cells of the output area. Returned data carries no type tags, but the wrap-around of `0 - x`
-    /// reveals each cell's bit width.
+    /// Emits code that negates the cells in which the program stores multi-cell results, so that its output shows their type
+    /// tags. Returned data carries no tags, but the wrap-around of `0 - x` reveals each cell's bit width.
     fn reveal_tags(&mut self) {
         for cell in ROWS..ROWS + 20 {
             self.code.op(Opcode::Sub, &[cell, cell, SCRATCH]).op(Opcode::Sub, &[SCRATCH, cell, cell]);
@@ -189,8 +189,8 @@ impl ProgramGenerator<'_> {
         [self.constant(Tag::Field, x), self.constant(Tag::Field, y), self.constant(Tag::U1, U256::from(is_infinite))]
     }
 
-    /// Picks a contract address and returns the memory cell that holds it. The address is the program's own, another program's, a
-    /// protocol contract's or unused.
+    /// Emits code that stores a random contract address in a memory cell, and returns that cell. The address is that of the
+    /// program itself, of another generated program, of a protocol contract, or of no contract.
     fn contract(&mut self) -> u16 {
         let other = self.pick(self.contracts).to_u256();
         let cell = if self.one_in(5) { self.below(Tag::Field, 13) } else { self.constant(Tag::Field, other) };

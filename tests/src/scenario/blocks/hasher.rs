@@ -1,4 +1,5 @@
-//! A test contract that only repeats the slowest instruction, the Poseidon2 permutation, and then returns successfully.
+//! A test contract whose calls are slow to execute. It repeats the AVM's slowest instruction, the Poseidon2 permutation, and then
+//! returns successfully.
 
 use anyhow::{Context, Result};
 use ollin_avm::Opcode;

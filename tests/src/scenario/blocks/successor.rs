@@ -23,7 +23,7 @@ use crate::traffic::{self, wait_for_receipts};
 use crate::wait::until;
 use crate::world::World;
 
-/// The maximum number of transactions in a block.
+/// The limit on transactions per block with which this scenario runs the replicas.
 pub(super) const MAX_TXS_PER_BLOCK: usize = 2;
 const SUB_SLOTS: usize = 4;
 const TRIES: usize = 5;
@@ -46,15 +46,15 @@ struct PausedLeader {
     leader: u64,
     slot: u64,
     sent: Vec<TxHash>,
-    /// The hashes of the blocks that a follower reports as `proposed`.
+    /// The hashes of the paused leader's blocks that a follower already reports in its receipts as `proposed`.
     shown: BTreeSet<String>,
 }
 
 impl PausePoint {
     /// Returns every place at which the test pauses the leader.
     ///
-    /// These are all failpoints of every block, where a block's last failpoint comes just before the next block. Two more cover a
-    /// checkpoint that is closed without a final block of its own.
+    /// The list has each failpoint in `BLOCK_POINTS` for each block of the slot. Two more places cover a leader that runs out of
+    /// transactions after two blocks, and closes the checkpoint without adding another block.
     fn all() -> Vec<Self> {
         let of_block = |index| Failpoint::BLOCK_POINTS.map(|point| Self { point, index, blocks: SUB_SLOTS });
         let closing = [Failpoint::BlockRehearsed, Failpoint::ClaimCommitted].map(|point| Self { point, index: 2, blocks: 2 });
@@ -96,8 +96,8 @@ impl PausePoint {
     }
 }
 
-/// Kills the leader at each failpoint in turn, and checks that the slot lands with the blocks that were already claimed. The
-/// short form uses only three failpoints, chosen by the seed.
+/// Kills the leader at each failpoint of each block in turn, and checks that the slot still lands with the blocks that were
+/// already claimed. The short form of the test uses only three failpoints, chosen by the seed.
 pub(super) async fn kill_at_failpoints(
     world: &mut World,
     request: ScenarioOptions,
@@ -165,8 +165,8 @@ pub(super) async fn transfer_between_blocks(world: &mut World, outcome: &mut Sce
     Ok(sent)
 }
 
-/// Tests the loss of the only replica that has the transaction bodies of the claimed second block. The checkpoint should still
-/// land with only its first block, which is empty and needs no bodies.
+/// Claims a checkpoint's second block, and then takes down the only replica that has the body of its transaction. The other
+/// replicas should still land the checkpoint with only its first block, which is empty and so needs no bodies.
 pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     wait_between_slots(world).await?;

@@ -14,11 +14,11 @@ use crate::drop_in::{
 };
 use crate::wait::until;
 
-/// The time within which a replica should exit after SIGTERM. A replica that mistook a companion's connections for a node's would
-/// wait 11 s for them to close, and exceed this limit.
+/// The time within which a replica should exit after SIGTERM while a companion is connected. A stopping replica waits 11 s for an
+/// official node's direct connections to close, so it would exceed this limit if it mistook the companion for a node.
 const MAX_STOP_TIME: Duration = Duration::from_secs(8);
 
-/// The fault that is injected into the companion's preferred replica.
+/// The fault that is injected into the replica that the companion tries first.
 #[derive(Clone, Copy, Debug)]
 enum PreferredReplicaFault {
     Kill,
@@ -39,8 +39,8 @@ pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()
     no_quorum(setup).await
 }
 
-/// Injects `fault` into the replica `victim` after a node has inserted a duty, and checks that the duty is still signed. Like an
-/// official node, the test sends the signing request and the update only once.
+/// Injects `fault` into the replica `victim` after a node has claimed a duty with its `INSERT`, and checks that the duty is still
+/// signed. Like an official node, the test does not retry the signing request or the `UPDATE` that follow.
 async fn fails_after_the_insert(
     setup: &mut CompanionScenario<'_>,
     victim: u64,

@@ -11,8 +11,8 @@ use crate::drop_in::wire::PgTestClient;
 use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SignerClient, statement};
 use crate::wait::until;
 
-/// The time within which a companion should report a wrong setting to its node. A replica rejects a wrong password after one
-/// second. A companion that kept trying for its full 10 s would exceed this limit.
+/// The time within which a misconfigured companion should return an error to its node. The limit is above the one second that a
+/// replica takes to reject a wrong password, and below the 10 s for which a companion retries temporary failures.
 const MAX_REFUSAL_TIME: Duration = Duration::from_secs(5);
 
 pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()> {

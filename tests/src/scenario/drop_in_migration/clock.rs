@@ -1,5 +1,5 @@
-//! Tests a drop-in cluster when clocks disagree. First the node that signed before the cluster has a fast clock. Then L1 stops
-//! responding, and later reports a time in the future.
+//! Tests a drop-in cluster when clocks disagree. In the first case, the official node that used the key before the cluster had a
+//! fast clock. In the others, L1 stops responding, and later reports a time in the future.
 
 use anyhow::Result;
 use ollin_dev_l1::DevAccount;
@@ -11,7 +11,7 @@ use crate::clock::now_ms;
 use crate::drop_in::{DropInCluster, TestDuty, TestDutyKind, attester};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 
-/// The number of seconds by which the clock of the old node, which signed before the cluster took over, is ahead.
+/// The number of seconds by which the test assumes that the clock of the key's previous signer, an official node, is ahead.
 const AHEAD_S: u64 = 5;
 const SILENT_SLOTS: u64 = 10;
 
@@ -29,10 +29,11 @@ pub(super) async fn run_scenario(stage: &mut AdoptionFixture<'_>) -> Result<()> 
     silence(stage, &cluster, &endpoint, &keys[0]).await
 }
 
-/// Checks that the cluster refuses the last slot that an old node with a fast clock may already have signed.
+/// Moves the attester `key` into the cluster with the `ollin` command `command`, and checks that the cluster refuses the last
+/// slot that the key's previous signer may already have signed.
 ///
-/// The test assumes a node without high availability (HA) that signs one slot ahead, as families 5 and 6 do, and has just been
-/// stopped. `command` binds its attester to the cluster immediately afterwards.
+/// The previous signer is assumed to be an official node that has just been stopped, has no high-availability database, and whose
+/// clock is fast. It signs one slot ahead, as versions 5 and 6 do.
 async fn after_a_fast_node(
     stage: &mut AdoptionFixture<'_>,
     cluster: &DropInCluster,

@@ -25,8 +25,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(super) struct AdoptionFixture<'a> {
     pub(super) site: &'a TestChain,
     pub(super) l1: Rpc,
-    /// The rollup that is currently canonical, with L1's current chain id. Every rollup in this scenario has the same slot
-    /// duration.
+    /// The rollup that is currently canonical, which means newest in the registry, together with L1's current chain id. Every
+    /// rollup in this scenario has the same slot duration.
     pub(super) rollup: TypedDataContracts,
     pub(super) postgres: PostgresServer,
     pub(super) outcome: ScenarioOutcome,
@@ -72,7 +72,8 @@ impl<'a> AdoptionFixture<'a> {
         Ok((node, import))
     }
 
-    /// Has `node` retry a duty of this `kind`, moving on with the current slot, until it is signed. Returns the signed duty.
+    /// Makes `node` request a duty of this `kind` in the current slot, and repeats that, in later slots if necessary, until the
+    /// duty is signed. Returns the signed duty.
     pub(super) async fn sign_next_duty(
         &self,
         node: &mut SignerClient,

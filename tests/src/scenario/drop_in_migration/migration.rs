@@ -13,8 +13,8 @@ use crate::child::run;
 use crate::drop_in::{DropInCluster, HOST_NAME, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester};
 use crate::world::command;
 
-/// Migrates a node of family 4.x (database schema 1) on the rollup of release 4.1.2. Returns the new cluster, which signs for
-/// test attester 1.
+/// Migrates an official node of version 4.x from PostgreSQL (schema version 1) to a new cluster, on the rollup of Aztec 4.1.2.
+/// Returns that cluster, which then signs for the test key `attester(1)`.
 pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
     let mut cluster = stage.lay_out("four", &[]).await?;
     cluster.start().await?;
@@ -61,7 +61,8 @@ pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<
     Ok(cluster)
 }
 
-/// Migrates a node of families 5 and 6 (database schema 2), on a rollup whose checkpoints Ollin cannot read.
+/// Migrates an official node of version 5 or 6 from PostgreSQL (schema version 2) to a new cluster, on a rollup whose checkpoints
+/// Ollin cannot read.
 pub(super) async fn migrate_family_5(stage: &mut AdoptionFixture<'_>) -> Result<()> {
     let mut cluster = stage.lay_out("five", &[]).await?;
     renew_certificates(&cluster).await?;
@@ -85,8 +86,8 @@ pub(super) async fn migrate_family_5(stage: &mut AdoptionFixture<'_>) -> Result<
     Ok(())
 }
 
-/// Imports a duty table whose last row is from the first slots of a rollup that is two days old. The import must be refused
-/// unless the operator adds `--accept unheard`.
+/// Imports a PostgreSQL duty table whose newest row is about two days old, so the key's recent history is unknown. The import
+/// must be refused unless the operator adds `--accept unheard`.
 pub(super) async fn migrate_stale_table(stage: &mut AdoptionFixture<'_>) -> Result<()> {
     stage.rollup.address = Address::repeat_byte(0x88);
     deploy_rollup(stage, stage.rollup.address, stage.site.l1_info().genesis_time - 2 * 86_400).await?;
@@ -100,9 +101,10 @@ pub(super) async fn migrate_stale_table(stage: &mut AdoptionFixture<'_>) -> Resu
     ollin_ok(&cluster, "cluster create --accept unheard").await.map(drop)
 }
 
-/// Checks that a refused import does not lock the PostgreSQL table, so that the node `old` can still sign.
+/// Checks that a refused import leaves the PostgreSQL duty table unlocked, so that the official node `old` can still sign.
 ///
-/// The table ends in slot 1. `cluster create` would refuse such a table with the error `code`, so the import must already do so.
+/// The table's newest duty is in slot 1. `ollin cluster create` would later refuse such outdated history with the error `code`,
+/// so the command line `import` must already refuse it.
 async fn stays_unlocked(
     stage: &mut AdoptionFixture<'_>,
     cluster: &DropInCluster,
@@ -130,8 +132,8 @@ async fn renew_certificates(cluster: &DropInCluster) -> Result<()> {
     Ok(())
 }
 
-/// Imports the table of the node `old` and creates the cluster. Checks that a node with the new database URL can sign, and that
-/// `old` no longer can. Returns the `official_nodes` section of the cluster's status.
+/// Imports the PostgreSQL duty table of the official node `old`, and creates the cluster. Checks that a node that uses the
+/// cluster as its database can sign, and that `old` no longer can. Returns the `official_nodes` section of the cluster's status.
 async fn migrate_node(
     stage: &mut AdoptionFixture<'_>,
     cluster: &mut DropInCluster,

@@ -1,4 +1,5 @@
-//! Tests a running cluster while governance makes a new rollup the canonical one.
+//! Tests a running cluster while governance adds a new rollup to the registry, which makes that rollup the network's current
+//! ("canonical") one.
 
 use alloy::primitives::{Address, U256};
 use anyhow::Result;
@@ -12,11 +13,11 @@ use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, Ty
 use crate::wait::until;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
-/// The address of a stub registry that lists only the new rollup.
+/// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
 const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 
-/// Makes the new rollup canonical, and checks that `cluster` still signs for test attester 1 on the previous rollup. Afterwards
-/// `stage.rollup` refers to the new rollup.
+/// Adds a new rollup to the registry, and checks that `cluster` still signs for the test key `attester(1)` on the previous
+/// rollup. Afterwards `stage.rollup` refers to the new rollup.
 pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
     let second = create_next_cluster(stage).await?;
     register(stage).await?;
@@ -59,7 +60,8 @@ pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: 
     Ok(())
 }
 
-/// Deploys the new rollup, and returns a running cluster that is bound to it. No registry lists that rollup yet.
+/// Deploys a stub of the network's next rollup, and returns a running cluster that is bound to it. No registry lists that rollup
+/// yet.
 async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<DropInCluster> {
     let mut cluster = stage.lay_out_for("next", NEXT_ROLLUP).await?;
     let what = "a replica whose ROLLUP_CONTRACT_ADDRESS has no contract";
@@ -71,7 +73,8 @@ async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<DropInCl
     Ok(cluster)
 }
 
-/// Adds the new rollup to the real registry by impersonating the registry's owner. This makes the rollup canonical.
+/// Adds the stub rollup at `NEXT_ROLLUP` to the development L1's registry by impersonating the registry's owner. This makes it
+/// the network's current ("canonical") rollup.
 async fn register(AdoptionFixture { l1, site, .. }: &AdoptionFixture<'_>) -> Result<()> {
     let facts = site.l1_info();
     let ask = async |getter| {

@@ -33,7 +33,8 @@ alloy::sol! {
 /// The storage slot of the rollup contract's `checkBlob` flag. The test clears the flag, so that a proposal needs no blob.
 const CHECK_BLOB_SLOT: &str = "0x4";
 
-/// The 32-byte field of a proposal that is overwritten with an invalid value. The rollup contract validates all other fields.
+/// The 32-byte field of a checkpoint proposal that the test overwrites with an invalid value. Only these fields can be used,
+/// because the rollup contract validates all others.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum CorruptedField {
     Archive(B256),
@@ -103,8 +104,8 @@ impl HostileProposal {
         Ok(call)
     }
 
-    /// Encodes the call, and overwrites one 32-byte word with the invalid value. Positions are counted in words from the end of
-    /// the function selector.
+    /// ABI-encodes the `propose` call, and overwrites the field that `self.word` selects with its invalid value. Field positions
+    /// are counted in 32-byte words from the end of the function selector.
     fn encode(self, call: &ProposeCall) -> Vec<u8> {
         let (place, word) = match self.word {
             CorruptedField::Archive(word) => (0, word),

@@ -15,10 +15,11 @@ use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
-/// The offset of the wrong clock, in seconds. It exceeds one slot, so that the replica starts no slot by that clock.
+/// The offset that the test applies to a replica's clock, in seconds. The clock is then more than one slot behind, so the replica
+/// does not start building any slot.
 const CLOCK_OFFSET_S: i64 = -20;
-/// The timeout for leadership to leave an unfit replica. It is sized for an archiver fault: one slot until L1 has something new,
-/// 12 s of lag, an election, and a margin for a busy machine.
+/// The timeout for leadership to leave an unfit replica. It is sized for a leader whose archiver cannot read L1. It covers one
+/// slot until L1 has something new, 12 s for which the archiver may lag behind, an election, and a margin for a busy machine.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(45);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

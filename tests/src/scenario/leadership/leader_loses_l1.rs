@@ -13,8 +13,9 @@ use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
-/// The timeout for leadership to leave a replica without L1. It covers three seconds with the fitness `unable`, the wait for a
-/// suitable moment in the slot, an election, and a margin for a busy machine.
+/// The timeout for leadership to leave a replica that has lost its connection to L1. The replica must have the fitness `unable`
+/// for three seconds, and then waits for a suitable moment in the slot to hand over. The rest covers an election and a margin for
+/// a busy machine.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The number of slots after the hand-over in which leadership must not move again.
 const QUIET_SLOTS: u64 = 2;

@@ -20,7 +20,8 @@ use crate::world::World;
 /// The maximum time from SIGTERM to the exit of the process. `docs/reference.md#timers` promises this limit, and Docker's
 /// `stop_grace_period` allows it.
 const MAX_SHUTDOWN_TIME: Duration = Duration::from_secs(30);
-/// The time after SIGTERM for which the test keeps the leader paused after its claim, and checks that it is still the leader.
+/// The time for which the test keeps the leader blocked at a failpoint after sending it SIGTERM. The leader has claimed a block
+/// by then, and must not hand over during this time.
 const PAUSE_DURATION: Duration = Duration::from_secs(1);
 
 pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {

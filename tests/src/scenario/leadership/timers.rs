@@ -1,5 +1,5 @@
-//! Tests the checks of Raft's timers. High latency to one voter causes a warning but blocks no replica. A replica whose disk is
-//! too slow for the timers refuses to start.
+//! Tests how replicas react when the network or the disk is too slow for Raft's heartbeat and election timeout. High latency to
+//! one voter causes only a warning. A replica whose disk is too slow refuses to start.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 use crate::world::World;
 
-/// The one-way network delay to the distant replica. With a heartbeat of 100 ms, a round trip may take at most 67 ms, which twice
-/// this delay exceeds.
+/// The one-way network delay that the test adds to simulate a distant replica. The resulting round trip of 90 ms exceeds the 67
+/// ms that a heartbeat interval of 100 ms allows.
 const ONE_WAY_DELAY: Duration = Duration::from_millis(45);
-/// The duration of one sync on the slow disk, in milliseconds. An election timeout of 300 ms must cover two syncs, so the limit
-/// is 150 ms.
+/// The duration of one sync on the simulated slow disk, in milliseconds. It is just above the 150 ms that a replica accepts,
+/// because the election timeout of 300 ms must cover two syncs.
 const SYNC_MS: u64 = 160;
 /// The timeout for a replica on a slow disk to refuse to start. The replica first measures the disk for several seconds.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);

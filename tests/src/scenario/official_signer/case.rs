@@ -5,25 +5,26 @@ use self::SignerPayload::{Attestation, Block, Bundle, Checkpoint, OtherAttestati
 use self::SignerStep::{Begin, CleanUp, Fault, Finish, Harm, Migrate, Race, Sign, Start, Unsent, WholeSlot};
 use super::server::BackendFault::{Backup, Crash, FailOver, Freeze, PowerCut, Restart, Restore, Revive, Split, WakeAlone};
 
-/// The index of the node that connects to our leader first.
+/// The index of the first of the two official signers in a test case. Against Ollin, it connects to the leader.
 const A: usize = 0;
-/// The index of the node that connects to a follower first.
+/// The index of the second of the two official signers in a test case. Against Ollin, it connects to a follower.
 const B: usize = 1;
 
 /// One step of a test case. If a step uses a node that has not been started, that node starts with the settings from the manual.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SignerStep {
-    /// The node starts, or restarts, with these deviations from the manual's settings.
+    /// The node with this index starts, or restarts, with these deviations from the settings in the manual.
     Start(usize, &'static [NodeDeviation]),
     Sign(usize, SignerPayload),
-    /// The node signs the payload, but its signature is never sent or used.
+    /// The node with this index signs the payload, but its signature is never sent or used.
     Unsent(usize, SignerPayload),
-    /// The node inserts the duty's row, and then stalls before it calls its signer.
+    /// The node with this index claims the duty with an `INSERT`, and then stalls before it requests the signature.
     Begin(usize, SignerPayload),
     Finish(usize),
-    /// The node's next signing suffers the named fault, which is one of `faults` in the test script `classes.mjs`.
+    /// The named fault is injected the next time that the node with this index signs. The names are defined by `faults` in the
+    /// test script `classes.mjs`.
     Fault(usize, &'static str),
-    /// The node deletes the rows of its own unfinished duties, regardless of their age.
+    /// The node with this index deletes the database rows of its own unfinished duties, regardless of their age.
     CleanUp(usize),
     /// Ten nodes request the same duty at once, with this many different payloads among them.
     Race(usize),

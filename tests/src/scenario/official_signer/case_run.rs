@@ -14,7 +14,7 @@ use super::server::{BackendUnderTest, Servers};
 use crate::drop_in::{CompanionProcess, OfficialSignerScript, SigningSetup, TestChain, TestDuty, TestDutyKind, signer_of};
 
 const URL: &str = "VALIDATOR_HA_DATABASE_URL";
-/// The entry that is added to a case's responses when one of its steps fails.
+/// The text that is recorded in place of a node's response when a step of a test case cannot be completed.
 const BROKEN_OFF: &str = "broken off";
 
 /// The fixture on which the cases run: two processes with the official signing code, a PostgreSQL server and an Ollin cluster.
@@ -32,8 +32,8 @@ pub(super) struct SignerCaseResult {
     answers: Vec<String>,
     /// The error messages that the nodes received, kept for the report of a failed case.
     errors: Vec<String>,
-    /// The signing roots for which a node obtained a valid signature that it could send, keyed by the type and block index of
-    /// each requested duty.
+    /// The signing roots for which any node obtained a valid signature that it could send, keyed by the duty's type and block
+    /// index. Two roots under one key are an equivocation.
     signed: BTreeMap<(&'static str, i32), BTreeSet<B256>>,
     has_lost_a_node: bool,
 }
@@ -41,7 +41,7 @@ pub(super) struct SignerCaseResult {
 struct SignerCaseRun<'a, 'site> {
     ring: &'a mut SignerFixture<'site>,
     side: BackendUnderTest,
-    /// The companion of each node. Empty unless the case runs through companions.
+    /// The companion process of each official signer. It is empty if the signers connect to the backend directly.
     companions: Vec<CompanionProcess>,
     /// The slot of this case's duties. It is set to the current slot when the first duty is requested.
     slot: Option<u64>,

@@ -13,7 +13,8 @@ use crate::drop_in::{
 };
 use crate::report::ScenarioOutcome;
 
-/// The time after which another node may replace a silent holder and sign the same root. The holder of a block is never replaced.
+/// The time after which a duty's holder that has stopped responding loses the duty, so that another official node may sign the
+/// same root. This does not apply to block proposals, whose holder is never replaced.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn run_scenario(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {

@@ -1,5 +1,5 @@
-//! Tests safety rule R28 on real replicas: if two nodes of family 5 or 6 want the same blocks, exactly one of them builds the
-//! slot.
+//! Tests safety rule R28 on real replicas. If two official nodes of version 5 or 6 try to sign the blocks of the same slot,
+//! exactly one of them must get to build that slot.
 
 use anyhow::{Result, ensure};
 use ollin_chaos::invariant::{NodeSignature, one_builder};
@@ -57,8 +57,8 @@ impl CompetingNodes {
         })
     }
 
-    /// Stalls the first node between its insert and its signing request, while the second node waits 3 s for the same block. The
-    /// second node must give up instead of taking the block over.
+    /// Stalls the first node after it has claimed a block and before it requests the signature. The second node, which waits 3 s
+    /// for the same block, must give up instead of taking the block over.
     async fn holder_stalls(&mut self, outcome: &mut ScenarioOutcome) -> Result<()> {
         let own = new_lock_token();
         self.nodes[0].insert_with_retries(&self.first_block, &own).await?;
@@ -69,8 +69,9 @@ impl CompetingNodes {
         self.build(0, &[TestDutyKind::Block(1), TestDutyKind::Checkpoint]).await.map(drop)
     }
 
-    /// Kills the first node's replica right after it has acknowledged the update of block 0. A replica records an update a few
-    /// milliseconds after it responds, so the update is lost and the block's holder appears silent.
+    /// Kills the replica that the first node uses, right after that node has reported its signature of block 0 with an `UPDATE`.
+    /// A replica records an `UPDATE` a few milliseconds after acknowledging it, so the report is lost and the node seems to have
+    /// gone silent while holding the block.
     async fn update_is_lost(&mut self, cluster: &mut DropInCluster) -> Result<()> {
         let [_, asked, _] = DropInCluster::ids_starting_with(cluster.leader().await?);
         ensure!(self.build(0, &[TestDutyKind::Block(0)]).await? == SigningOutcome::Signed, "the first node has no block 0");

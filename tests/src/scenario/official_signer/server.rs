@@ -9,16 +9,16 @@ use crate::drop_in::{DropInCluster, NodeAccess};
 use crate::postgres::PostgresServer;
 
 const DATABASE: &str = "duties";
-/// The path of the signing log within a replica's directory. Backups are restored into it in place, like a disk snapshot, because
+/// The path of the signing log within a replica's directory. A backup is restored by replacing this directory's contents, because
 /// a replica would refuse a directory that was recreated.
 const LOG: &str = "data/consensus";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BackendUnderTest {
     Postgres,
-    /// The nodes connect to the replicas directly.
+    /// The official signers use the Ollin cluster, and connect to its replicas directly.
     Ollin,
-    /// Each node has a companion.
+    /// The official signers use the Ollin cluster, each through its own companion.
     Companion,
 }
 
@@ -26,25 +26,28 @@ impl BackendUnderTest {
     pub(super) const ALL: [Self; 3] = [Self::Postgres, Self::Ollin, Self::Companion];
 }
 
-/// A fault or operation that a test case applies to the server, which is PostgreSQL's primary or Ollin's leader.
+/// A fault or operation that a test case applies to the official signers' database, which is either PostgreSQL or an Ollin
+/// cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum BackendFault {
-    /// A backup of all data is taken. For PostgreSQL the copy acts as a standby that receives no later writes.
+    /// A backup of all data is taken. For PostgreSQL, the copy acts as a standby server that receives no later writes.
     Backup,
-    /// The primary or leader dies, and another server takes its place.
+    /// The PostgreSQL primary or the Ollin leader dies, and another server takes its place.
     FailOver,
-    /// All servers are restored from the backup, as if on new machines.
+    /// All servers are restored from the backup that an earlier `Backup` step took, as if on new machines.
     Restore,
     /// All servers lose power, and restart with only the data on their disks.
     PowerCut,
     Crash,
     Revive,
-    /// The primary or leader is shut down cleanly and started again.
+    /// The PostgreSQL primary or the Ollin leader is shut down cleanly and started again.
     Restart,
     Freeze,
-    /// A second server becomes the primary or leader for the second node, without the old server noticing.
+    /// A split brain begins. Another server becomes the PostgreSQL primary or the Ollin leader without the old one noticing, and
+    /// the second of the two official signers uses it.
     Split,
-    /// The old primary or leader is reachable by the first node after a `Split`, but cannot reach any other server.
+    /// After a `Split`, the old PostgreSQL primary or Ollin leader responds to the first official signer again, but cannot reach
+    /// any other server.
     WakeAlone,
 }
 

@@ -19,8 +19,8 @@ use crate::traffic;
 use crate::wait::{until, until_every};
 use crate::world::World;
 
-/// The time after a checkpoint lands within which every node must have all four attestations, including the fourth that L1 did
-/// not need.
+/// The time after a checkpoint lands on L1 within which every node must have the attestations of all four committee members. L1
+/// needs only three, so the fourth may arrive later.
 const LAST_ATTESTATION_TIMEOUT: Duration = Duration::from_secs(4);
 /// The target time, in milliseconds, from killing a leader that is collecting attestations until its successor claims the bundle.
 const BUNDLE_AFTER_KILL_MS: u64 = 2_000;
@@ -30,24 +30,24 @@ pub(super) struct PeerScenario<'a> {
     pub(super) world: &'a mut World,
     pub(super) peering: MixedCommittee,
     pub(super) outcome: ScenarioOutcome,
-    /// The next slot to wait for and check.
+    /// The next slot whose checkpoint and attestations the scenario will check.
     pub(super) slot: u64,
-    /// The replicas that are allowed a negative peer score. The official validator may have sent them a request while they were
-    /// down, which it penalizes.
+    /// The replicas to which the official validator is allowed to give a negative peer score. It penalizes a peer that does not
+    /// respond, and it may have sent these replicas a request while they were down.
     pub(super) score_exempt: Vec<u64>,
     /// The id of the most recently restarted replica, and the last slot whose messages it may have missed.
     restarted: Option<(u64, u64)>,
     wallets: Option<Wallets>,
-    /// The two transactions that were sent before the sides were connected, one to Ollin and one to the official validator. Each
-    /// side has to fetch the other's.
+    /// One transaction that only Ollin received and one that only the official validator received, because they were sent before
+    /// the two were connected. Each must fetch the other's transaction over p2p.
     unshared: [(KeyOwner, TxHash); 2],
-    /// The proposing side (Ollin or the official validator) of each slot checked so far.
+    /// The proposer, Ollin or the official validator, of each slot checked so far.
     sides: BTreeMap<u64, KeyOwner>,
 }
 
 impl<'a> PeerScenario<'a> {
-    /// Starts the replicas and the official validator, gives each side a transaction that the other side will have to fetch, and
-    /// then connects them.
+    /// Starts the replicas and the official validator, and connects them. Before that, sends one transaction to Ollin and another
+    /// to the validator, so that each has to fetch the other's over p2p.
     pub(super) async fn start(world: &'a mut World, later: &[P2pIdentity]) -> Result<Self> {
         let peering = MixedCommittee::start(world, 1, &SUB_SLOTS, later).await?;
         world.wait_until_settled(SETTLE_TIMEOUT).await?;
@@ -100,7 +100,8 @@ impl<'a> PeerScenario<'a> {
         [KeyOwner::Ollin, KeyOwner::Official].iter().all(|side| self.sides.values().filter(|of| *of == side).count() >= 2)
     }
 
-    /// Checks slot after slot until the next slot is proposed by `side` and its building has not started yet.
+    /// Checks slot after slot, until the next slot's building has not started yet and its proposer belongs to `side`, which is
+    /// Ollin or the official validator.
     pub(super) async fn advance_to_slot_of(&mut self, side: KeyOwner) -> Result<()> {
         for _ in 0..MAX_SLOTS_PER_WAIT {
             if self.next_side().await? == side && slot_being_built(self.world) < self.slot {
@@ -111,7 +112,8 @@ impl<'a> PeerScenario<'a> {
         bail!("no slot of {side:?} came")
     }
 
-    /// Waits for the next slot's checkpoint, and checks that all four attestations are known on both sides.
+    /// Waits for the next slot's checkpoint, and checks that the replicas and the official validator know the attestations of all
+    /// four committee members. `event` labels the slot's row in the result table.
     pub(super) async fn check_next_slot(&mut self, event: &str) -> Result<()> {
         let (slot, side) = (self.slot, self.next_side().await?);
         self.slot += 1;
@@ -198,7 +200,8 @@ impl<'a> PeerScenario<'a> {
         Ok(())
     }
 
-    /// Stops the wallets, and checks that transactions sent to each side have landed in blocks that the other side built.
+    /// Stops the simulated wallets. Checks that transactions sent to Ollin have landed in blocks that the official validator
+    /// built, and the reverse.
     pub(super) async fn check_transactions(&mut self) -> Result<()> {
         let sent = self.wallets.take().context("the wallets were stopped before")?.stop();
         let landed = traffic::transactions_on_l1(self.world, 0).await?;

@@ -1,5 +1,4 @@
-//! Checks with "onlookers", which are official nodes without validator keys that receive the committee's gossip only through our
-//! replicas.
+//! Checks that use official nodes without validator keys, which receive the committee's gossip only through our replicas.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +12,8 @@ use crate::replica::ReplicaProcess;
 use crate::scenario::SETTLE_TIMEOUT;
 use crate::wait::until;
 
-/// The number of slots for which a keyless official node must receive all attestations through our replicas. It exceeds 25, after
-/// which official nodes prune a mesh peer that forwards too little.
+/// The number of slots for which an official node without keys must receive all attestations through our replicas. It is above
+/// 25, because after that many slots an official node drops a peer that forwards too little from its gossipsub mesh.
 const LISTENING_SLOTS: usize = 27;
 /// The start of the line that an official node logs when a peer has authenticated as a validator.
 const AUTHENTICATED: &str = "Successfully completed auth handshake with peer ";
@@ -72,8 +71,8 @@ async fn check_discovery(stage: &mut PeerScenario<'_>) -> Result<()> {
 
 /// Checks the replicas against an official node that accepts only peers that authenticate as validators.
 ///
-/// The three replicas have only two attesters, so replicas 1 and 3 authenticate with the same attester. The node accepts one of
-/// these twins, and must accept the second after the first is killed.
+/// The three replicas have only two attesters, so replicas 1 and 3 authenticate with the same attester. The node accepts only one
+/// of the two at a time, and must accept the second after the first is killed.
 async fn check_validators_only_node(stage: &mut PeerScenario<'_>, identity: &P2pIdentity) -> Result<()> {
     let mut settings = identity.settings();
     settings.extend(

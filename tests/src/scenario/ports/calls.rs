@@ -48,8 +48,9 @@ async fn duties(probe: &mut PortProbe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Checks the two signatures that nodes of 5 and 6 get without a claim: a bare hash and a `SignedTxs` message. For 4.x both must
-/// be refused, because there they cannot be distinguished from a duty.
+/// Checks the two messages that the signer port signs without a claim for nodes of versions 5 and 6. They are a bare hash, and
+/// the EIP-712 message `SignedTxs`. A cluster for 4.x must refuse both, because in that format they cannot be distinguished from
+/// a duty.
 async fn without_a_claim(probe: &mut PortProbe<'_>) -> Result<()> {
     let block = probe.duty(0, TestDutyKind::Block(0)).conflicting();
     let (address, hash) = (block.attester.address, block.hash(probe.node.family, &probe.site.rollup));
@@ -152,7 +153,7 @@ async fn malformed(probe: &mut PortProbe<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Checks that `answer` is a JSON-RPC error with HTTP 200.
+/// Checks that the signer port has refused a call with a JSON-RPC error in a response with HTTP status 200.
 fn check_denied<T: std::fmt::Debug>(probe: &mut PortProbe<'_>, what: &str, answer: &Result<T>) {
     let refusal = SignerRpcError::of(answer);
     probe

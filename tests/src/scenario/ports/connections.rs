@@ -44,8 +44,8 @@ pub(super) async fn served_after_sigterm(cluster: &DropInCluster) -> Result<Dura
     Ok(until("the end of the connection", STEP_TIMEOUT, severed).await?)
 }
 
-/// Checks the limit of 256 connections. Uses the replica without passwords, because each password login takes a third of a second
-/// in an unoptimised client.
+/// Checks that the database port enforces its limit of 256 connections. Uses the replica that requires no password, because each
+/// password login takes the unoptimised test client a third of a second.
 async fn check_connection_limit(probe: &mut PortProbe<'_>) -> Result<()> {
     let access = NodeAccess { secret: String::new(), authority: None, ..probe.cluster.access("anybody", &[UNSECURED_REPLICA]) };
     let accounts = SignerClient::new(access.clone(), probe.node.family, probe.site.rollup)?.call("eth_accounts", json!([])).await;

@@ -59,8 +59,8 @@ async fn refusals(probe: &mut PortProbe<'_>) -> Result<()> {
     .await
 }
 
-/// Checks that `duty` is refused permanently, with a reason that contains `word`. Such a refusal is returned as a row instead of
-/// an SQL error, so that the node skips the duty.
+/// Checks that `duty` is refused permanently, with a reason that contains `word`. The database port reports such a refusal in a
+/// result row instead of an SQL error, so that the official node skips the duty.
 pub(super) async fn check_final_refusal(probe: &mut PortProbe<'_>, what: &str, duty: &TestDuty, word: &str) -> Result<()> {
     let verdict = probe.node.sign(duty).await?;
     probe.check(format!("{what}: {verdict:?}"), verdict.refusal().is_some_and(|reason| reason.contains(word)));

@@ -14,7 +14,8 @@ use crate::rpc::Rpc;
 use crate::wait::until;
 use crate::{port, postgres};
 
-/// The id of a replica that the other checks do not use, so that it has not refused any request yet.
+/// The id of a replica that the scenario's other checks do not use. Its status can therefore be checked for the refusals and
+/// warnings that only this file's requests cause.
 const UNUSED_REPLICA: u64 = 1;
 
 /// Runs one command of `psql`, and returns whether it succeeded and what it printed. `options` are added to the URL.
