@@ -18,7 +18,8 @@ use crate::view::{ArchiverHandle, ArchiverView};
 
 /// The default interval between polls of L1. Source: npm @aztec/archiver 4.1.2, `ARCHIVER_POLLING_INTERVAL_MS`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The poll interval for an L1 that makes a block every second or two. There, the default of 500 ms could be half a block time.
+/// The poll interval for an L1 that makes a block every second or two. On such a chain, the default interval of 500 ms could be
+/// half of the block time.
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest L1 slot duration, in seconds, for which L1 counts as fast and is polled at `FAST_POLL_INTERVAL`.
 const FAST_L1_SLOT_MAX_SECONDS: u64 = 2;
@@ -46,7 +47,7 @@ pub struct Archiver {
     poll_interval: Duration,
     /// A signal from an `ArchiverHandle` to poll L1 at once instead of waiting for the next interval.
     poll_requested: Arc<Notify>,
-    /// The time since which the reported L1 head has been lower than the head already synced.
+    /// The time at which L1 first reported a head lower than the block already synced, or `None` if the head is not lower.
     lower_head_since: Option<Instant>,
     /// The time until which periodic polls are skipped, because they would most likely find nothing new.
     paused_until: Instant,
@@ -106,7 +107,6 @@ impl Archiver {
         self
     }
 
-    /// Returns a handle through which other components read this archiver.
     pub fn handle(&self) -> ArchiverHandle {
         ArchiverHandle {
             store: self.store.clone(),
@@ -187,16 +187,16 @@ impl Archiver {
     /// Checks whether an L1 head that is lower than the synced head should still be ignored, because it may come from a lagging
     /// endpoint. A lower head is accepted as a reorg once it has lasted for `LOWER_HEAD_DELAY_L1_SLOTS`.
     ///
-    /// The caller always ignores a lower head whose timestamp is older too, because the blocks of a real reorg have current
-    /// timestamps.
+    /// This is not called for a lower head that is also older than the synced head. Such a head is always ignored, because the
+    /// blocks of a real reorg have current timestamps.
     fn is_too_early_for_lower_head(&mut self) -> bool {
         let since = *self.lower_head_since.get_or_insert_with(Instant::now);
         let patience = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_DELAY_L1_SLOTS).max(2);
         since.elapsed() < Duration::from_secs(patience)
     }
 
-    /// Publishes the previous view again, together with the error that kept it from advancing. The error is logged only when it
-    /// changes.
+    /// Reports a failed poll of L1 to the archiver's readers, by publishing the unchanged view `seen` with `error` attached. The
+    /// error is logged only if it differs from the previous error.
     fn publish_error(&self, seen: &ArchiverView, l1_head: Option<L1Head>, error: String) {
         if seen.last_error.as_ref() != Some(&error) {
             tracing::warn!(error, "failed to sync to the L1 head, will retry");
@@ -205,8 +205,8 @@ impl Archiver {
         self.view.send_modify(|view| *view = Arc::new(ArchiverView { l1_head, last_error: Some(error), ..(**view).clone() }));
     }
 
-    /// Publishes a new view. The proposed tip is computed under the view's lock, so that a block that is proposed concurrently is
-    /// not lost from the tips.
+    /// Makes `next` the view that the archiver's readers see. Its proposed tip is computed under the view's lock, so that the tip
+    /// cannot miss a block that another task proposes at the same time.
     fn publish(&self, mut next: ArchiverView) {
         self.view.send_modify(|view| {
             next.follow_proposed(&self.store, &self.l1.schedule());
@@ -232,7 +232,8 @@ fn report_fault(seen: &ArchiverView, fault: Option<&str>) {
     }
 }
 
-/// Converts a block or checkpoint number to a gauge value. The result is exact below 2^32, which none of these chains reaches.
+/// Converts a block or checkpoint number to the value of a metrics gauge. Numbers are capped at `u32::MAX`, which neither L1 nor
+/// L2 reaches.
 fn gauge(number: u64) -> f64 {
     f64::from(u32::try_from(number).unwrap_or(u32::MAX))
 }

@@ -6,7 +6,8 @@ use ollin_protocol::multicall::{MULTICALL3, decode_aggregate3};
 use ollin_protocol::propose::{PROPOSE_SELECTOR, RawProposeCall};
 use tokio::task::spawn_blocking;
 
-/// The maximum number of offsets in one transaction's calldata at which a `propose` call is tried.
+/// The maximum number of occurrences of the `propose` selector that are tried as the start of a call, when one transaction's
+/// calldata is searched.
 const MAX_SELECTOR_OFFSETS: usize = 1024;
 
 /// An error for a `propose` call that was found neither in its transaction's calldata nor in any available trace.

@@ -21,7 +21,7 @@ pub(crate) const CONCURRENT_FETCHES: usize = 4;
 
 /// The result of fetching a checkpoint of L1's pending chain.
 pub(crate) enum FetchedCheckpoint {
-    /// The `propose` call cannot be found or parsed, and we cannot invalidate the checkpoint.
+    /// The checkpoint's `propose` call cannot be found or parsed, so the checkpoint can be neither verified nor invalidated.
     Unreadable(CheckpointFault),
     /// The checkpoint's attestations are invalid.
     Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation> },
@@ -128,7 +128,8 @@ async fn download_together(l1: &L1, checkpoints: &[&mut AttestedCheckpoint]) -> 
     checked.await.ok()?
 }
 
-/// Returns the committee members that signed. The attestations must already have been validated.
+/// Returns the members of `committee` that have a signature in `attestations`. The signatures are not verified here, so the
+/// caller must have validated them.
 fn signers(attestations: &CommitteeAttestations, committee: Vec<Address>) -> Vec<Address> {
     let entries = attestations.unpack(committee.len()).unwrap_or_default();
     committee

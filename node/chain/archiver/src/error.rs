@@ -26,20 +26,14 @@ pub enum ArchiverError {
     )]
     OtherRollup {
         path: PathBuf,
-        /// The name of the property that differs.
+        /// The name of the property in which the store differs from the expected rollup, chain or version.
         what: &'static str,
-        /// The value in the store.
         found: String,
-        /// The value that L1 or this release requires.
         expected: String,
     },
     /// The stored data is damaged.
     #[error("the archiver's store at {} is corrupt ({what}): stop the replica, move this directory away, and start it again. It then reads L1 anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days", .path.display())]
-    Corrupt {
-        path: PathBuf,
-        /// A description of the damaged record.
-        what: String,
-    },
+    Corrupt { path: PathBuf, what: String },
     /// A later release of Ollin has written the store.
     #[error(
         "the archiver's store at {} has {what} {found}, and this release knows up to {newest}: run the newer release again, or move this \
@@ -48,11 +42,9 @@ pub enum ArchiverError {
     )]
     Newer {
         path: PathBuf,
-        /// The name of the version number, such as "schema".
+        /// The kind of version that is too new, such as "schema".
         what: &'static str,
-        /// The version in the store.
         found: u32,
-        /// The newest version that this release supports.
         newest: u32,
     },
     /// The store was written by a release that kept neither blocks nor world state, so there is nothing to migrate.
@@ -67,7 +59,8 @@ pub enum ArchiverError {
 }
 
 impl ArchiverError {
-    /// Checks whether no release could use the store. Such a store is moved aside.
+    /// Checks whether the error means that the store is corrupt or too old to migrate. The archiver moves such a store aside and
+    /// starts with an empty store.
     pub(crate) fn is_unreadable(&self) -> bool {
         match self {
             Self::Store { source, .. } => source.kind() == rocksdb::ErrorKind::Corruption,
@@ -94,8 +87,8 @@ pub(crate) enum SyncError {
     /// The rollup contract counts more checkpoints than were found in its logs.
     #[error("the rollup's chain has {expected} checkpoints, its logs show {found}")]
     CheckpointsMissing { expected: CheckpointNumber, found: CheckpointNumber },
-    /// The rollup's genesis archive root differs from the store's. Either the compatibility check was skipped, or the endpoint
-    /// serves another chain.
+    /// The rollup's genesis archive root differs from the root in the archiver's store. Either the rollup was not checked for
+    /// compatibility with this release, or the endpoint serves another chain.
     #[error("the rollup's archive root at checkpoint 0 differs from the genesis of the archiver's store")]
     Genesis,
     /// Following L1 would require unwinding past the history that the store keeps. An endpoint is days behind or serves another

@@ -19,11 +19,10 @@ pub enum CheckpointFault {
     Block {
         checkpoint: CheckpointNumber,
         block: BlockNumber,
-        /// The name of the value that differs.
         what: &'static str,
-        /// The value in the blobs.
+        /// The value that the checkpoint's blobs state.
         found: String,
-        /// The value that this replica computed.
+        /// The value that this replica computed from the block's effects.
         expected: String,
     },
     /// The checkpoint's `propose` call was found neither in calldata nor in a trace.
@@ -35,7 +34,7 @@ pub enum CheckpointFault {
     Unparsable {
         checkpoint: CheckpointNumber,
         slot: Slot,
-        /// The error for the 32-byte word that is out of range.
+        /// The decoding error, which identifies the out-of-range value in the `propose` call.
         source: ProposeError,
     },
     /// The blobs do not decode as a checkpoint.
@@ -49,11 +48,10 @@ pub enum CheckpointFault {
     Mismatch {
         checkpoint: CheckpointNumber,
         slot: Slot,
-        /// The name of the value that differs.
         what: &'static str,
-        /// The value on L1.
+        /// The value that L1 holds for the checkpoint.
         found: String,
-        /// The value that this replica computed.
+        /// The value that this replica computed by rebuilding the checkpoint.
         expected: String,
     },
 }

@@ -1,5 +1,5 @@
-//! Fuzz tests for `propose` calldata and for stored records. Records have no checksum because the store can be rebuilt, so any
-//! bytes that decode must be safe to use.
+//! Fuzz tests for the decoding of `propose` calldata and of the archiver's stored records. Records have no checksum, because the
+//! store can be rebuilt from L1. A damaged record may therefore still decode, and must be safe to use if it does.
 
 use std::fmt::Debug;
 

@@ -17,27 +17,24 @@ pub enum InboxFault {
     /// The message's index is outside the message tree of the checkpoint that its event names.
     #[error("message {index} is outside the message tree of checkpoint {checkpoint}")]
     OtherTree {
-        /// The index of the message.
         index: u64,
-        /// The checkpoint that the event names.
+        /// The checkpoint that the inbox's `MessageSent` event names for the message.
         checkpoint: CheckpointNumber,
     },
     /// The message's index leaves a gap within a tree, or is not higher than the previous index.
     #[error("message {index} cannot {}", previous.map_or_else(|| "be the first".to_owned(), |last| format!("follow message {last}")))]
     Order {
-        /// The index of the message.
         index: u64,
-        /// The index of the previous message, if any.
+        /// The index of the previous inbox message, or `None` if this message would be the first.
         previous: Option<u64>,
     },
     /// The message's rolling hash does not follow from the previous rolling hash.
     #[error("rolling hash of message {index} is {found}, expected {expected}")]
     RollingHash {
-        /// The index of the message.
         index: u64,
-        /// The hash in the event.
+        /// The rolling hash in the inbox's `MessageSent` event.
         found: FixedBytes<16>,
-        /// The hash that this replica computed.
+        /// The rolling hash that this replica computed from the previous rolling hash and the message.
         expected: FixedBytes<16>,
     },
 }

@@ -17,7 +17,6 @@ use crate::tx_position::TxPosition;
 pub struct ProposedBlock {
     /// The block's header and its position in the chain.
     pub record: StoredBlock,
-    /// The effects of the block's transactions.
     pub effects: Vec<TxEffect>,
     /// The state trees after the block.
     pub state: Arc<ClosedBlock>,
@@ -40,7 +39,6 @@ pub struct LatestState {
 }
 
 impl ProposedBlocks {
-    /// Appends the next block.
     pub fn push(&mut self, block: ProposedBlock) {
         let published = PublishedContracts::of(&block.effects);
         if !published.is_empty() {
@@ -54,12 +52,11 @@ impl ProposedBlocks {
         self.blocks.iter().map(Arc::as_ref)
     }
 
-    /// Returns the newest block.
     pub fn last(&self) -> Option<&ProposedBlock> {
         self.blocks.last().map(Arc::as_ref)
     }
 
-    /// Returns the contracts that these blocks publish.
+    /// Returns the contract classes, instances and upgrades that the transactions of these blocks publish.
     pub const fn published(&self) -> &Arc<PublishedContracts> {
         &self.published
     }

@@ -17,13 +17,9 @@ const LOG_BATCH_BLOCKS: u64 = 1_000;
 /// An attestation in a checkpoint that was proposed on L1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObservedAttestation {
-    /// The attester that signed.
     pub attester: Address,
-    /// The slot of the attested checkpoint.
     pub slot: Slot,
-    /// The signing root that was signed.
     pub root: SigningRoot,
-    /// The L1 block that contains the attestation.
     pub l1_block: L1BlockNumber,
     /// The hash of the L1 transaction that carried the attestation.
     pub transaction: B256,

@@ -16,9 +16,7 @@ use serde::{Deserialize, Serialize};
 /// A verified checkpoint of the pending chain, and the state after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredCheckpoint {
-    /// The checkpoint's number.
     pub number: CheckpointNumber,
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// The root and size of the archive tree after the checkpoint.
     pub archive: TreeSnapshot,
@@ -26,22 +24,22 @@ pub struct StoredCheckpoint {
     pub first_block: BlockNumber,
     /// The header of the checkpoint's last block.
     pub block_header: BlockHeader,
-    /// The hash of `block_header`.
+    /// The hash of the header of the checkpoint's last block.
     pub block_hash: Fr,
     /// The out hash (the root of the L2-to-L1 messages) of this checkpoint alone, as opposed to the epoch's out hash in the
     /// header.
     pub out_hash: Fr,
-    /// The change of the fee asset's price, in basis points.
+    /// The proposer's change to the fee asset's price, in basis points.
     pub fee_asset_price_modifier: i64,
-    /// The committee's attestations, as published.
+    /// The committee's attestations, in the packed form in which they were published on L1.
     pub attestations: CommitteeAttestations,
-    /// The committee members that signed.
+    /// The committee members whose signature is among the checkpoint's attestations.
     pub signers: Vec<Address>,
     /// The L1 block that contained the checkpoint when the archiver read it.
     pub l1_block: L1BlockNumber,
-    /// The hash of `l1_block`.
+    /// The hash of the L1 block that contained the checkpoint when the archiver read it.
     pub l1_block_hash: B256,
-    /// The timestamp of `l1_block`, in Unix seconds.
+    /// The timestamp of the L1 block that contained the checkpoint, in Unix seconds.
     pub l1_timestamp: u64,
     /// The hash of the L1 transaction that proposed the checkpoint.
     pub transaction: B256,
@@ -60,7 +58,6 @@ impl StoredCheckpoint {
         (self.first_block.get()..=self.block().get()).map(BlockNumber::new)
     }
 
-    /// Returns the checkpoint's slot.
     pub fn slot(&self) -> Slot {
         self.header.slot
     }
@@ -79,9 +76,7 @@ impl StoredCheckpoint {
 /// A block of the pending chain, without the effects of its transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredBlock {
-    /// The block's header.
     pub header: BlockHeader,
-    /// The hash of the header.
     pub hash: Fr,
     /// The root and size of the archive tree after the block.
     pub archive: TreeSnapshot,
@@ -94,7 +89,6 @@ pub struct StoredBlock {
 }
 
 impl StoredBlock {
-    /// Returns the block number.
     pub const fn number(&self) -> BlockNumber {
         self.header.global_variables.block_number
     }
@@ -103,18 +97,16 @@ impl StoredBlock {
 /// A transaction of the pending chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MinedTx {
-    /// The block that contains the transaction.
     pub block: StoredBlock,
     /// The transaction's index in the block, from 0.
     pub index: u16,
-    /// The transaction's effect on the state.
     pub effect: TxEffect,
 }
 
 /// The result of looking up a slot's checkpoint in the pending chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SlotLookup {
-    /// The slot has this checkpoint.
+    /// The pending chain has a checkpoint in the slot.
     Checkpoint(Box<StoredCheckpoint>),
     /// The slot has no checkpoint.
     Nothing,
@@ -135,7 +127,7 @@ pub struct StoredMessage {
     pub rolling_hash: FixedBytes<16>,
     /// The L1 block that contained the message when the archiver read it.
     pub l1_block: L1BlockNumber,
-    /// The hash of `l1_block`.
+    /// The hash of the L1 block that contained the message when the archiver read it.
     pub l1_block_hash: B256,
 }
 
@@ -143,13 +135,11 @@ pub struct StoredMessage {
 /// attestations are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvalidCheckpoint {
-    /// The checkpoint's number.
     pub number: CheckpointNumber,
     /// The archive root that the proposer stated. It is kept as raw bytes because it may not be a valid field element.
     pub archive: [u8; 32],
     /// The checkpoint's slot, if its calldata was read.
     pub slot: Option<Slot>,
-    /// The reason why the checkpoint is invalid.
     pub reason: String,
     /// The call that makes L1 drop the checkpoint. It is `None` if the checkpoint is invalid only because an ancestor is.
     pub invalidation: Option<Invalidation>,

@@ -1,7 +1,9 @@
-//! The limits on how much history the store keeps. Checkpoints, messages and world states far below the finalized tip are pruned.
+//! The limits on how much history the archiver's store keeps. Checkpoints, inbox messages and world states far below the
+//! finalized tip are pruned.
 //!
-//! Nothing in the replica needs them again. Rebuilding the state at a tip reads only the checkpoints of that tip's epoch. A reorg
-//! affects only checkpoints above the finalized tip. The record of missed duties reads only the slots since the replica last ran.
+//! The replica has three uses for old checkpoints, and none reaches back that far. Rebuilding the state at a tip reads only the
+//! checkpoints of that tip's epoch. A reorg affects only checkpoints above the finalized tip. The search for missed duties reads
+//! only the slots since the replica last ran.
 //!
 //! Blocks and their effects are never pruned, because a wallet must find its notes in them however old they are.
 
@@ -25,8 +27,8 @@ pub(crate) fn kept_from(finalized: CheckpointNumber) -> CheckpointNumber {
     finalized.saturating_sub(KEPT_CHECKPOINTS)
 }
 
-/// Returns the lowest checkpoint to which the chain can be unwound, or `None` if nothing has been pruned. It is one epoch above
-/// `kept_from`, because rebuilding a tip's state needs the earlier checkpoints of its epoch.
+/// Returns the lowest checkpoint to which the chain can be unwound, or `None` if nothing has been pruned. The result is one epoch
+/// above `kept_from`, the oldest stored checkpoint, because rebuilding a tip's state needs the earlier checkpoints of its epoch.
 pub(crate) fn lowest_unwind_target(kept_from: CheckpointNumber, epoch_duration: u64) -> Option<CheckpointNumber> {
     (kept_from > CheckpointNumber::new(1)).then(|| kept_from.saturating_add(epoch_duration))
 }
@@ -89,7 +91,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Returns a message that is the only message of the given checkpoint.
+    /// Returns a test inbox message for `checkpoint`, as if every checkpoint had exactly one message.
     fn message(checkpoint: u64) -> StoredMessage {
         StoredMessage {
             index: tree_start(CheckpointNumber::new(checkpoint)).unwrap(),

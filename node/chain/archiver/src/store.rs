@@ -56,15 +56,16 @@ impl ArchiverTable {
     const EFFECT: Self = Self(b'e');
     const CLASS: Self = Self(b'k');
     const INSTANCE: Self = Self(b'a');
-    /// The table of contract upgrade announcements in schema 3. Only the migration reads it.
+    /// The table in which version 3 of the store's schema kept announced contract upgrades. Only the migration to version 4 reads
+    /// it.
     const UPDATE_OF_SCHEMA_3: Self = Self(b'u');
     const UPDATE: Self = Self(b'v');
     const EXECUTED: Self = Self(b'x');
     const TOPIC: Self = Self(b't');
     const ROOT: Self = Self(b'r');
 
-    /// Returns the key of an item that the transaction at `place` added. `name` identifies the item, and is a transaction hash, a
-    /// class id or an address.
+    /// Returns the key in this table for a transaction, contract class or contract instance. `name` is its hash, class id or
+    /// address, and `place` is the position of the transaction that added it to the chain.
     fn row(self, name: Fr, place: TxPosition) -> Vec<u8> {
         place.append_to(key(self, &name.to_be_bytes()))
     }
@@ -151,8 +152,8 @@ impl ArchiverStore {
         self.move_tip(batch)
     }
 
-    /// Deletes every checkpoint above `last`. It also clears the sync point, because L1 blocks that were already read may hold
-    /// other checkpoints with the same numbers.
+    /// Deletes every checkpoint above `last`. It also clears the record of how far L1's logs have been read, because the L1
+    /// blocks already read may hold other checkpoints with the deleted numbers.
     ///
     /// Checkpoints are deleted one at a time, so that each batch stays small and leaves the store consistent.
     pub(crate) fn unwind_checkpoints(&self, last: CheckpointNumber) -> Result<(), ArchiverError> {
@@ -197,8 +198,8 @@ impl ArchiverStore {
         Ok(self.get(&key(ArchiverTable::META, KEPT_FROM_KEY), "first kept checkpoint")?.unwrap_or(CheckpointNumber::new(1)))
     }
 
-    /// Deletes the checkpoints before `kept_from` and their messages. The newest of these messages is kept, because the next
-    /// message continues its rolling hash.
+    /// Deletes the checkpoints before `kept_from` and their inbox messages. The newest of those messages is kept, because the
+    /// rolling hash of the next message is computed from it.
     pub(crate) fn prune(&self, kept_from: CheckpointNumber) -> Result<(), ArchiverError> {
         let from = self.kept_from()?;
         let kept_from = kept_from.min(from.saturating_add(MAX_PRUNED_CHECKPOINTS));

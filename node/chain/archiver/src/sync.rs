@@ -23,12 +23,15 @@ use crate::tip::{ArchiverTips, Tip, TipState};
 /// The range of L1 blocks in one request for logs, measured in L2 slots (one checkpoint each). Source: npm @aztec/archiver 4.1.2,
 /// `ARCHIVER_BATCH_SIZE`.
 const BATCH_CHECKPOINTS: u64 = 100;
-/// The number of L1 blocks before the newest checkpoint's L1 block from which logs are read again when the sync point is lost. A
-/// reorg may have moved that checkpoint's transaction to an earlier block. Source: npm @aztec/archiver 4.1.2,
-/// `src/modules/l1_synchronizer.ts`.
+/// The number of L1 blocks by which the archiver steps back when it has lost track of how far it has read L1's logs. It resumes
+/// this far before the L1 block of its newest checkpoint, because a reorg may have moved that checkpoint's transaction to an
+/// earlier block.
+///
+/// Source: npm @aztec/archiver 4.1.2, `src/modules/l1_synchronizer.ts`.
 const REWIND_BLOCKS: u64 = 64;
 
-/// The results of a completed sync pass, apart from the tip state, which the `Synchronizer` keeps.
+/// The results of a completed sync pass over L1. The state at the chain's tip is not included, and is read from
+/// `Synchronizer::tip`.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncPassResult {
     pub(crate) tips: ArchiverTips,
@@ -52,7 +55,8 @@ pub(crate) struct Synchronizer {
     faulty_checkpoint: Option<FaultyCheckpoint>,
     /// The L1 block of the last pass that ended without an error.
     last_head: Option<L1Head>,
-    /// The level of checking for log queries. Logs are trusted until the contracts' state shows that some are missing.
+    /// The check applied to an endpoint's responses to L1 log queries. Responses are trusted until the contracts' state shows
+    /// that some logs are missing.
     scrutiny: LogCheck,
     proven: Tip,
     finalized: Tip,
@@ -175,9 +179,9 @@ impl Synchronizer {
         Ok(status)
     }
 
-    /// Fails if L1 disagrees even with the lowest checkpoint to which the store can be unwound. Nothing should be unwound in that
-    /// case. Most likely an endpoint is days behind, and unwound checkpoints could not be read again once their blobs have
-    /// expired.
+    /// Fails if L1's chain does not contain even the oldest checkpoint to which the store can be unwound. The likely cause is an
+    /// endpoint that is days behind. The caller must then not unwind, because checkpoints whose blobs have expired could not be
+    /// read again.
     async fn require_common_history(&self, head: &L1Head) -> Result<(), SyncError> {
         let checkpoint = self.lowest_unwind_target()?;
         let Some(kept) = self.store.checkpoint(checkpoint)? else { return Ok(()) };
@@ -187,7 +191,8 @@ impl Synchronizer {
         Err(SyncError::Pruned { checkpoint, kept_from: checkpoint })
     }
 
-    /// Returns the lowest checkpoint to which the chain can be unwound.
+    /// Returns the lowest checkpoint to which the chain can be unwound, given the checkpoints and world states that the store has
+    /// pruned.
     fn lowest_unwind_target(&self) -> Result<CheckpointNumber, ArchiverError> {
         let of_records = retention::lowest_unwind_target(self.store.kept_from()?, self.schedule.epoch_duration);
         Ok(self.store.history_from()?.max(of_records.unwrap_or_default()))
@@ -230,7 +235,8 @@ impl Synchronizer {
         Ok(remaining)
     }
 
-    /// Fails if the stored tip is not the `target` checkpoint, unless a fault or an invalid checkpoint explains the gap.
+    /// Checks that a sync pass has reached `target`, the checkpoint at L1's tip. Stopping short is an error, unless the pass met
+    /// a faulty or invalid checkpoint.
     fn check_complete(
         &self,
         target: CheckpointNumber,
@@ -271,8 +277,8 @@ impl Synchronizer {
         Ok(())
     }
 
-    /// Returns the tip at a stored checkpoint. Returns `None` if the checkpoint is not stored, or if `archive` is given and
-    /// differs from its archive root.
+    /// Returns the `Tip` that describes the stored checkpoint `number`. Returns `None` if the checkpoint is not stored, or if
+    /// `archive` is given and differs from its archive root.
     fn tip_at(&self, number: CheckpointNumber, archive: Option<B256>) -> Result<Option<Tip>, SyncError> {
         if number == CheckpointNumber::new(0) {
             return Ok(Some(Tip::genesis()));

@@ -14,19 +14,17 @@ const GENESIS_BLOCK_HASH: &str = "0x2ff681dd7730c7b9e5650c70afa57ee81377792dfc95
 /// One tip of the L2 chain, as `node_getL2Tips` reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tip {
-    /// The number of the block at this tip.
     pub block: BlockNumber,
-    /// The hash of the block's header.
     pub block_hash: Fr,
-    /// The last checkpoint at or before the block.
+    /// The last checkpoint that ends at or before this tip's block.
     pub checkpoint: CheckpointNumber,
-    /// The hash of the checkpoint's header.
+    /// The hash of the header of this tip's checkpoint.
     pub checkpoint_hash: Fr,
 }
 
 impl Tip {
-    /// Returns the tip before the first block. Like official nodes, it reports the hash of the genesis block without funded
-    /// accounts, even if the actual genesis funds some.
+    /// Returns the tip before the first block. Its block hash is always that of a genesis without pre-funded accounts, even on a
+    /// chain that has such accounts. Official nodes report the same hash.
     ///
     /// Source: npm @aztec/stdlib 4.1.2, `src/block/l2_block_source.ts`.
     pub fn genesis() -> Self {
@@ -49,7 +47,8 @@ impl Tip {
     }
 }
 
-/// The four tips of the L2 chain. Each tip is at or behind the tip listed before it.
+/// The newest proposed, checkpointed, proven and finalized blocks of the L2 chain. In this order, no tip is ahead of the previous
+/// tip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ArchiverTips {
     /// The newest known block. This is the last proposed block if there is any, and otherwise the last block on L1. Its
@@ -64,7 +63,6 @@ pub struct ArchiverTips {
 }
 
 impl ArchiverTips {
-    /// Returns the tips before the first block.
     pub fn genesis() -> Self {
         let genesis = Tip::genesis();
         Self { proposed: genesis, checkpointed: genesis, proven: genesis, finalized: genesis }
@@ -107,7 +105,6 @@ impl TipState {
         if self.epoch == Some(epoch) { self.epoch_out_hashes.clone() } else { Vec::new() }
     }
 
-    /// Returns the archive root at the tip.
     pub fn archive_root(&self) -> Fr {
         self.chain.archive().root
     }

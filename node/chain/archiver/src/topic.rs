@@ -12,20 +12,19 @@ use serde::Serialize;
 /// The encoding of this type is part of database keys, so the order of variants and fields must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum LogTopic {
-    /// The topic selects private logs with one tag.
+    /// The topic selects the private logs that have a given tag.
     Private {
         /// The log's tag. The kernel circuits have already hashed it with the contract's address ("siloing"), so no contract
         /// field is needed.
         tag: Fr,
     },
-    /// The topic selects public logs.
     Public {
         /// The contract that emitted the log, or `None` to match any contract.
         contract: Option<Fr>,
         /// The log's tag, or `None` to match any log, including a log without fields.
         tag: Option<Fr>,
     },
-    /// The topic selects contract class logs.
+    /// The topic selects contract class logs, which carry published contract code.
     Class {
         /// The contract that emitted the log, or `None` to match any contract.
         contract: Option<Fr>,
@@ -39,7 +38,6 @@ pub struct TxLog<'a> {
     pub index: usize,
     /// The contract that emitted the log. It is `None` for a private log, which does not reveal its contract.
     pub contract: Option<Fr>,
-    /// The contents of the log.
     pub fields: &'a [Fr],
 }
 

@@ -2,11 +2,12 @@
 
 use ollin_protocol::units::BlockNumber;
 
-/// The position of a transaction in the L2 chain. It is the suffix of the database key of everything that the transaction added.
-/// If a hostile chain adds the same item twice, the item has two rows, and unwinding the later row leaves the earlier row intact.
+/// The position of a transaction in the L2 chain.
+///
+/// The store appends the position to the key of every row that the transaction adds. If two transactions add the same item, such
+/// as a contract class, each therefore gets its own row, and unwinding the later transaction leaves the earlier row intact.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TxPosition {
-    /// The block that contains the transaction.
     pub block: BlockNumber,
     /// The transaction's index in the block, from 0.
     pub index: u16,

@@ -25,7 +25,8 @@ use crate::record::StoredBlock;
 /// The data needed to verify a checkpoint, except for its blobs.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckpointVerifier {
-    /// The inputs for rebuilding the checkpoint. L1 fixes some of them, and the proposer chose the rest.
+    /// The inputs from which the checkpoint is rebuilt for comparison. Some are determined by L1, and the proposer chose the
+    /// others.
     pub(crate) inputs: CheckpointInputs,
     /// The arguments of the `propose` call, which are the values to verify.
     pub(crate) args: ProposeArgs,
@@ -56,7 +57,6 @@ pub(crate) struct VerifiedBlock {
     pub(crate) state: Arc<ClosedBlock>,
 }
 
-/// An error from verifying a checkpoint.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum VerificationError {
     /// The checkpoint is wrong, and a retry cannot change that.
@@ -67,7 +67,7 @@ pub(crate) enum VerificationError {
     State(#[from] StateReadError),
 }
 
-/// A named value on L1 that differs from the value computed by this replica.
+/// A mismatch between a value that L1 holds for a checkpoint and the value that this replica computed.
 struct Difference {
     what: &'static str,
     found: String,
@@ -132,7 +132,8 @@ impl CheckpointVerifier {
         Ok(VerifiedBlock { record, effects: content.effects, state })
     }
 
-    /// Adds a block to the checkpoint, and returns it with the trees after it.
+    /// Applies one block's content to `fork`, adds the block to the checkpoint being rebuilt, and returns the block with its
+    /// resulting state trees.
     fn block_state(
         &self,
         builder: &mut CheckpointBuilder,
@@ -181,8 +182,8 @@ impl CheckpointVerifier {
         }
     }
 
-    /// Compares the header values that every block depends on. They are checked first because a difference here would cause many
-    /// later differences.
+    /// Compares the inputs in the checkpoint's header, such as the previous archive root and the in-hash, with this replica's
+    /// values. They are checked before any block, because a mismatch here would also make many later values differ.
     fn compare_start(&self) -> Result<(), Difference> {
         let header = &self.args.header;
         require_equal("the archive before it", header.last_archive_root, self.state.state().archive.root)?;

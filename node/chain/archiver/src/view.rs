@@ -30,7 +30,6 @@ pub struct ArchiverView {
     pub l1_head: Option<L1Head>,
     /// The L1 block at which this view's data was read, or `None` before the first complete sync pass.
     pub synced_at: Option<L1Head>,
-    /// The proposed, checkpointed, proven and finalized tips.
     pub tips: ArchiverTips,
     /// The state on which the next checkpoint is built.
     pub tip: TipState,
@@ -185,7 +184,6 @@ impl ArchiverHandle {
         self.store.state()
     }
 
-    /// Returns the state before the first block.
     pub fn genesis(&self) -> &Genesis {
         self.store.genesis()
     }

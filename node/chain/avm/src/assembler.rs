@@ -16,8 +16,8 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// Sets the addressing mode of the next instruction. Bit 2i makes address operand i indirect, and bit 2i + 1 makes it
-    /// relative.
+    /// Sets the addressing mode of the next instruction. Bit 2i makes address operand i indirect, so that it points to the cell
+    /// that holds the address. Bit 2i + 1 makes it relative to the base address in cell 0.
     pub const fn mode(&mut self, mode: u16) -> &mut Self {
         self.mode = mode;
         self

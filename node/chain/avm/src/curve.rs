@@ -5,7 +5,6 @@ use alloy_primitives::U256;
 use crate::field::{add, div, mul, sub};
 use crate::halt::ExceptionalHalt;
 
-/// A point on the Grumpkin curve.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum GrumpkinPoint {
     Infinity,

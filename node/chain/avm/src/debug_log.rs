@@ -6,14 +6,13 @@ use crate::memory::{CallMemory, Span};
 
 /// The names of the log levels, indexed by level number. Source: npm @aztec/foundation 4.1.2, `src/log/log-levels.ts`.
 const LEVELS: [&str; 8] = ["silent", "fatal", "error", "warn", "info", "verbose", "debug", "trace"];
-/// The fixed number of memory cells that each debug log counts for, in addition to its message and fields. This makes the size
-/// limit also bound the number of empty logs.
+/// The number of memory cells that each debug log counts towards the size limit for debug logs, in addition to its message and
+/// fields. Without this overhead, a call could print any number of empty logs.
 const LOG_OVERHEAD_CELLS: usize = 16;
 
 /// The output of one `DEBUGLOG` instruction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DebugLog {
-    /// The address of the contract that printed the log.
     pub contract: Fr,
     /// The log level, by the name that the official node uses.
     pub level: &'static str,
@@ -23,7 +22,6 @@ pub struct DebugLog {
     pub fields: Vec<Fr>,
 }
 
-/// The operands of a `DEBUGLOG` instruction.
 #[derive(Debug)]
 pub(crate) struct DebugLogOperands {
     pub(crate) addresses: [u32; 4],
@@ -45,8 +43,8 @@ impl DebugLog {
 }
 
 impl DebugLogBuffer {
-    /// Reads a debug log from `memory` and stores it. A malformed or oversized log is skipped without an error, because it would
-    /// not stop the call during block execution either.
+    /// Reads a debug log from `memory` and stores it. A malformed or oversized log is silently skipped. Block execution ignores
+    /// debug logs, so a bad log must not stop the call in a simulation either.
     pub(crate) fn add(&mut self, contract: Fr, memory: &CallMemory, print: &DebugLogOperands) {
         let [level, message, fields, count] = print.addresses;
         let (Some(level), Ok(count)) = (LEVELS.get(memory.get(level).number.saturating_to::<usize>()), memory.get(count).u32())

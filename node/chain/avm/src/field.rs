@@ -19,14 +19,14 @@ pub(crate) fn sub(left: U256, right: U256) -> U256 {
     raw(unconverted(left) - unconverted(right))
 }
 
-/// Multiplies modulo p. A Montgomery multiplication divides by the Montgomery radix R once, so only one factor has to be
-/// converted to Montgomery form.
+/// Multiplies modulo the field's modulus. Only one factor is converted to Montgomery form. Montgomery multiplication removes that
+/// conversion's scaling, so the product is a plain integer.
 pub(crate) fn mul(left: U256, right: U256) -> U256 {
     raw(unconverted(left) * to_montgomery(right))
 }
 
-/// Divides modulo p, or returns `None` if `right` is zero. No value here is secret, so the inverse uses Lehmer's variable-time
-/// algorithm instead of an exponentiation.
+/// Divides in the BN254 scalar field, or returns `None` if `right` is zero. No value here is secret, so the inverse uses Lehmer's
+/// variable-time algorithm instead of an exponentiation.
 pub(crate) fn div(left: U256, right: U256) -> Option<U256> {
     Some(mul(left, right.inv_mod(MODULUS)?))
 }

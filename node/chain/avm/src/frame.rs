@@ -18,8 +18,8 @@ use crate::opcode::{Opcode, UNIT_GAS};
 use crate::program::{AvmProgram, Instruction};
 use crate::value::{Tag, TaggedValue};
 
-/// The number of instructions to run before checking with the host whether to continue. They take a few milliseconds if all of
-/// them are hash permutations.
+/// The number of instructions that the AVM runs between two calls to `AvmHost::proceed`, which can abort the execution. Even if
+/// all of them are hash permutations, they take only a few milliseconds.
 const INSTRUCTIONS_PER_YIELD: usize = 256;
 
 /// The data availability (DA) gas charged for each field element that is written to a blob.
@@ -28,18 +28,15 @@ const DA_GAS_PER_FIELD: u32 = 32;
 /// The length of an `INTERNALCALL` instruction in bytes. Subtracting it from a return address gives the offset of the call.
 const INTERNAL_CALL_BYTES: u32 = 5;
 
-/// The maximum number of active internal calls listed in a failure report, which keeps the innermost calls. The gas limit alone
-/// would allow 600,000.
+/// The maximum depth of `INTERNALCALL` subroutine calls that a failure report lists. The innermost calls are kept. The gas limit
+/// alone would allow a depth of 600,000.
 const MAX_REPORTED_CALLS: usize = 256;
 
 /// The values that are the same for a call and all of its nested calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Globals {
-    /// L1 chain id.
     pub chain_id: Fr,
-    /// The rollup's version.
     pub version: Fr,
-    /// The number of the block that is being executed.
     pub block: BlockNumber,
     /// The block's timestamp, in seconds.
     pub timestamp: u64,
@@ -51,12 +48,9 @@ pub struct Globals {
     pub debug_cells: usize,
 }
 
-/// The parameters of one call: the callee, the caller, the static flag and the remaining gas.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
-    /// The address of the called contract.
     pub address: Fr,
-    /// The address of the caller.
     pub sender: Fr,
     /// True if side effects are forbidden.
     pub is_static: bool,
@@ -353,7 +347,8 @@ impl CallFrame {
         self.memory.write(output, radix.digits(self.memory.get(number).element()?, count, tag)?)
     }
 
-    /// Charges the gas for a copy instruction, and returns the source range and the destination address.
+    /// Charges the gas for an instruction that copies calldata or return data, and returns the source range and the destination
+    /// address.
     fn charge_copy(&mut self, at: &Instruction) -> Result<(Span, u32), ExceptionalHalt> {
         let [size, start, to] = self.resolve(at)?;
         let part = Span { start: self.memory.get(start).u32()?, size: self.memory.get(size).u32()? };

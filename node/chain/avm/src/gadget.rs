@@ -20,7 +20,8 @@ static RADICES: LazyLock<Vec<Radix>> = LazyLock::new(|| (2..=256).filter_map(Non
 #[derive(Debug)]
 pub(crate) struct Radix {
     base: NonZeroU64,
-    /// The number of digits of the field modulus in this base. The instruction is charged for at least this many digits.
+    /// The number of digits that the field's modulus has in this base. A `TORADIXBE` instruction is charged gas for at least this
+    /// many digits.
     pub(crate) modulus_digits: u32,
     /// The number of digits that fit in a `u64`. One 256-bit division yields this many digits at once.
     word_digits: u32,

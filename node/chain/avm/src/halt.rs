@@ -47,22 +47,22 @@ pub enum ExceptionalHalt {
 /// A resource that is limited per transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TxLimit {
-    /// The number of note hashes is limited, including those from private execution.
+    /// The number of note hashes in one transaction, including the note hashes from its private functions.
     #[error("note hashes")]
     NoteHashes,
-    /// The number of nullifiers is limited, including those from private execution.
+    /// The number of nullifiers in one transaction, including the nullifiers from its private functions.
     #[error("nullifiers")]
     Nullifiers,
-    /// The number of L2-to-L1 messages is limited, including those from private execution.
+    /// The number of L2-to-L1 messages in one transaction, including the messages from its private functions.
     #[error("messages to L1")]
     Messages,
-    /// The number of storage slots written is limited. Repeated writes to a slot count once.
+    /// The number of distinct storage slots that one transaction writes.
     #[error("written slots")]
     Slots,
-    /// The total number of fields in all public logs is limited.
+    /// The total number of fields in all public logs of one transaction.
     #[error("public log fields")]
     LogFields,
-    /// The number of contract classes called is limited, including classes used by calls that reverted.
+    /// The number of distinct contract classes that one transaction calls, including in calls that reverted.
     #[error("called classes")]
     Classes,
 }

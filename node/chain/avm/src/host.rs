@@ -43,9 +43,7 @@ pub trait AvmHost {
     fn emit_note_hash(&mut self, contract: Fr, note_hash: Fr) -> Result<(), ExceptionalHalt>;
     /// Emits a nullifier. The host must silo it, that is, hash it with the address `contract`.
     fn emit_nullifier(&mut self, contract: Fr, nullifier: Fr) -> Result<(), Trap<Self::Error>>;
-    /// Emits a public log.
     fn emit_log(&mut self, log: PublicLog) -> Result<(), ExceptionalHalt>;
-    /// Sends a message to L1.
     fn send_message(&mut self, message: L2ToL1Message) -> Result<(), Trap<Self::Error>>;
 }
 

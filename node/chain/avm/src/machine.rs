@@ -16,7 +16,8 @@ use crate::memory::{CallMemory, Slice, Span};
 use crate::outcome::{CallEnd, CallOutcome, CalledFunction, RevertCause};
 use crate::program::AvmProgram;
 
-/// The maximum number of output fields that are reported for a call. The reported output has no effect on the chain.
+/// The maximum number of fields of a call's return data or revert data that its `CallOutcome` reports. Truncating the report has
+/// no effect on the chain.
 const MAX_REPORTED_FIELDS: usize = 300;
 
 /// A call on the call stack that has not ended yet.

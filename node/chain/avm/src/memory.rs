@@ -20,7 +20,7 @@ const BLANK_PAGE: u32 = 0;
 #[derive(Debug)]
 pub(crate) struct CallMemory {
     pages: Vec<[TaggedValue; PAGE_CELLS]>,
-    /// The indices into `pages` for the first `NEAR_PAGES` pages, by page number.
+    /// A lookup table for the lowest `NEAR_PAGES` pages of memory. It maps a page's number to the page's index in `pages`.
     near: Vec<u32>,
     far: HashMap<usize, u32>,
 }

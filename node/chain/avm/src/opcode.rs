@@ -266,8 +266,8 @@ impl Encoding {
     }
 }
 
-/// Returns the L2 gas cost of an addressing mode. Set bits are charged for all seven possible addresses, even if the instruction
-/// has fewer.
+/// Returns the L2 gas cost of an instruction's addressing mode, whose bits mark operands as indirect or relative. Every set bit
+/// for the seven possible operands is charged, even if the instruction has fewer operands.
 pub(crate) fn addressing_gas(mode: u16) -> u32 {
     let (indirect, relative) = (mode & 0x1555, mode & 0x2aaa);
     UNIT_GAS * (indirect.count_ones() + relative.count_ones() + u32::from(relative != 0))

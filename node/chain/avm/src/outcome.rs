@@ -6,12 +6,9 @@ use ollin_protocol::tx::Gas;
 use crate::debug_log::DebugLog;
 use crate::halt::ExceptionalHalt;
 
-/// The result of a public call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallOutcome {
-    /// The way in which the call ended.
     pub end: CallEnd,
-    /// The gas that the call did not spend.
     pub gas_left: Gas,
     /// The first 300 fields of the call's return data or revert data.
     pub output: Vec<Fr>,
@@ -40,7 +37,6 @@ pub enum CallEnd {
 pub struct RevertCause {
     /// The stack trace, starting with the call in which the failure began, followed by its callers.
     pub stack: Vec<CalledFunction>,
-    /// The way in which the failing call ended.
     pub end: CallEnd,
     /// The first 300 fields of the failing call's revert data.
     pub output: Vec<Fr>,
@@ -52,7 +48,6 @@ pub struct RevertCause {
 /// A called contract function, as one entry of a stack trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CalledFunction {
-    /// The address of the called contract.
     pub contract: Fr,
     /// The function selector, which is the first field of the calldata. `None` if the calldata is empty or that field exceeds 32
     /// bits.

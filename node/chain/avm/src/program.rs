@@ -36,7 +36,8 @@ pub(crate) struct Instruction {
     pub(crate) next: u32,
 }
 
-/// A table that assigns instruction indices to bytecode offsets, in the order in which the decoder reaches the offsets.
+/// The decoder's table of the bytecode offsets that execution can reach. Each offset is given the next instruction index when the
+/// decoder first finds it.
 struct ReachableOffsets {
     offsets: Vec<usize>,
     /// The instruction index assigned to each bytecode offset. The last entry represents all offsets beyond the end of the

@@ -8,25 +8,21 @@ use crate::halt::ExceptionalHalt;
 /// The type of a value in AVM memory. The variants are numbered as in the bytecode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tag {
-    /// The value is an element of the BN254 scalar field.
     #[default]
     Field,
     /// The value is a single bit, as used for conditions and comparison results.
     U1,
-    /// The value is an 8-bit integer.
     U8,
-    /// The value is a 16-bit integer.
     U16,
     /// The value is a 32-bit integer, as used for addresses, sizes and gas.
     U32,
     /// The value is a 64-bit integer, as used for timestamps and leaf indices.
     U64,
-    /// The value is a 128-bit integer.
     U128,
 }
 
-/// The content of a memory cell, which is a type tag and a number within that type's range. An unwritten cell holds the default
-/// value.
+/// The content of a memory cell, which is a type tag and a number within that type's range. An unwritten cell holds the field
+/// element 0.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TaggedValue {
     pub(crate) number: U256,

@@ -9,8 +9,8 @@ use ollin_l1::{L1Block, L1Head, RollupBasics};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// The interval between polls of L1 while a new block is due. Replicas compare their clocks by the time at which each first sees
-/// the block.
+/// The interval between polls of L1 while a new block is due. It is short because replicas compare their clocks by the time at
+/// which each first sees a new block.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A handle for reading the latest L1 block. It is cheap to clone.
@@ -34,8 +34,8 @@ impl HeadFeed {
         }
     }
 
-    /// Waits for the next update from L1. If the task that feeds it has ended, the process is about to exit and this never
-    /// returns.
+    /// Waits for the next update of the latest L1 block. Never returns if the task that reads L1 has ended, because the process
+    /// is then about to exit.
     pub async fn changed(&mut self) {
         let changed = match &mut self.0 {
             HeadSource::Archiver(view) => view.changed().await,

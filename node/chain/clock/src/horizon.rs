@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::head::HeadFeed;
 use crate::verified_clock::VerifiedClock;
 
-/// The interval between updates of the horizon.
+/// The interval at which the signing log's horizon is recomputed from the clock.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A task that tracks the current time, verified against L1, and sets the signing log's horizon from it. Clones share the same

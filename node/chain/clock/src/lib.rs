@@ -43,8 +43,8 @@ pub fn slot_to_build(schedule: &Schedule) -> Option<Slot> {
     schedule.slot_of_next_block(now().as_secs())
 }
 
-/// Returns the slot in which an L1 transaction sent now can be mined. This is the slot of the L1 block after the timestamp
-/// `head`, or the current slot if L1 has skipped blocks since.
+/// Returns the slot in which an L1 transaction sent now can be mined. `head` is the timestamp of the latest L1 block. The result
+/// is the slot of the next L1 block, or the wall clock's slot if that is later because L1 has skipped blocks.
 pub fn slot_to_publish(schedule: &Schedule, head: u64) -> Option<Slot> {
     schedule.slot_of_next_block(head).max(current_slot(schedule))
 }
@@ -62,8 +62,8 @@ pub fn latest_slot(schedule: &Schedule, clock: u64, head: u64) -> Option<Slot> {
     schedule.slot_of_next_block(verified_clock::agreed_time(schedule, Duration::from_secs(clock), head)?.as_secs())
 }
 
-/// Returns the last slot that may already have begun on any replica. A newcomer to a cluster, or a new cluster, must not bind a
-/// duty at or below it.
+/// Returns the last slot that may already have begun on any replica. A new cluster, or an attester newly added to a cluster, must
+/// not have a duty bound in this slot or earlier.
 ///
 /// The result is one slot after `latest_slot`, because another replica may have signed with a clock that was up to a slot ahead.
 /// Before genesis it is the first slot. Returns `None` if `clock` and `head` are more than a slot apart.

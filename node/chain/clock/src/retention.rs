@@ -1,7 +1,7 @@
 //! Keeps the signing log's state small. The leader drops the payloads and records of slots that are final on L1.
 //!
-//! The guard caps both cutoffs by the slots that it has bound itself. An L1 endpoint that reports false finality therefore cannot
-//! remove current records (safety rule R19).
+//! The guard limits what is dropped, based on the slots in which it has bound duties. An L1 endpoint that reports false finality
+//! therefore cannot remove current records (safety rule R19).
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,8 @@ use ollin_l1::RollupBasics;
 use ollin_protocol::units::Slot;
 use tokio_util::sync::CancellationToken;
 
-/// The minimum interval between checks of L1's finality. It is also the timeout for each command sent to the log.
+/// The minimum interval between checks of L1's finality. It is also the timeout for the signing log's commands that drop payloads
+/// and raise the watermark.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of slots by which finality must advance before the watermark is raised again. One small log entry then removes that
 /// many slots of records.
@@ -27,7 +28,6 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Creates the retention task for `log`.
     pub const fn new(log: SigningLog, l1: RollupBasics) -> Self {
         Self { log, l1, dropped: None, raised: None }
     }
@@ -68,8 +68,9 @@ impl Retention {
         Ok(())
     }
 
-    /// Returns the last slot whose payloads can be dropped. Payloads are kept while an unsettled L1 attempt needs them. With
-    /// official nodes they are kept one slot longer, because a node's requests are served for one slot after the slot ends.
+    /// Returns the last slot whose payloads can be dropped from the signing log, given that `final_slot` is final on L1. Payloads
+    /// are kept while an unsettled L1 attempt needs them. A cluster that signs for official nodes keeps them one slot longer,
+    /// because it serves a node's requests until one slot after the slot ends.
     fn last_droppable_slot(&self, final_slot: Slot) -> Slot {
         let served = final_slot.saturating_sub(self.log.drop_in().family().map_or(0, |_| 1));
         let states = self.log.publishers().into_iter().map(|publisher| self.log.publisher_state(publisher));

@@ -13,9 +13,9 @@ use ollin_protocol::schedule::Schedule;
 #[derive(Debug)]
 pub(crate) struct VerifiedClock {
     schedule: Schedule,
-    /// The timestamp of the L1 head at the previous reading.
+    /// The timestamp of the latest L1 block when the clock was last read, in Unix seconds.
     head: Option<u64>,
-    /// The verified time at the previous reading, with the monotonic instant of that reading.
+    /// The time that the last call to `read` returned, paired with the monotonic clock's value at that call.
     known: Option<(Duration, Instant)>,
 }
 
@@ -59,8 +59,8 @@ pub(crate) fn agreed_time(schedule: &Schedule, wall: Duration, head: u64) -> Opt
 mod tests {
     use super::*;
 
-    /// Sets up a clock whose L1 head has stayed at timestamp 1000 for ten slots. The returned closure reads it, given the seconds
-    /// since the start, the wall clock and the head's timestamp.
+    /// Sets up a `VerifiedClock` that has seen no new L1 block for ten slots, since a block with timestamp 1000. The returned
+    /// closure reads the clock, given the seconds since the test's start, the wall clock and the latest L1 block's timestamp.
     fn after_silence() -> impl FnMut(u64, u64, u64) -> Option<u64> {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let (mut present, start) = (VerifiedClock::new(schedule), Instant::now());

@@ -60,7 +60,6 @@ impl BlockExecution {
         self.capacity = self.capacity.min(room);
     }
 
-    /// Returns the maximum gas and blob fields that the block may use.
     pub const fn capacity(&self) -> BlockCapacity {
         self.capacity
     }
@@ -70,13 +69,12 @@ impl BlockExecution {
         self.used
     }
 
-    /// Checks whether a transaction with this minimum cost could still fit, given both the block's capacity and the additional
-    /// limit `share`.
+    /// Checks whether a transaction with this minimum cost could still fit into the block. The block's total usage must stay
+    /// within both its own capacity and `share`, a further limit that the caller sets.
     pub fn may_fit(&self, cost: MinimumCost, share: BlockCapacity) -> bool {
         self.used_with(cost.gas, share).is_ok()
     }
 
-    /// Returns the block's number.
     pub const fn number(&self) -> BlockNumber {
         self.state.conditions.block
     }
@@ -113,12 +111,12 @@ impl BlockExecution {
         execute(&self.state, tx, private, ExecutionMode::Preview(payment))
     }
 
-    /// Adds a transaction to a block that this replica is building. The transaction is added only if the block then stays within
-    /// the additional limit `share`, and its public calls finish before `deadline`. Gas counts as actually used, because wallets'
-    /// default gas limits are far higher.
+    /// Adds a transaction to a block that this replica is building. The transaction is added only if its public calls finish
+    /// before `deadline`, and the block's total usage then stays within `share`. The gas actually used is counted instead of the
+    /// gas limit, because wallets' default limits are far higher than their usage.
     ///
-    /// Unlike [`Self::add`], it rejects a transaction that broadcasts a single function, or that uses a contract whose class no
-    /// prover would accept.
+    /// Unlike [`Self::add`], it rejects a transaction that publishes (broadcasts) a single function of a contract class, or that
+    /// uses a contract whose class no prover would accept.
     ///
     /// # Errors
     /// [`SkipReason`].
@@ -187,8 +185,8 @@ impl BlockExecution {
         Ok(())
     }
 
-    /// Returns the block's usage after adding a transaction that uses `more`. Fails if that would exceed the block's capacity,
-    /// `share` or the transaction limit.
+    /// Returns the block's total usage after adding a transaction that uses `more`. Fails if the total would exceed the block's
+    /// capacity or the caller's limit `share`, or if the block already has `MAX_TRANSACTIONS`.
     fn used_with(&self, more: BlockCapacity, share: BlockCapacity) -> Result<BlockCapacity, SkipReason> {
         let taken = self.used.plus(more);
         let fits = self.effects.len() < MAX_TRANSACTIONS && taken.min(self.capacity).min(share) == taken;

@@ -21,10 +21,10 @@ const BLOCK_END_FIELDS: usize = 6;
 /// An amount of mana, DA gas and blob fields. It describes either a limit for transactions or what they have used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlockCapacity {
-    /// The billed L2 gas. Official nodes limit the used gas, which is lower, but the billed gas goes into the header and is what
-    /// L1 limits.
+    /// The L2 gas that transactions are billed for, which includes their whole teardown gas limit. Official nodes limit the gas
+    /// actually used, which is lower. Ollin limits the billed gas, because that goes into the header and is what L1 limits.
     pub(crate) mana: u128,
-    /// The data availability (DA) gas, counted as actually used.
+    /// The data availability (DA) gas. A transaction counts with the gas that it actually uses, not with its limit.
     pub(crate) da_gas: u128,
     pub(crate) fields: usize,
 }
@@ -35,7 +35,6 @@ impl BlockCapacity {
         Self { mana: mana_limit, da_gas: MAX_GAS.da_gas.into(), fields: MAX_FIELDS }
     }
 
-    /// A capacity without any limit.
     pub const UNLIMITED: Self = Self { mana: u128::MAX, da_gas: u128::MAX, fields: usize::MAX };
 
     /// Returns a capacity that limits only blob fields.
@@ -55,8 +54,8 @@ impl BlockCapacity {
         }
     }
 
-    /// Divides the gas into `blocks` equal parts and returns `percent` percent of one part, at most the whole. The blob fields
-    /// are not divided.
+    /// Returns one block's share of this capacity, when its gas is split evenly over `blocks` blocks. The share is scaled by
+    /// `percent`, but never exceeds the whole capacity. The limit on blob fields is not split.
     #[must_use]
     pub fn share(self, blocks: u64, percent: u64) -> Self {
         let part = |whole: u128| whole.saturating_mul(percent.into()).div_ceil(u128::from(blocks.max(1)) * 100).min(whole);
@@ -69,7 +68,7 @@ impl BlockCapacity {
         Self { fields: self.fields.saturating_mul(percent.into()) / 100, ..self.share(1, percent.into()) }
     }
 
-    /// Returns the sum in each dimension.
+    /// Adds two capacities, separately for mana, DA gas and blob fields.
     #[must_use]
     pub fn plus(self, more: Self) -> Self {
         Self {
@@ -79,13 +78,13 @@ impl BlockCapacity {
         }
     }
 
-    /// Returns the larger value in each dimension.
+    /// Returns the larger of two capacities, separately for mana, DA gas and blob fields.
     #[must_use]
     pub fn max(self, other: Self) -> Self {
         Self { mana: self.mana.max(other.mana), da_gas: self.da_gas.max(other.da_gas), fields: self.fields.max(other.fields) }
     }
 
-    /// Returns the smaller value in each dimension.
+    /// Returns the smaller of two capacities, separately for mana, DA gas and blob fields.
     #[must_use]
     pub fn min(self, other: Self) -> Self {
         Self { mana: self.mana.min(other.mana), da_gas: self.da_gas.min(other.da_gas), fields: self.fields.min(other.fields) }

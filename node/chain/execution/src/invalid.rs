@@ -12,7 +12,7 @@ pub enum InvalidReason {
     /// This node accepts no transactions.
     #[error("Transactions are not permitted")]
     NotPermitted,
-    /// The transaction has expired.
+    /// The transaction's expiration timestamp has passed.
     #[error("Invalid expiration timestamp")]
     Expired,
     /// The transaction is larger than 512 KiB.
@@ -30,11 +30,12 @@ pub enum InvalidReason {
     /// The transaction was made for a different set of protocol contracts.
     #[error("Incorrect protocol contracts hash")]
     ProtocolContracts,
-    /// The transaction broadcasts a single function of a contract class. Only Ollin rejects this.
+    /// The transaction publishes (broadcasts) a single function of a contract class, rather than a whole class. Ollin rejects
+    /// such transactions, although official nodes accept them.
     #[error("Broadcasts of functions are not supported by this version of Ollin")]
     FunctionBroadcast,
-    /// A contract class, a contract instance or the selector of a setup call cannot be decoded. The official node reports this as
-    /// an unexpected error in its phases validator.
+    /// A contract class, a contract instance or the selector of a setup call cannot be decoded. The message is vague because it
+    /// matches the official node's message for this case.
     #[error("Unexpected error during validation")]
     Unreadable,
     /// A setup call targets a function that is not on the allow list.
@@ -103,8 +104,8 @@ pub enum InvalidReason {
     /// The fee payer's balance does not cover the transaction's maximum fee.
     #[error("Insufficient fee payer balance")]
     Balance,
-    /// The transaction contains data that no kernel circuit can output, so it could pass only because proofs are not checked.
-    /// Only Ollin reports this.
+    /// The transaction contains data that no kernel circuit can output, so it cannot have a valid proof. Ollin checks for this
+    /// because it does not verify proofs. Official nodes have no such reason.
     #[error("No proof can exist for this tx: {0}")]
     Unprovable(String),
 }
@@ -114,7 +115,8 @@ pub enum InvalidReason {
 pub struct InvalidReasons(Vec<InvalidReason>);
 
 impl InvalidReason {
-    /// Checks whether this reason comes from the gas validator, which `skipFeeEnforcement` disables.
+    /// Checks whether this reason concerns gas limits or fees. A wallet can turn those checks off with the RPC option
+    /// `skipFeeEnforcement`.
     pub const fn is_about_gas(&self) -> bool {
         matches!(self, Self::GasLimitTooLow | Self::GasLimitTooHigh | Self::FeePerGas | Self::Balance)
     }

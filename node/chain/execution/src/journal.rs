@@ -45,7 +45,8 @@ pub(crate) struct TxJournal<'a> {
     /// The code that the transaction has run, by class id. A revert does not remove entries, because a prover must still hash the
     /// code of reverted calls.
     programs: BTreeMap<Fr, Arc<AvmProgram>>,
-    /// The last nullifier that was rejected as a duplicate, in the form in which it was emitted.
+    /// The last nullifier that the transaction emitted although it already existed. If a public call emitted it, this is the
+    /// value before siloing.
     pub(crate) duplicate: Option<Fr>,
 }
 
@@ -63,8 +64,9 @@ pub(crate) struct JournalMark {
 }
 
 impl<'a> TxJournal<'a> {
-    /// Creates a journal that holds the transaction's non-revertible private effects. Their nullifiers are not checked here,
-    /// because validation checks them, and the fork does so again when the effect is applied.
+    /// Creates a journal that holds the transaction's non-revertible private effects. Their nullifiers are not checked for
+    /// duplicates here. Validation checks them beforehand, and the fork checks them again when the transaction's effect is
+    /// applied.
     pub(crate) fn begin(
         state: &'a ExecutionState,
         tx: &'a Tx,
@@ -88,8 +90,8 @@ impl<'a> TxJournal<'a> {
         }
     }
 
-    /// Adds the transaction's revertible private effects. Their note hashes are made unique only now, because their indices
-    /// depend on how many note hashes the setup phase emitted.
+    /// Adds the transaction's revertible private effects. Each note hash is made unique by hashing it with its index in the
+    /// transaction. This cannot happen earlier, because the index depends on how many note hashes the setup phase emitted.
     pub(crate) fn insert_revertible(&mut self, half: &'a PrivateEffectsPart) -> Result<(), Trap<SkipReason>> {
         half.effect.nullifiers.iter().try_for_each(|nullifier| self.push_nullifier(*nullifier, *nullifier))?;
         half.effect.note_hashes.iter().try_for_each(|siloed| self.push_note_hash(*siloed))?;
@@ -288,8 +290,8 @@ impl AvmHost for TxJournal<'_> {
     }
 }
 
-/// Returns a halt if `count` exceeds `most`. The caller need not remove the excess item, because every halt is followed by a
-/// revert.
+/// Returns the halt for `limit` if `count` exceeds `most`. The caller need not remove the side effect that exceeded the limit,
+/// because a halt always reverts the call's side effects.
 const fn check_limit(count: usize, most: usize, limit: TxLimit) -> Result<(), ExceptionalHalt> {
     if count <= most { Ok(()) } else { Err(ExceptionalHalt::Limit(limit)) }
 }

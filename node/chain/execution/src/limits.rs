@@ -10,13 +10,9 @@ use crate::capacity::BlockCapacity;
 /// attested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorLimits {
-    /// The maximum L2 gas of a block.
     pub l2_gas_per_block: Option<u64>,
-    /// The maximum data availability (DA) gas of a block.
     pub da_gas_per_block: Option<u64>,
-    /// The maximum number of transactions in a block.
     pub txs_per_block: Option<usize>,
-    /// The maximum number of transactions in a checkpoint.
     pub txs_per_checkpoint: Option<usize>,
 }
 

@@ -5,8 +5,8 @@ use ollin_protocol::tx::{KernelEnd, Tx};
 use crate::capacity::BlockCapacity;
 use crate::private::{DA_GAS_PER_FIELD, spent_gas};
 
-/// The maximum nullifiers and blob fields of a transaction that counts as small. For comparison, a private transfer has two or
-/// three nullifiers and about 45 blob fields.
+/// The maximum number of nullifiers in a transaction that counts as small. `SMALL_FIELDS` likewise limits its blob fields. For
+/// comparison, a private transfer has two or three nullifiers and about 45 blob fields.
 const SMALL_NULLIFIERS: usize = 8;
 const SMALL_FIELDS: usize = 128;
 
@@ -14,9 +14,9 @@ const SMALL_FIELDS: usize = 128;
 /// a transaction that cannot fit the block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MinimumCost {
-    /// The minimum gas that the transaction uses.
     pub(crate) gas: BlockCapacity,
-    /// True if the transaction's private effects cost about as much to hash and publish as those of a transfer.
+    /// True if the transaction has few nullifiers and blob fields, so that its private effects cost about as much to hash and
+    /// publish as those of a token transfer.
     pub is_small: bool,
     /// True if the transaction has public calls. Without them the cost is exact, and a valid transaction cannot fail.
     pub has_public_calls: bool,

@@ -18,11 +18,10 @@ use crate::skip_reason::{ExecutionFailure, SkipReason};
 use crate::state::{BlockConditions, ExecutionState};
 use ollin_world_state::PublishedContracts;
 
-/// The bits of a transaction's revert code, one for each phase that can revert.
+/// The bit of a transaction's revert code that is set if its application phase reverted.
 const APPLICATION_REVERTED: u8 = 1;
 const TEARDOWN_REVERTED: u8 = 2;
 
-/// The result of executing a transaction.
 #[derive(Debug)]
 pub struct ExecutedTx {
     /// The state changes and logs that go into the block.
@@ -36,11 +35,11 @@ pub struct ExecutedTx {
     pub public_gas: Gas,
     /// The gas used by the teardown call, which is included in `public_gas`.
     pub teardown_gas: Gas,
-    /// The outcomes of the public calls that the private functions enqueued. Calls that never ran have no entry.
+    /// The outcomes of the transaction's top-level public calls. Calls that never ran have no entry.
     pub calls: Vec<CallOutcome>,
     /// The range of `calls` that belongs to the application phase.
     pub application: Range<usize>,
-    /// The first revert, if the effect's revert code is not zero.
+    /// The reason for the transaction's first revert, or `None` if no phase reverted.
     pub revert: Option<PhaseRevert>,
     pub(crate) published: PublishedContracts,
 }
@@ -48,7 +47,8 @@ pub struct ExecutedTx {
 /// The reason why a phase of a transaction was reverted.
 #[derive(Debug)]
 pub struct PhaseRevert {
-    /// The cause of the revert. Its call stack is empty if inserting the revertible private effects failed, rather than a call.
+    /// The cause of the revert. Its call stack is empty if the failure was not in a public call, but in adding the transaction's
+    /// revertible private effects.
     pub cause: RevertCause,
     /// The last nullifier that was rejected as a duplicate before the revert, if any.
     pub duplicate: Option<Fr>,

@@ -16,8 +16,8 @@ use crate::invalid::{InvalidReason, unprovable};
 use crate::validation::fixed_gas;
 
 pub(crate) const DA_GAS_PER_FIELD: u32 = 32;
-/// The number of fields by which a transaction's reported DA gas may exceed the size of its effects. The reported value is
-/// unverified, but only a large overstatement does harm.
+/// The amount, in blob fields, by which the DA gas that a transaction reports may exceed the actual size of its effects. Without
+/// proof verification the reported gas could be anything, but only a large overstatement does harm.
 const DA_TOLERANCE_FIELDS: usize = 64;
 
 /// The private effects of a transaction. If it has no public calls, all of them are non-revertible.
@@ -36,8 +36,8 @@ pub(crate) struct PrivateEffectsPart {
     pub(crate) published: PublishedContracts,
 }
 
-/// Rejects a transaction that could not have a valid proof and would harm the chain. Proofs are not verified, so this check
-/// protects the pool and the blocks that Ollin builds.
+/// Rejects a transaction that could not have a valid proof and would harm the chain. Ollin does not verify proofs, so this check
+/// is what keeps such transactions out of the pool and out of the blocks that Ollin builds.
 ///
 /// # Errors
 /// [`InvalidReason::Unprovable`], [`InvalidReason::FunctionBroadcast`].
@@ -46,11 +46,11 @@ pub fn check_provable(tx: &Tx) -> Result<(), InvalidReason> {
 }
 
 impl PrivateEffects {
-    /// Rejects a transaction that broadcasts a single function of a contract class.
+    /// Rejects a transaction that publishes (broadcasts) a single function of a contract class.
     ///
-    /// An official archiver stops permanently at a class registry log that it cannot parse, and this crate validates only the
-    /// logs that publish a class. Ollin therefore never puts a broadcast into its own blocks, although it executes broadcasts in
-    /// other proposers' blocks.
+    /// A malformed broadcast would stop official nodes' archivers permanently, and this crate cannot validate broadcasts, only
+    /// logs that publish a whole class. Ollin therefore never puts a broadcast into its own blocks, although it executes
+    /// broadcasts in other proposers' blocks.
     pub(crate) fn check_provable(&self) -> Result<(), InvalidReason> {
         let has_broadcast = |half: &PrivateEffectsPart| {
             let of_registry =
@@ -144,8 +144,9 @@ pub(crate) const fn saturating_sub_gas(gas: Gas, by: Gas) -> Gas {
     Gas { da_gas: gas.da_gas.saturating_sub(by.da_gas), l2_gas: gas.l2_gas.saturating_sub(by.l2_gas) }
 }
 
-/// Returns the gas that the private part used, which is the reported total minus the gas reserved for the teardown. Fails if the
-/// total is implausible. This check is also the only bound on the teardown gas limit.
+/// Returns the gas that a transaction's private functions used, which is the total that the transaction reports minus its
+/// teardown gas limit. Fails if the result is below the fixed cost of a transaction, or if the total exceeds the gas limit. No
+/// other check bounds the teardown gas limit.
 pub(crate) fn spent_gas(tx: &Tx) -> Result<Gas, InvalidReason> {
     let (settings, counted) = (&tx.data.constants.gas_settings, tx.data.gas_used);
     let has_teardown = matches!(&tx.data.end, KernelEnd::Public(part) if !part.teardown.is_empty());

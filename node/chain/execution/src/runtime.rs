@@ -38,7 +38,6 @@ impl ExecutionRuntime {
         Arc::new(Self { contracts: Box::new(contracts), allow_list, cache })
     }
 
-    /// Returns the list of functions that a transaction may call in its setup phase.
     pub const fn allow_list(&self) -> &AllowList {
         &self.allow_list
     }

@@ -27,7 +27,8 @@ pub(crate) fn note_hash(contract: Fr, inner: Fr) -> Fr {
     hash(&[contract, inner], SILOED_NOTE_HASH)
 }
 
-/// Returns the tree leaf for a transaction's note hash at position `index`.
+/// Returns the note hash tree's leaf for a siloed note hash. The leaf is made unique by hashing in the transaction's first
+/// nullifier and the note hash's `index` in the transaction.
 pub(crate) fn unique_note_hash(first_nullifier: Fr, index: usize, siloed: Fr) -> Fr {
     hash(&[hash(&[first_nullifier, Fr::from_u64(index as u64)], NOTE_HASH_NONCE), siloed], UNIQUE_NOTE_HASH)
 }

@@ -48,8 +48,8 @@ pub enum ExecutionFailure {
     /// proofs are not checked.
     #[error("It uses contract {0}, whose instance or class was never published")]
     Unpublished(Fr),
-    /// The class that the registry announced for this contract differs from the class in the registry's storage. Nodes use the
-    /// announcement but provers check the storage, so no proof can be made.
+    /// The transaction uses a contract whose upgrade is inconsistent. The instance registry, a protocol contract, announced one
+    /// class in its log but stores another. Nodes follow the log and provers check the storage, so no proof can be made.
     #[error(
         "It uses contract {0}, for which the registry has announced another class than it stores, so that no proof can be made"
     )]

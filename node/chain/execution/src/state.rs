@@ -15,8 +15,9 @@ use crate::protocol_contract::INSTANCE_REGISTRY;
 use crate::runtime::ExecutionRuntime;
 use crate::silo;
 
-/// The storage slot of the instance registry's map of contract upgrades. Each entry has four fields: the timing, the class before
-/// the upgrade, the class after it, and a hash of these three.
+/// The storage slot of the map of contract upgrades in the instance registry, the protocol contract that records deployed
+/// contracts. Each entry has four fields: the timing, the class before the upgrade, the class after it, and a hash of these
+/// three.
 const UPGRADES_MAP_SLOT: Fr = Fr::from_u64(1);
 
 /// The chain state after the transactions that the block contains so far.
@@ -25,7 +26,7 @@ pub(crate) struct ExecutionState {
     pub(crate) fork: Fork,
     /// The contracts published by this block and by earlier blocks that are not yet on disk.
     pub(crate) published: Arc<PublishedContracts>,
-    /// The addresses of the instances that this block has published.
+    /// The addresses of the contract instances that this block's transactions have published so far.
     pub(crate) new_instances: BTreeSet<Fr>,
     pub(crate) conditions: BlockConditions,
     pub(crate) runtime: Arc<ExecutionRuntime>,
@@ -43,8 +44,8 @@ impl ExecutionState {
         }
     }
 
-    /// Returns the class that a contract runs in this block. As on official nodes, the class is determined by the upgrades that
-    /// the registry announced in earlier blocks.
+    /// Returns the id of the class whose code a contract runs in this block. As on official nodes, only upgrades that were
+    /// announced in earlier blocks are taken into account.
     ///
     /// Source: npm @aztec/simulator 4.1.2, `src/public/public_db_sources.ts`; npm @aztec/archiver 4.1.2,
     /// `src/store/contract_instance_store.ts`.
@@ -80,19 +81,17 @@ pub(crate) fn stored_class<E>(instance: &ContractInstance, timestamp: u64, read:
 /// The parameters of the block for which a transaction is validated and executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockConditions {
-    /// The block's number.
     pub block: BlockNumber,
     /// The block's timestamp, in seconds.
     pub timestamp: u64,
-    /// The block's gas prices.
     pub gas_fees: GasFees,
     /// The maximum mana of a checkpoint.
     pub mana_limit: u128,
 }
 
 impl BlockConditions {
-    /// Checks whether a transaction with this expiry has expired at the block's timestamp. Nothing expires in block 1, whose
-    /// transactions derive their expiry from the genesis timestamp, which is 0.
+    /// Checks whether a transaction with this expiry has expired at the block's timestamp. Block 1 is exempt, because its
+    /// transactions compute their expiry from the genesis block's timestamp of 0, and would all have expired.
     pub fn has_expired(&self, expiry: Expiry) -> bool {
         self.block != BlockNumber::new(1) && expiry.is_past(self.timestamp)
     }

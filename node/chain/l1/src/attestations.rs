@@ -10,14 +10,13 @@ pub(crate) mod tests;
 use alloy::primitives::B256;
 use ollin_protocol::attestations::CommitteeAttestations;
 
-/// The size of an ABI word, in bytes.
 const WORD_BYTES: usize = 32;
 /// The size of the attestation entry of a committee member that did not sign. The entry is the member's address.
 const ENTRY_BYTES_MIN: usize = 20;
 /// The size of the attestation entry of a committee member that signed. The entry is the member's signature.
 const ENTRY_BYTES_MAX: usize = 65;
-/// The maximum number of bytes that one search hashes. This covers 4,800 candidate tuples for a committee of 48, which is more
-/// than fit into the 128 KiB that transaction pools accept.
+/// The maximum number of bytes that one search for attestations in calldata may hash. For a committee of 48, this allows 4,800
+/// candidate positions, more than fit into the 128 KiB that L1's transaction pools accept.
 const HASHED_BYTES_MAX: usize = 16 << 20;
 /// An upper bound on the bytes that ABI encoding adds to the two byte strings of the attestations (three offsets, two lengths and
 /// two paddings).

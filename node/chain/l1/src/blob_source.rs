@@ -22,22 +22,19 @@ use file_store::FileStore;
 /// The chain id of anvil and hardhat.
 const DEVELOPMENT_CHAIN: u64 = 31337;
 
-/// The reason why one source did not supply the requested data.
+/// The failure of one source, such as a beacon node or a blob file store, to supply the requested data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFailure {
     /// The name of the source, which is its scheme, host and port, or an RPC method.
     pub source: String,
-    /// A description of the failure.
     pub reason: String,
 }
 
-/// An error from downloading a checkpoint's blobs.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobFetchError {
-    /// No source has some of the blobs, at least not yet.
+    /// At least one of the checkpoint's blobs was not found at any source. It may still appear later.
     #[error("{} of the checkpoint's blobs not found, first {}: {}", .missing.len(), first(.missing), list(.sources))]
     Missing {
-        /// The versioned hashes of the missing blobs.
         missing: Vec<B256>,
         /// The failure of each source that was tried.
         sources: Vec<SourceFailure>,
@@ -95,8 +92,8 @@ impl WantedBlobs {
         self.blobs.iter().map(|(_, blob)| blob.clone()).collect()
     }
 
-    /// Computes the versioned hash of each candidate and keeps the blobs that are still missing. Returns the number of candidates
-    /// that were not used.
+    /// Stores each blob in `candidates` whose versioned hash is wanted and still missing. Returns the number of candidates that
+    /// were not used.
     async fn take(&mut self, candidates: Vec<Blob>) -> usize {
         let count = candidates.len();
         // Hash on a blocking thread. A commitment takes 10 ms, and the first commitment in a process also loads the trusted
@@ -142,7 +139,7 @@ impl L1 {
     /// block that carried them.
     ///
     /// # Errors
-    /// [`BlobCodecError`] if the blobs are not found. A later retry may succeed, because the checkpoint's publisher may not have
+    /// `BlobFetchError` if the blobs are not found. A later retry may succeed, because the checkpoint's publisher may not have
     /// uploaded them to a file store yet.
     ///
     /// Source: npm @aztec/blob-client 4.1.2, `src/client/http.ts`.

@@ -30,9 +30,7 @@ use crate::rollup_basics::RollupBasics;
 /// The newest block of L1 that an endpoint knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct L1Head {
-    /// The block number.
     pub number: L1BlockNumber,
-    /// The block hash.
     pub hash: B256,
     /// The block's timestamp, in Unix seconds.
     pub timestamp: u64,
@@ -79,8 +77,8 @@ impl L1 {
         Self::from_basics(RollupBasics::connect(config, None).await?).await
     }
 
-    /// Creates the full handle from `outline`, by reading the remaining addresses and constants of a 4.1.2 rollup through the
-    /// same endpoints.
+    /// Extends a minimal `RollupBasics` handle into a full `L1` handle. It reads the remaining addresses and constants of a 4.1.2
+    /// rollup, and keeps using the endpoints of `outline`.
     ///
     /// # Errors
     /// [`L1Error`] if a read fails. A rollup of another release may lack the functions that are called.
@@ -101,17 +99,15 @@ impl L1 {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Returns the addresses of the rollup's contracts.
     pub fn contracts(&self) -> &RollupContracts {
         &self.inner.contracts
     }
 
-    /// Returns the rollup's constants.
     pub fn constants(&self) -> &RollupConstants {
         &self.inner.constants
     }
 
-    /// Reads the addresses of the contracts related to the rollup. The result is not cached.
+    /// Reads the addresses of the contracts around the rollup, such as governance and the fee asset. The result is not cached.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read or a contract is not there.
@@ -127,7 +123,6 @@ impl L1 {
         check_compatibility(&self.inner.constants, genesis, self.inner.config.expected_chain_id)
     }
 
-    /// Returns the rollup's schedule of slots and epochs.
     pub fn schedule(&self) -> Schedule {
         let constants = &self.inner.constants;
         Schedule {

@@ -14,7 +14,7 @@ use crate::reader::to_u64;
 /// The rollup's confirmation that it would accept a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proposable {
-    /// The slot at the queried timestamp.
+    /// The slot in which the checkpoint would be proposed.
     pub slot: Slot,
     /// The number that the checkpoint would get.
     pub checkpoint: CheckpointNumber,
@@ -159,7 +159,8 @@ pub(crate) fn allow_missing_committee<T>(answer: Result<T, L1Error>) -> Result<O
 mod tests {
     use super::*;
 
-    /// The expected indices come from compiling and calling the contract's own library.
+    /// Checks that proposers are computed as in the rollup contract. The expected committee indices were obtained by compiling
+    /// and calling the contract's own Solidity library.
     #[test]
     fn the_proposers_of_an_epoch_are_those_that_the_contract_draws() {
         for (epoch, slot, seed, size, index) in [

@@ -26,7 +26,8 @@ pub(crate) enum CacheValidity {
 }
 
 impl CommitteeCache {
-    /// Selects `epoch` and `basis` for the cache, clearing it first if it was filled for a different epoch or basis.
+    /// Prepares the cache for the committee of `epoch`. The cache is cleared if it holds another epoch, or if it was filled under
+    /// a validity condition other than `basis`.
     pub(crate) fn select(&mut self, epoch: Epoch, basis: CacheValidity) -> &mut Self {
         if self.epoch != Some(epoch) || self.basis != Some(basis) {
             *self = Self { epoch: Some(epoch), basis: Some(basis), ..Self::default() };

@@ -10,11 +10,9 @@ use crate::discovery::RollupConstants;
 /// One property in which the rollup differs from what this release expects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// The name of the property.
     pub what: &'static str,
-    /// The value on L1.
+    /// The value of the property on L1.
     pub found: String,
-    /// The value that this release expects.
     pub expected: String,
     /// Advice for the operator on how to fix the mismatch.
     pub remedy: &'static str,

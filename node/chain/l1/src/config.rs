@@ -28,7 +28,8 @@ pub struct L1ClientConfig {
     pub blob_file_store_urls: Vec<Url>,
     /// The address of the registry contract, which lists the rollups (`REGISTRY_CONTRACT_ADDRESS`).
     pub registry: Address,
-    /// The version of the rollup to use from the registry, or `None` for the canonical rollup (`ROLLUP_VERSION`).
+    /// The version of the rollup to use from the registry (`ROLLUP_VERSION`), or `None` for the registry's current (canonical)
+    /// rollup.
     pub rollup_version: Option<u64>,
     /// The chain id that the operator expects (`L1_CHAIN_ID`).
     pub expected_chain_id: Option<u64>,

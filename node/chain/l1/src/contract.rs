@@ -10,7 +10,6 @@ use ollin_protocol::multicall::decode_aggregate3;
 use ollin_protocol::propose::PROPOSE_SELECTOR;
 
 sol! {
-    /// The registry of rollups.
     interface IRegistry {
         function getCanonicalRollup() external view returns (address);
         function getRollup(uint256 version) external view returns (address);
@@ -18,7 +17,6 @@ sol! {
         function getGovernance() external view returns (address);
     }
 
-    /// The governance contract.
     interface IGovernance {
         function governanceProposer() external view returns (address);
     }
@@ -28,7 +26,6 @@ sol! {
         event SignalCast(address indexed payload, uint256 indexed round, address indexed signaler);
     }
 
-    /// The rollup's slasher contract.
     interface ISlasher {
         function PROPOSER() external view returns (address);
     }
@@ -116,7 +113,7 @@ sol! {
         bytes callData;
     }
 
-    /// The outcome of one call of a bundle.
+    /// The outcome of one call in a Multicall3 bundle.
     struct CallResult {
         bool success;
         bytes returnData;

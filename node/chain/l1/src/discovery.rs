@@ -12,27 +12,22 @@ use crate::reader::{ContractReader, to_field, to_u64};
 use crate::registry::RollupId;
 use crate::rollup_basics::RollupBasics;
 
-/// The contract addresses of one rollup deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupContracts {
-    /// The configured registry contract.
     pub registry: Address,
-    /// The rollup contract.
     pub rollup: Address,
     /// The inbox contract for L1-to-L2 messages.
     pub inbox: Address,
     /// The outbox contract for L2-to-L1 messages.
     pub outbox: Address,
-    /// The Multicall3 contract.
     pub multicall: Address,
 }
 
 /// The parameters with which a rollup was deployed. They do not change during its lifetime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RollupConstants {
-    /// The chain id of L1.
     pub chain_id: u64,
-    /// The rollup's version, which is a hash prefix and not a counter.
+    /// The rollup's version. It is the start of a hash rather than a counter, so a higher version need not be newer.
     pub rollup_version: u64,
     /// The start of slot 0, in Unix seconds.
     pub genesis_time: u64,
@@ -53,7 +48,7 @@ pub struct RollupConstants {
     pub genesis_archive_root: Fr,
     /// The root of the tree of verification keys, which identifies the rollup's circuits.
     pub vk_tree_root: Fr,
-    /// The hash of the protocol contracts.
+    /// The hash that identifies the set of protocol contracts that the rollup expects.
     pub protocol_contracts_hash: Fr,
 }
 
@@ -75,19 +70,16 @@ pub(crate) async fn discover(outline: &RollupBasics) -> Result<(RollupContracts,
 pub struct RelatedContracts {
     /// The token in which L2 fees are paid (Fee Juice).
     pub fee_asset: Address,
-    /// The asset that attesters stake.
     pub staking_asset: Address,
     /// The portal that bridges the fee asset to L2.
     pub fee_asset_portal: Address,
     /// The coin issuer, which is the owner of the fee asset's contract.
     pub coin_issuer: Address,
-    /// The contract that pays out rewards.
     pub reward_distributor: Address,
-    /// The governance contract.
     pub governance: Address,
     /// The contract that collects proposers' signals for governance payloads.
     pub governance_proposer: Address,
-    /// The governance staking escrow (GSE).
+    /// The governance staking escrow (GSE), the contract that keeps attesters' stake in the governance contract.
     pub gse: Address,
 }
 

@@ -14,14 +14,14 @@ use crate::redaction::redact;
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum backoff between probes of a failed endpoint.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// The longest time for which a pause requested by an endpoint (such as `Retry-After`) is honoured when no other endpoint
-/// responds. It is short because a slot may depend on the request.
+/// The longest time for which ordinary requests skip an endpoint that has requested a pause, for example with `Retry-After`. The
+/// pause matters when no other endpoint responds, and is kept short because a slot may depend on the request.
 pub(crate) const LAST_RESORT_BACKOFF: Duration = Duration::from_secs(1);
 /// The number of blocks by which an endpoint's head may trail the best head before the endpoint counts as lagging.
 pub(crate) const MAX_LAG_BLOCKS: u64 = 4;
-/// A second lag threshold for chains with slow blocks, as (blocks, seconds). An endpoint that trails by at least both amounts
-/// counts as lagging. One block is tolerated because blocks reach endpoints at different times, but an L2 slot can begin within
-/// two blocks.
+/// The lag, as (blocks, seconds), at which an endpoint counts as lagging even though it is within `MAX_LAG_BLOCKS` of the best
+/// head. The endpoint must trail by both amounts, so this applies only to chains with slow blocks. One block of lag is tolerated,
+/// because blocks reach endpoints at different times. Two are not, because a new L2 slot can begin within two blocks.
 const SLOW_CHAIN_LAG_THRESHOLD: (u64, u64) = (2, 20);
 
 /// The status of an endpoint, as the status page shows it. It contains no credentials.
@@ -60,9 +60,9 @@ pub(crate) struct EndpointHealth {
 /// The result of comparing an endpoint's chain id with the expected chain id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChainIdCheck {
-    /// The endpoint serves the expected chain.
+    /// The endpoint serves the expected L1 chain.
     Ours,
-    /// The endpoint serves a different chain.
+    /// The endpoint serves an L1 chain other than the expected chain.
     Other { found: u64, expected: u64 },
 }
 
@@ -73,7 +73,6 @@ impl ChainIdCheck {
 }
 
 impl EndpointHealth {
-    /// Records whether the endpoint serves the expected chain.
     pub(crate) fn record_chain(&mut self, chain: ChainIdCheck) {
         self.chain = Some(chain);
     }
@@ -118,7 +117,6 @@ impl EndpointHealth {
         self.paused_until.filter(|until| now < *until).and_then(|_| self.last_error.clone())
     }
 
-    /// Records the newest block that the endpoint reported.
     pub(crate) fn record_head(&mut self, head: EndpointHead) {
         self.head = Some(head);
     }

@@ -12,12 +12,10 @@ pub enum L1Error {
     /// No endpoint responded. The caller should retry later.
     #[error(transparent)]
     Unreachable(#[from] PoolExhausted),
-    /// The contract reverted the call.
     #[error("{call} reverted: {revert}")]
     Reverted {
-        /// The name of the contract and function.
+        /// The name of the contract and function that reverted, such as `Rollup.status`.
         call: &'static str,
-        /// The decoded revert reason.
         revert: RevertReason,
     },
     /// The endpoint returned a JSON-RPC error that is not a revert.
@@ -25,18 +23,13 @@ pub enum L1Error {
     Rpc { code: i64, message: String },
     /// The response does not have the form that the call should return. Another endpoint may respond correctly.
     #[error("malformed answer of L1 to {call}: {reason}")]
-    Malformed {
-        /// The name of the call.
-        call: &'static str,
-        /// A description of the problem with the response.
-        reason: String,
-    },
+    Malformed { call: &'static str, reason: String },
     /// There is no code where a contract should be.
     #[error(
         "no contract at {address} ({what}) on chain {chain_id}; check the address and that ETHEREUM_HOSTS is the right network"
     )]
     NoContract {
-        /// The name of the expected contract.
+        /// A description of the contract that should be at the address, such as "the registry of rollups".
         what: &'static str,
         address: Address,
         chain_id: u64,
@@ -45,7 +38,7 @@ pub enum L1Error {
     #[error("the contract at {address} is not a registry of Aztec rollups ({reason}); check REGISTRY_CONTRACT_ADDRESS")]
     NotARegistry {
         address: Address,
-        /// The error from calling the contract.
+        /// The error that the call to the supposed registry returned.
         reason: String,
     },
     /// The registry has no rollup with the configured version or index.
@@ -58,13 +51,12 @@ pub enum L1Error {
          a cluster of its own"
     )]
     OtherRollup {
-        /// The cluster's rollup.
+        /// The address of the rollup that the cluster is bound to.
         bound: Address,
-        /// The cluster's chain.
+        /// The id of the L1 chain that the cluster is bound to.
         bound_chain_id: u64,
-        /// The configured registry.
         registry: Address,
-        /// The chain of the configured endpoints.
+        /// The id of the L1 chain that the configured endpoints serve.
         chain_id: u64,
     },
     /// The endpoint's newest block is hours old. Contracts may be missing or outdated at that block, so no conclusions are drawn
@@ -73,7 +65,7 @@ pub enum L1Error {
     StillSyncing {
         /// The number of the newest block that any endpoint has.
         head: u64,
-        /// The age of that block in hours, by this machine's clock.
+        /// The age of L1's newest block in hours, by this machine's clock.
         age_hours: u64,
     },
     /// No endpoint is configured, or the HTTP client cannot be created.
@@ -82,7 +74,6 @@ pub enum L1Error {
 }
 
 impl L1Error {
-    /// Returns the decoded revert reason, if the contract reverted.
     pub fn revert(&self) -> Option<&RevertReason> {
         match self {
             Self::Reverted { revert, .. } => Some(revert),

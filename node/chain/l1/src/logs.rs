@@ -16,9 +16,11 @@ use crate::pool::PoolExhausted;
 use crate::reader::name_call_error;
 
 const CALL: &str = "eth_getLogs";
-/// The number of consecutive successful requests after which a remembered range limit is tested by doubling the range.
+/// The number of consecutive successful `eth_getLogs` requests after which the block range per request is doubled, to test
+/// whether the endpoint's limit still applies.
 const WIDEN_AFTER_REQUESTS: u64 = 4;
-/// The number of consecutive blocks without any log after which a chain is treated as idle. No public chain has such a run.
+/// The number of consecutive L1 blocks without any log after which the check for pruned logs treats the chain as idle. No public
+/// chain has that many such blocks in a row.
 const QUIET_BLOCKS: u64 = 16;
 /// The number of blocks at the end of a range that are left out of the check for pruned logs. An endpoint may have a new block's
 /// header before it has the logs.
@@ -37,10 +39,9 @@ pub enum LogCheck {
 /// The events found in a range of L1 blocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundEvents<T> {
-    /// The events that the endpoint returned.
     pub events: Vec<T>,
-    /// True if no endpoint passed [`LogCheck::DetectPruning`]. `events` is then the longest list that any endpoint returned, and
-    /// may be incomplete.
+    /// True if `events` may be incomplete, because no endpoint passed the check for pruned logs ([`LogCheck::DetectPruning`]).
+    /// `events` is then the longest list that any endpoint returned.
     pub is_partial: bool,
 }
 

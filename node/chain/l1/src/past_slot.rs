@@ -25,8 +25,8 @@ impl RollupBasics {
         Ok((Some(proposer).filter(|proposer| !proposer.is_zero()), committee))
     }
 
-    /// Checks whether the pending chain grew during `slot`, which must have ended by the L1 block `head`. This takes a dozen
-    /// requests or more.
+    /// Checks whether the rollup's pending chain gained a checkpoint during `slot`. The slot must have ended by the L1 block
+    /// `head`. The check takes a dozen L1 requests or more.
     ///
     /// # Errors
     /// [`L1Error`] if L1 cannot be read, or if the endpoint has pruned its state from that time.

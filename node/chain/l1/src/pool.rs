@@ -32,17 +32,16 @@ const REVERTED: i64 = 3;
 const WRONG_CHAIN_RANK: u8 = 3;
 /// The JSON-RPC error code for "limit exceeded" (EIP-1474). It usually means a rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
-/// The method that sends a transaction. It is tried even on an endpoint that has requested a pause, because a slot depends on it.
+/// The RPC method that sends a transaction. Unlike other methods, it is sent even to an endpoint that has requested a pause
+/// (`Retry-After`), because a slot depends on it.
 const SEND_METHOD: &str = "eth_sendRawTransaction";
 /// The methods for which Infura and Besu use "limit exceeded" to mean a limit on blocks, results or gas instead of a rate limit.
 const WITH_OWN_LIMITS: [&str; 2] = ["eth_getLogs", SEND_METHOD];
 
-/// One endpoint's failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointFailure {
     /// The endpoint's scheme, host and port.
     pub url_redacted: String,
-    /// A description of the failure.
     pub reason: String,
 }
 
@@ -156,7 +155,6 @@ impl EndpointPool {
         ordered.into_iter().map(|(_, endpoint)| endpoint).collect()
     }
 
-    /// Returns the number of endpoints that are up and not lagging.
     pub(crate) fn healthy_count(&self) -> usize {
         self.status().iter().filter(|status| status.healthy).count()
     }

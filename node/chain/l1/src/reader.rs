@@ -17,9 +17,7 @@ use crate::pool::EndpointPool;
 /// The number, hash and timestamp of an L1 block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct L1Block {
-    /// The block number.
     pub number: L1BlockNumber,
-    /// The block hash.
     pub hash: B256,
     /// The block's timestamp, in Unix seconds.
     pub timestamp: u64,
@@ -78,12 +76,10 @@ impl ContractReader {
         Ok(low)
     }
 
-    /// Calls a contract at the latest block.
     pub(crate) async fn call<C: SolCall>(&self, name: &'static str, to: Address, call: C) -> Result<C::Return, L1Error> {
         self.call_at(name, to, call, BlockNumberOrTag::Latest.into()).await
     }
 
-    /// Calls a contract at a given block.
     pub(crate) async fn call_at<C: SolCall>(
         &self,
         name: &'static str,

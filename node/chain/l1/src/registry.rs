@@ -9,17 +9,17 @@ use crate::contract::{IRegistry, IRollup};
 use crate::error::L1Error;
 use crate::reader::ContractReader;
 
-/// The identity of a rollup, made of its L1 chain and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupId {
-    /// The chain id of L1.
     pub chain_id: u64,
-    /// The address of the rollup contract.
     pub address: Address,
 }
 
-/// Selects the rollup. If the cluster is `bound` to a rollup, that rollup must be the `named` rollup or be listed in the
-/// registry. Otherwise the `named` rollup is used if given, or else the rollup that `config` selects in the registry.
+/// Determines which rollup to use. `bound` is the rollup that the cluster is already bound to, and `named` is the address in
+/// `ROLLUP_CONTRACT_ADDRESS`.
+///
+/// If `bound` is given, it is used, and must either equal `named` or be listed in the registry. Otherwise `named` is used if
+/// given, or else the rollup that `config` selects in the registry.
 pub(crate) async fn find(
     reader: &ContractReader,
     config: &L1ClientConfig,

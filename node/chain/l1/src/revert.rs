@@ -10,8 +10,8 @@ use std::sync::OnceLock;
 use alloy::dyn_abi::{DynSolValue, JsonAbiExt};
 use alloy::json_abi::Error as AbiError;
 
-/// The signatures of the errors that a proposer or a staker can encounter. Parameters without a name have no name in the Solidity
-/// source either.
+/// The Solidity signatures of the contract errors that a proposer or a staker can encounter. Parameters without a name have no
+/// name in the Solidity source either.
 ///
 /// Source: npm @aztec/l1-artifacts 4.1.2, `l1-contracts/src/core/libraries/Errors.sol` and the libraries that `propose` reaches;
 /// OpenZeppelin 5 for `ECDSA*`, `ERC20*`, `Ownable*` and `SafeCast*`; the last two are Solidity's own.
@@ -176,7 +176,8 @@ const SIGNATURES: &[&str] = &[
     "Panic(uint256 code)",
 ];
 
-/// The maximum number of characters shown for one argument. The limit is needed because a revert may come from any contract.
+/// The maximum number of characters shown for one argument of a revert reason. The limit is needed because a revert may come from
+/// any contract, with arguments of any length.
 const MAX_ARGUMENT_CHARACTERS: usize = 200;
 /// The maximum size in bytes of revert data that is decoded.
 const MAX_DECODED_BYTES: usize = 16 << 10;

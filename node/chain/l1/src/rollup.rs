@@ -17,11 +17,10 @@ use crate::reader::{L1Block, name_call_error, to_field, to_u64};
 
 /// The rollup's tips, and its archive root for one queried checkpoint.
 ///
-/// The archive roots are raw words. A proposer chooses the root and the rollup does not check it, so a root may not be a field
-/// element and may equal another root.
+/// The archive roots are kept as raw 32-byte values, because the rollup stores whatever root a proposer states. A root may
+/// therefore be an invalid field element, or equal the root of another checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RollupStatus {
-    /// The last proven checkpoint.
     pub proven: CheckpointNumber,
     /// The archive root after the last proven checkpoint.
     pub proven_archive: B256,
@@ -48,7 +47,7 @@ pub struct CheckpointProposed {
     pub attestations_hash: B256,
     /// The L1 block that contains the event.
     pub l1_block: L1BlockNumber,
-    /// The hash of `l1_block`.
+    /// The hash of the L1 block that contains the event.
     pub l1_block_hash: B256,
     /// The hash of the L1 transaction that emitted the event.
     pub transaction: B256,
@@ -67,27 +66,25 @@ pub struct MessageSent {
     pub rolling_hash: FixedBytes<16>,
     /// The L1 block that contains the event.
     pub l1_block: L1BlockNumber,
-    /// The hash of `l1_block`.
+    /// The hash of the L1 block that contains the event.
     pub l1_block_hash: B256,
 }
 
 /// The state of the inbox contract.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InboxState {
-    /// The rolling hash of all messages.
+    /// The running hash over all L1-to-L2 messages that the inbox has received.
     pub rolling_hash: FixedBytes<16>,
-    /// The total number of messages.
+    /// The number of L1-to-L2 messages that the inbox has received, across all checkpoints.
     pub total: u64,
     /// The checkpoint whose message tree is currently being filled. The trees of all earlier checkpoints accept no more messages.
     pub in_progress: CheckpointNumber,
 }
 
-/// The target and the calldata of an L1 transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct L1Transaction {
     /// The called address, or `None` for a contract creation.
     pub to: Option<Address>,
-    /// The transaction's calldata.
     pub input: Bytes,
 }
 

@@ -24,7 +24,8 @@ use crate::registry::{self, RollupId};
 /// The age in hours of an endpoint's newest block from which the endpoint counts as still syncing. No chain that Aztec runs on
 /// has ever halted for this long.
 pub(crate) const SYNCED_WITHIN_HOURS: u64 = 6;
-/// The string whose keccak256 hash is the first storage slot of the rollup's state transition data.
+/// The name of the rollup contract's storage area for its state transition function (STF). The keccak256 hash of the name is the
+/// area's first storage slot.
 const STF_STORAGE: &str = "aztec.stf.storage";
 /// The known rollups of releases 5.x and 6.0.0, each on mainnet and on testnet. Source: aztec-labs-eng/aztec-node, `networks.md`
 /// of those releases.
@@ -43,8 +44,8 @@ pub struct RollupBasics {
     pub(crate) http: reqwest::Client,
     pub(crate) config: Arc<L1ClientConfig>,
     pub(crate) prober: Arc<Prober>,
-    /// The contents of the storage slots in which a 4.1.2 rollup keeps its verification key tree root and its protocol contracts
-    /// hash. They are read from storage because the rollup has no getters for them.
+    /// The rollup's verification key tree root and protocol contracts hash, which identify its circuits. The rollup has no
+    /// getters for them, so they are read from the storage slots in which a 4.1.2 rollup keeps them.
     pub(crate) circuits: [B256; 2],
     rollup: RollupId,
     schedule: Schedule,
@@ -86,12 +87,10 @@ impl RollupBasics {
         Ok(Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule })
     }
 
-    /// Returns the rollup's chain id and address.
     pub const fn rollup(&self) -> RollupId {
         self.rollup
     }
 
-    /// Returns the rollup's schedule of slots and epochs.
     pub const fn schedule(&self) -> Schedule {
         self.schedule
     }
@@ -150,7 +149,7 @@ async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_durati
     })
 }
 
-/// Reads the storage word at `offset` in the rollup's state transition data.
+/// Reads one word of the rollup contract's storage, at `offset` from the start of the area that `STF_STORAGE` names.
 async fn read_storage_word(reader: &ContractReader, rollup: Address, offset: u64) -> Result<B256, L1Error> {
     let slot = U256::from_be_bytes(keccak256(STF_STORAGE).0).wrapping_add(U256::from(offset));
     name_call_error("eth_getStorageAt", reader.provider().get_storage_at(rollup, slot).await).map(B256::from)

@@ -24,7 +24,7 @@ use crate::revert::RevertReason;
 
 /// The maximum gas of one transaction (EIP-7825).
 pub const TRANSACTION_GAS_LIMIT: u64 = 16_777_216;
-/// The rollup's storage slot that holds its `checkBlob` flag.
+/// The rollup's storage slot that holds its `checkBlob` flag. Simulations carry no blobs, so they override the flag with zero.
 const CHECK_BLOB_SLOT: u8 = 4;
 /// The error codes for an unsupported method, from the JSON-RPC specification and from EIP-1474.
 const METHOD_MISSING_CODES: [i64; 2] = [-32601, -32004];
@@ -42,7 +42,8 @@ pub enum SimulationMethod {
 /// The result of a simulation in which `propose` succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimulatedPropose {
-    /// The gas used by the whole bundle before refunds, excluding the blob check.
+    /// The gas that the whole Multicall3 transaction used, before refunds. It excludes the rollup's check of the blobs, which
+    /// simulations skip.
     pub gas: u64,
     /// The simulation method, which determines whether `gas` was measured.
     pub method: SimulationMethod,
@@ -53,10 +54,7 @@ pub struct SimulatedPropose {
 pub enum SimulationError {
     /// The rollup would reject the checkpoint.
     #[error("propose would be refused: {revert}")]
-    Refused {
-        /// The rollup's revert reason.
-        revert: RevertReason,
-    },
+    Refused { revert: RevertReason },
     /// The calldata is not a Multicall3 bundle with a `propose` call to our rollup.
     #[error("the calldata is not a bundle with a propose call to the rollup {rollup}")]
     NoPropose { rollup: Address },

@@ -14,13 +14,10 @@ use crate::reader::name_call_error;
 /// The mined transaction that used one nonce of an account, with the fields needed to recognise which attempt it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpentNonce {
-    /// The transaction's hash.
     pub transaction: B256,
-    /// The L1 block that contains the transaction.
     pub block: L1BlockNumber,
     /// The called address, or `None` for a contract creation.
     pub to: Option<Address>,
-    /// The transaction's gas limit.
     pub gas_limit: u64,
     /// The maximum priority fee, in wei per gas.
     pub max_priority_fee_per_gas: Option<u128>,

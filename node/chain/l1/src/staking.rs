@@ -18,28 +18,28 @@ use crate::error::L1Error;
 use crate::reader::{decode_returned, name_call_error, to_u64};
 use abi::{IErc20, IGovernance, IGse, IStaking};
 
-/// The number of entry queue items read in one call. Each costs about 35,000 gas, so a page stays below the gas limit that
-/// endpoints set for a call.
+/// The number of waiting deposits that are read from the rollup's entry queue in one call. Each costs about 35,000 gas, so the
+/// call stays below the gas limit that endpoints set.
 const QUEUE_PAGE: u16 = 200;
 
 /// The rollup's staking parameters. Amounts are in the staked token's smallest unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StakingTerms {
-    /// The address of the governance staking escrow (GSE).
+    /// The address of the governance staking escrow (GSE), the contract that keeps attesters' stake in the governance contract.
     pub gse: Address,
-    /// The governance contract, in which the escrow keeps the stake.
+    /// The governance contract, in which the staking escrow (GSE) keeps the stake.
     pub governance: Address,
     /// The token that is staked.
     pub asset: Address,
     /// The token's symbol, reduced to letters and digits.
     pub symbol: String,
-    /// The token's number of decimal places.
     pub decimals: u8,
     /// The amount that one attester must deposit.
     pub activation_threshold: U256,
-    /// The balance below which the escrow ejects an attester.
+    /// The stake below which the governance staking escrow (GSE) removes an attester from the attester set.
     pub ejection_threshold: U256,
-    /// The balance below which the rollup itself ejects an attester.
+    /// The stake below which the rollup contract removes an attester from the attester set. The staking escrow (GSE) has a
+    /// separate threshold.
     pub local_ejection_threshold: U256,
     /// The delay in seconds from starting an exit until the stake can be paid out. It is the longer of the rollup's delay and
     /// governance's delay.
@@ -57,8 +57,9 @@ pub enum StakeState {
     None,
     /// The attester is active and may be drawn for committees.
     Validating,
-    /// The attester has been removed from the set, and its withdrawer has not yet named a recipient for the stake. It was slashed
-    /// below an ejection threshold or, from version 6 on, requested the exit with its own key.
+    /// The attester has been removed from the attester set, but the account that controls its stake (the withdrawer) has not yet
+    /// named a recipient for the stake. The attester was either slashed below an ejection threshold or, from Aztec version 6 on,
+    /// requested the exit with its own key.
     Zombie,
     /// The attester has left the set, and its stake is locked until the exit delay has passed.
     Exiting,
@@ -67,7 +68,6 @@ pub enum StakeState {
 /// The rollup's record of one attester's stake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StakeStatus {
-    /// The attester's staking state.
     pub state: StakeState,
     /// The amount at stake, which is zero once the attester has left.
     pub effective_balance: U256,

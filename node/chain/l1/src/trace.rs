@@ -28,7 +28,8 @@ const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 struct CallScanner {
     /// The function's selector in hex with `0x`, which is how a matching JSON string begins.
     start: Vec<u8>,
-    /// The text since the last quotation mark, or `None` once that text can no longer be a matching call.
+    /// The JSON text scanned since the last quotation mark, which may turn out to be the calldata of a matching call. It is
+    /// `None` once the text can no longer match.
     candidate: Option<Vec<u8>>,
 }
 

@@ -38,11 +38,8 @@ pub struct MarketFees {
 /// The receipt of a mined transaction. A reorg can still undo the transaction until its block is finalized (rule R22).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct L1Receipt {
-    /// The transaction's hash.
     pub transaction: B256,
-    /// The L1 block that contains the transaction.
     pub block: L1BlockNumber,
-    /// The hash of `block`.
     pub block_hash: B256,
     /// True if the outer call succeeded. A Multicall3 bundle succeeds even if its `propose` call reverted.
     pub succeeded: bool,
@@ -51,7 +48,6 @@ pub struct L1Receipt {
     pub checkpoint_proposed: bool,
     /// The `CheckpointProposed` events that the rollup emitted in this transaction.
     pub proposed: Vec<CheckpointProposed>,
-    /// The gas that the transaction used.
     pub gas_used: u64,
     /// The price paid, in wei per gas.
     pub effective_gas_price_wei: u128,

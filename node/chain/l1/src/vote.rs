@@ -106,7 +106,8 @@ mod tests {
         VoteCounted::read(&Log { inner, block_hash, block_number: Some(7), transaction_hash, ..Log::default() }).unwrap()
     }
 
-    /// The expected topics come from `EmpireBaseAbi` and `TallySlashingProposerAbi` in npm @aztec/l1-artifacts 4.1.2.
+    /// Checks that the voter is decoded from both governance signals and slashing votes. The expected event topics come from
+    /// `EmpireBaseAbi` and `TallySlashingProposerAbi` in npm @aztec/l1-artifacts 4.1.2.
     #[test]
     fn both_kinds_of_votes_name_their_voter() {
         let signal = b256!("2df1cd192fdb24be652b19858ee33f7fc0aff1a85485e3a44d29d1ef79472f65");

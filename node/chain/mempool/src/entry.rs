@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// The sort key of a transaction in the pool: its priority fee, then its hash.
 pub(crate) type Priority = (u128, TxHash);
 
-/// The metadata of one transaction in the pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TxMetadata {
     pub(crate) hash: TxHash,
@@ -28,8 +27,8 @@ pub(crate) struct TxMetadata {
     pub(crate) bytes: usize,
     /// The time at which this replica received the transaction, in milliseconds since the Unix epoch.
     pub(crate) received_ms: u64,
-    /// The fee juice that the transaction claims from L1 for its payer. It is stored after the serialized fields, so that records
-    /// without it can still be read.
+    /// The fee juice that the transaction claims from L1 for its payer. Serde skips this field, and `to_bytes` appends it to the
+    /// record separately, so that records without it can still be read.
     #[serde(skip)]
     pub(crate) claimed: Fr,
     /// The transaction's minimum cost in a block. It is not stored, but recomputed from the body at startup.

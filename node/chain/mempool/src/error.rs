@@ -12,7 +12,6 @@ use ollin_protocol::tx::TxHash;
 /// Source: npm @aztec/p2p 4.1.2, `src/mem_pools/tx_pool_v2`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PoolRefusal {
-    /// The transaction failed validation.
     #[error("Invalid tx: {0}")]
     Invalid(InvalidReasons),
     /// A pending transaction has one of the same nullifiers, and the new transaction's priority fee is too low to replace it.
@@ -21,7 +20,7 @@ pub enum PoolRefusal {
         rival: TxHash,
         /// The priority fee needed to replace the pending transaction.
         required: u128,
-        /// The priority fee of the new transaction.
+        /// The priority fee that the refused transaction offers.
         offered: u128,
     },
     /// A pending transaction has one of the same nullifiers, and cannot be replaced because a draft or proposal of the current
@@ -42,7 +41,7 @@ pub enum PoolRefusal {
     Full {
         /// The priority fee needed to evict the lowest-priority transaction.
         required: u128,
-        /// The priority fee of the new transaction.
+        /// The priority fee that the refused transaction offers.
         offered: u128,
     },
 }
@@ -57,10 +56,8 @@ pub enum PoolError {
     /// the directory.
     #[error("the pool's store at {} cannot be used: {source}", .path.display())]
     Store { path: PathBuf, source: rocksdb::Error },
-    /// Reading the chain from the archiver failed.
     #[error(transparent)]
     Archiver(#[from] ollin_archiver::ArchiverError),
-    /// Reading the world state failed.
     #[error(transparent)]
     State(#[from] ollin_world_state::StateReadError),
     /// Reading the gas price from L1 failed.

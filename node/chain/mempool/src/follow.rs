@@ -29,12 +29,13 @@ const MAX_NEW_BLOCKS: u64 = 64;
 #[derive(Debug)]
 pub(crate) struct FollowedChain {
     tip: BlockId,
-    /// The last block of that chain that was on L1.
+    /// The newest block that was on L1 when the pool was last updated.
     base: BlockId,
-    /// The proposed blocks after `base`, which were not yet on L1.
+    /// The blocks that were proposed but not yet on L1 when the pool was last updated.
     proposed: ProposedBlocks,
     slot: Slot,
-    /// The transactions that became pending without being validated against `tip`.
+    /// The transactions that became pending without being validated against the chain tip of the last update. The next update
+    /// checks them again.
     unvalidated: BTreeSet<TxHash>,
 }
 
@@ -50,7 +51,7 @@ struct RecheckSet {
     transactions: BTreeSet<TxHash>,
     /// The storage slots that may have changed in the public data tree. Some of them hold fee payers' balances.
     slots: BTreeSet<Fr>,
-    /// The last block that the previous chain and the current chain are known to share.
+    /// The last block that is known to be unchanged since the pool's previous update.
     common: BlockNumber,
 }
 
@@ -106,7 +107,8 @@ impl Pool {
         self.follow_held(slot)
     }
 
-    /// Updates the pending and mined transactions to match the chain, and returns the slot that is open on L1.
+    /// Updates the pending and mined transactions to match the chain. Returns the slot for which the next block would be built,
+    /// by L1's time.
     fn follow_admitted(&self) -> Result<Slot, PoolError> {
         let (mut index, mut followed) = (self.index.upgradable_read(), self.followed.lock());
         let present = self.next_block_context(GasFees::default())?;
@@ -207,8 +209,9 @@ impl Pool {
         Ok(None)
     }
 
-    /// Decides whether a transaction whose block was removed becomes pending or is dropped. It is checked again because it may
-    /// have been fetched for another proposer's block without passing admission.
+    /// Decides whether a mined transaction becomes pending again or is dropped, after its block has left the chain. The
+    /// transaction is checked first, because it may have come from another proposer's block and never passed the pool's admission
+    /// checks.
     fn restore_unmined(&self, entry: &TxMetadata) -> PoolChange {
         let Some(tx) = self.bytes(entry.hash).and_then(|bytes| Tx::from_bytes(&bytes).ok()) else {
             return PoolChange::Pending(entry.clone());
@@ -220,8 +223,8 @@ impl Pool {
     }
 }
 
-/// Returns changes that drop the transactions that their payers can no longer afford. Only payers whose balance is stored in
-/// `slots` are checked.
+/// Returns changes that drop the transactions whose fee payers can no longer afford them. `slots` holds the storage slots that
+/// may have changed, and only payers whose balance is in one of those slots are checked.
 fn unpayable(index: &Index, slots: &BTreeSet<Fr>, state: &StateView) -> Result<Vec<PoolChange>, PoolError> {
     let mut changes = Vec::new();
     for (slot, payer) in slots.iter().filter_map(|slot| index.pending().balance_slots().get_key_value(slot)) {

@@ -32,8 +32,9 @@ impl Pool {
         self.apply_changes(&mut index, new.iter().map(|tx| PoolChange::Held(TxMetadata::of(tx, now_ms()), slot)).collect(), &new)
     }
 
-    /// Updates the transactions that are held for proposed blocks. Those that reached L1 are marked as mined. Those whose slot is
-    /// before `open` and that are in no block must pass admission, or are removed.
+    /// Updates the transactions that are held for proposed blocks. A transaction whose block has reached L1 is marked as mined. A
+    /// transaction that is in no block, and whose slot is before the current slot `open`, becomes pending if it passes admission,
+    /// and is removed otherwise.
     pub(crate) fn follow_held(&self, open: Slot) -> Result<(), PoolError> {
         let held: Vec<(TxHash, Slot)> = self.index.read().held().collect();
         let on_l1 = self.archiver.view().borrow().tips.checkpointed.block;

@@ -21,8 +21,9 @@ pub const MAX_PENDING: usize = 16_384;
 /// The maximum number of mined transactions whose bodies are kept while finality is delayed. Official nodes request the bodies of
 /// two unproven epochs (4,608 on mainnet), and accuse the committee of withholding data if any is missing.
 const MAX_MINED: usize = 8_192;
-/// The percentage of a full pool that is reserved for small transactions without public calls, whatever fees others offer. A
-/// failing transaction never pays the priority fee that it offers, so such transactions could otherwise fill the pool for free.
+/// The percentage of a full pool that is reserved for small transactions without public calls, whatever fees other transactions
+/// offer. A transaction with public calls can fail without paying, so it could otherwise offer a high priority fee and fill the
+/// pool for free.
 const RESERVED_PLAIN_PERCENT: usize = 25;
 /// The maximum number of dropped transactions for which the reason is remembered.
 const MAX_DROPPED: usize = 4_096;
@@ -30,9 +31,7 @@ const MAX_DROPPED: usize = 4_096;
 /// The pool's settings. All replicas should use the same values, or their pools will contain different transactions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolConfig {
-    /// True if the pool accepts transactions.
     pub is_open: bool,
-    /// The maximum number of pending transactions.
     pub max_pending: usize,
     /// The minimum time that a transaction waits before it goes into a block, so that other nodes have received it by then.
     pub min_age: Duration,
@@ -40,14 +39,12 @@ pub struct PoolConfig {
     pub price_bump_percent: u64,
     /// The public functions that a transaction may call in its setup phase.
     pub allow_list: AllowList,
-    /// The operator's limits for blocks.
+    /// The operator's limits on gas and transactions per block, from the `VALIDATOR_MAX_*` settings.
     pub limits: ValidatorLimits,
 }
 
-/// Statistics about the pending transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolSummary {
-    /// The number of pending transactions.
     pub pending: usize,
     /// The total size of the pending transactions, in bytes.
     pub bytes: usize,
@@ -55,12 +52,11 @@ pub struct PoolSummary {
     pub oldest_received_ms: Option<u64>,
 }
 
-/// The status of a transaction hash in the pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PoolStatus {
     /// The pool has the transaction's body. The transaction is pending, held for a block, or mined but not yet final.
     Held,
-    /// The pool dropped the transaction for the given reason.
+    /// The pool dropped the transaction for the given reason. Only recently dropped transactions are remembered.
     Dropped(String),
     /// The pool has no record of the transaction.
     Unknown,
@@ -69,9 +65,7 @@ pub enum PoolStatus {
 /// A summary of a pending transaction, which lets a proposer select it without loading its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxCandidate {
-    /// The transaction's hash.
     pub hash: TxHash,
-    /// The account that pays the transaction's fee.
     pub payer: Fr,
     /// The minimum cost of the transaction in a block, which is the cost of its private part.
     pub cost: MinimumCost,
@@ -85,8 +79,9 @@ pub(crate) enum TxSource {
     /// The transaction came from a wallet. To replace another transaction, it must raise the priority fee by
     /// `price_bump_percent`.
     Wallet,
-    /// The transaction came from another replica or a peer, and any higher priority is enough to replace a conflicting
-    /// transaction. Otherwise two replicas with conflicting transactions would each keep their own forever.
+    /// The transaction came from another replica or a peer. It replaces a conflicting transaction whenever its priority is
+    /// higher, without a minimum fee increase. Otherwise two replicas that hold conflicting transactions could each keep their
+    /// own forever.
     Replica,
 }
 
@@ -114,8 +109,8 @@ pub(crate) struct Index {
     /// The transactions that must not be evicted because a draft or proposal lists them, each with the slot of that block.
     protected: BTreeMap<TxHash, Slot>,
     dropped: VecDeque<(TxHash, String)>,
-    /// The fee payers whose balance may no longer cover their pending transactions, even though the balance itself has not
-    /// changed.
+    /// The fee payers whose pending transactions have changed, so that their balance may no longer cover all of them. The next
+    /// update of the pool checks these payers.
     payers_to_check: BTreeSet<Fr>,
 }
 
@@ -174,8 +169,8 @@ impl Index {
         Ok(out.into_iter().map(|(hash, reason)| PoolChange::Dropped(hash, reason)).chain([PoolChange::Pending(new)]).collect())
     }
 
-    /// Picks a transaction to evict for `new`, with the reason, if the pool is still full after removing `leaving`. Fails if
-    /// `new` pays too little to evict it.
+    /// Picks the transaction to evict so that `new` fits, and returns it with the reason. `leaving` holds the transactions that
+    /// `new` already displaces, and nothing is picked if they free enough space. Fails if `new` pays too little for an eviction.
     fn choose_eviction(
         &self,
         new: &TxMetadata,
@@ -207,7 +202,8 @@ impl Index {
         self.uncovered_among(self.pending.of_payer(payer), self.pending.totals(payer), balance)
     }
 
-    /// Returns the same as [`Self::uncovered`] for the payer of `new`, assuming that `new` is added and `leaving` is removed.
+    /// Returns the pending transactions of `new`'s fee payer that `balance` would not cover, if `new` were added and the
+    /// transactions in `leaving` were removed.
     fn uncovered_with(&self, new: &TxMetadata, leaving: &BTreeMap<TxHash, String>, balance: Fr) -> Vec<(TxHash, PoolRefusal)> {
         let left = leaving.keys().filter_map(|hash| self.pending.get(*hash)).filter(|old| old.payer == new.payer);
         let totals = left.fold(self.pending.totals(new.payer), FeeTotals::minus).plus(new);
@@ -216,8 +212,8 @@ impl Index {
         self.uncovered_among(staying().take_while(is_worse).chain([new]).chain(staying().skip_while(is_worse)), totals, balance)
     }
 
-    /// Returns the entries that `balance` does not cover. It examines entries from the lowest priority upwards, and stops once
-    /// the balance covers all remaining entries. Transactions in a draft are always paid first.
+    /// Returns the transactions of one fee payer that its `balance` does not cover. They are picked from the lowest priority
+    /// upwards, until the balance covers the rest. Transactions in a draft are always paid first.
     fn uncovered_among<'a>(
         &self,
         worst_first: impl Iterator<Item = &'a TxMetadata>,

@@ -23,8 +23,8 @@ use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest}
 use crate::pool::{AddOutcome, Pool};
 use crate::stateless::CheckedTx;
 
-/// The extra time that the response to a wallet waits for the remaining replicas, once one replica has accepted the transaction.
-/// Slower replicas fetch the transaction later.
+/// The time for which a wallet's submission waits for the remaining replicas, once one other replica has accepted the
+/// transaction. Slower replicas fetch the transaction later.
 const SLOW_REPLICA_TIMEOUT: Duration = Duration::from_millis(100);
 /// The timeout for a request to another replica, and for reading gas prices from L1.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,7 +67,6 @@ impl Mempool {
         self.announcements.subscribe()
     }
 
-    /// Returns this replica's local pool.
     pub fn pool(&self) -> &Pool {
         &self.pool
     }

@@ -14,8 +14,8 @@ use crate::entry::{Priority, TxMetadata};
 pub(crate) struct PendingTxs {
     entries: BTreeMap<TxHash, TxMetadata>,
     by_priority: BTreeSet<Priority>,
-    /// The priority keys of the transactions that are large or have public calls, and so are not
-    /// [plain](ollin_execution::MinimumCost::is_plain).
+    /// The sort keys of the pending transactions that are large or have public calls, and so are not
+    /// [plain](ollin_execution::MinimumCost::is_plain). Part of a full pool is reserved for plain transactions.
     not_plain: BTreeSet<Priority>,
     /// The index from nullifier to transaction. Several transactions can share a nullifier only while one of them is in a draft.
     by_nullifier: BTreeSet<(Fr, TxHash)>,
@@ -39,8 +39,8 @@ pub(crate) struct FeeTotals {
 }
 
 impl FeeTotals {
-    /// Returns the totals of a single transaction. Both amounts are capped far above any real value, so that sums cannot
-    /// overflow.
+    /// Returns the maximum fee of one transaction and the fee juice that it claims from L1. Both amounts are capped far above any
+    /// real value, so that sums cannot overflow.
     pub(crate) fn of(entry: &TxMetadata) -> Self {
         let [fee_limits, claims] = [entry.fee_limit, entry.claimed].map(|amount| amount.to_u256().min(U256::MAX >> 64));
         Self { fee_limits, claims }
@@ -99,7 +99,6 @@ impl PendingTxs {
         self.entries.len()
     }
 
-    /// Returns all entries, in no meaningful order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &TxMetadata> {
         self.entries.values()
     }

@@ -96,7 +96,6 @@ impl Pool {
         Arc::clone(&self.runtime)
     }
 
-    /// Returns the operator's limits for blocks.
     pub const fn limits(&self) -> ValidatorLimits {
         self.config.limits
     }
@@ -119,12 +118,10 @@ impl Pool {
             == Ok(AddOutcome::New))
     }
 
-    /// Returns statistics about the pending transactions.
     pub fn summary(&self) -> PoolSummary {
         self.index.read().summary()
     }
 
-    /// Returns the pool's status for a transaction hash.
     pub fn status(&self, hash: TxHash) -> PoolStatus {
         self.index.read().status(hash)
     }
@@ -181,7 +178,6 @@ impl Pool {
         self.apply_changes(&mut index, new.iter().map(|tx| PoolChange::Pending(TxMetadata::of(tx, now_ms()))).collect(), &new)
     }
 
-    /// Checks whether a transaction is pending, which means that it waits for a block.
     pub fn is_pending(&self, hash: TxHash) -> bool {
         self.index.read().is_pending(hash)
     }

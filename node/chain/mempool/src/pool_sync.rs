@@ -23,8 +23,8 @@ use crate::stateless::CheckedTx;
 
 /// The interval between two comparisons with the other replicas' pools.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of pool comparisons after which refused transactions are fetched and tried again. A new block also triggers a
-/// retry. By then the pool may have space, or a missing anchor block may have arrived.
+/// The number of comparisons with other replicas' pools after which transactions that this pool refused are fetched and tried
+/// again. By then the pool may have space, or a missing anchor block may have arrived. A new block also triggers a retry.
 const COMPARISONS_UNTIL_RETRY: usize = 10;
 /// The maximum number of requests from other replicas that are handled concurrently.
 const MAX_CONCURRENT_REQUESTS: usize = 16;

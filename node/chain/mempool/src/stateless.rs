@@ -76,8 +76,8 @@ impl StatelessValidator {
         self.check_claimed(Tx::from_bytes(bytes)?)
     }
 
-    /// Verifies the hash and form of a transaction that states its own hash. Every transaction that does not come from a wallet
-    /// passes through here, so proof verification belongs here.
+    /// Verifies that a transaction's stated hash matches its contents, and runs the stateless checks. Every transaction from a
+    /// peer or another replica passes through this function, so proof verification should be added here.
     pub(crate) fn check_claimed(self, tx: Tx) -> Result<CheckedTx, BadBody> {
         if tx.data.tx_hash() != tx.hash {
             return Err(BadBody::Invalid(InvalidReason::Hash.into()));

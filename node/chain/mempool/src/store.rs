@@ -21,7 +21,6 @@ const ENTRY_PREFIX: u8 = b'e';
 /// The key prefix for the metadata of a transaction that is held for a proposed block. Earlier releases ignore these records.
 const HELD_PREFIX: u8 = b'h';
 
-/// The pool's RocksDB.
 #[derive(Debug)]
 pub(crate) struct PoolStore {
     db: DB,
@@ -109,8 +108,8 @@ fn options() -> Options {
     options
 }
 
-/// Reads all pending and mined entries. Returns `None` if the store belongs to another format or chain, or if an entry is
-/// corrupt.
+/// Reads the metadata of all pending and mined transactions. Returns `None` if a record is corrupt, or if the store's format and
+/// chain differ from `binding`.
 fn entries(db: &DB, binding: &[u8]) -> Result<Option<Vec<TxMetadata>>, rocksdb::Error> {
     match db.get(BINDING_KEY)? {
         None => db.put(BINDING_KEY, binding)?,

@@ -25,8 +25,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// The number of connections allowed above the peer limit, so that surplus peers can be sent a goodbye before they are
 /// disconnected.
 const SPARE_CONNECTIONS: usize = 20;
-/// The maximum number of concurrent inbound handshakes. One public address can use only eight, so a few stalled connections
-/// cannot block other peers.
+/// The maximum number of concurrent inbound handshakes. One public IP address is limited to eight connections, so it cannot block
+/// other peers by stalling its handshakes.
 const MAX_HANDSHAKES_INBOUND: u32 = 128;
 pub(crate) const MAX_DIALS: usize = 16;
 /// The maximum number of streams on one connection. If a peer opens more, the whole connection is closed.

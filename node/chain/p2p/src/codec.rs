@@ -12,8 +12,8 @@ use libp2p::request_response;
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 /// The maximum size of a response that carries no transactions, in bytes.
 const MAX_SMALL_RESPONSE_BYTES: usize = 1 << 10;
-/// The maximum size of a response that carries transactions, in bytes. It fits sixteen maximum-size transactions plus the
-/// availability bit vector of the largest block.
+/// The maximum size of a response that carries transactions, in bytes. It fits sixteen transactions of the maximum size, plus the
+/// bit vector in which a peer marks the transactions of a block that it has.
 const MAX_TXS_RESPONSE_BYTES: usize = (8 << 20) + (16 << 10);
 
 /// A request-response protocol of the Aztec p2p network.
@@ -51,7 +51,6 @@ pub enum PeerResponse {
     Failed,
 }
 
-/// The libp2p codec for the requests and responses of all protocols.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Codec;
 

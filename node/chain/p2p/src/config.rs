@@ -16,21 +16,20 @@ pub struct NetworkConfig {
     pub external_port: u16,
     /// True if the external address is learned through discovery when `external_ip` is not set.
     pub learns_ip: bool,
-    /// The maximum number of peers. Above it, peers that are not in `listed` are disconnected.
+    /// The maximum number of peers. Surplus peers are disconnected, except for the trusted and private peers that the operator
+    /// has configured.
     pub max_peers: usize,
-    /// The trusted and private peers. They are always dialled, and never disconnected for a low score or because of the peer
-    /// limit.
+    /// The peers that the operator has configured as trusted or private. They are always dialled, and never disconnected for a
+    /// low score or because of the peer limit.
     pub listed: Vec<NodeRecord>,
-    /// The listed peers that receive every gossip message directly, outside the mesh. They must configure this node as preferred
-    /// too.
+    /// The operator's configured peers that are sent every gossip message directly, even if they are not in the gossip mesh. Each
+    /// of them must configure this node as preferred too.
     pub preferred: Vec<NodeRecord>,
     /// The discv5 settings, or `None` if discovery is disabled.
     pub discovery: Option<DiscoveryConfig>,
-    /// The gossipsub mesh settings.
     pub mesh: MeshConfig,
 }
 
-/// The settings of peer discovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiscoveryConfig {
     /// The nodes through which discovery first joins the network.

@@ -33,7 +33,8 @@ pub(crate) struct Discovery {
     discv5: Discv5,
     config: DiscoveryConfig,
     version: ProtocolVersion,
-    /// The nodes that the routing table starts from: bootnodes and preferred peers.
+    /// The bootnodes and the operator's preferred peers. Each is added to the routing table before a search if it is missing
+    /// there.
     seeds: Vec<NodeRecord>,
     max_peers: usize,
 }

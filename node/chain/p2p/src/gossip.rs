@@ -37,7 +37,7 @@ const MIN_DUPLICATE_CACHE_TTL: Duration = Duration::from_secs(120);
 
 pub(crate) type Gossipsub = gossipsub::Behaviour<Snappy, MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>>;
 
-/// The four gossip topics, each with its full name on one network.
+/// The four gossip topics, each paired with the name that it has on this node's Aztec network.
 #[derive(Clone, Debug)]
 pub(crate) struct Topics([(GossipTopic, IdentTopic); 4]);
 
@@ -152,7 +152,7 @@ fn peer_scores(topics: &Topics, slot: Duration) -> PeerScoreParams {
     }
 }
 
-/// Returns a topic's scoring parameters, with the official rewards and the official penalty for invalid messages.
+/// Returns a topic's gossipsub scoring parameters. The rewards and the penalty for invalid messages are those of official nodes.
 ///
 /// The official penalty for delivering too few messages is omitted. It would empty this node's mesh whenever the whole network
 /// has no proposals.

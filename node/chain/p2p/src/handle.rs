@@ -31,17 +31,16 @@ pub struct NetworkView {
     pub peers: Vec<PeerView>,
     /// The number of peers in the mesh of each subscribed topic.
     pub mesh: BTreeMap<GossipTopic, usize>,
-    /// The peers that have refused this node's authentication within the last hour.
+    /// The peers that have refused this node's authentication within the last hour. Peers that connect only to validators require
+    /// such authentication.
     pub refused_by: Vec<PeerId>,
-    /// The peers in `refused_by` that the operator has configured. Only these justify a warning, because any unknown peer can
-    /// pretend to refuse authentication.
+    /// The peers configured by the operator that have refused this node's authentication within the last hour. Only their
+    /// refusals are worth reporting to the operator, because any unknown peer can pretend to refuse.
     pub refused_by_listed: Vec<PeerId>,
 }
 
-/// A connected peer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PeerView {
-    /// The peer's id.
     pub id: PeerId,
     /// The score that this node gives the peer. It starts at 0 and becomes negative with penalties.
     pub score: f64,
@@ -52,8 +51,8 @@ pub struct PeerView {
 pub struct Siblings {
     /// The other replicas' peer ids. Replicas do not connect to each other over p2p.
     pub ids: BTreeSet<PeerId>,
-    /// The peers that have refused another replica's authentication. Further attempts could get the IP address that the replicas
-    /// share banned.
+    /// The peers that have refused another replica's authentication. This replica avoids them too, because more failed attempts
+    /// could make them ban the IP address that the replicas share.
     pub refused_by: BTreeSet<PeerId>,
 }
 
@@ -63,7 +62,6 @@ pub enum PublishError {
     /// No peer is currently subscribed to the topic. Publishing can be retried later.
     #[error("no peer is subscribed to the topic")]
     NoPeers,
-    /// The message could not be sent, for the given reason.
     #[error("{0}")]
     Failed(String),
 }
@@ -109,7 +107,6 @@ impl NetworkHandle {
         answered.await.unwrap_or(Err(RequestError::NoAnswer))
     }
 
-    /// Sends the response to a peer's request.
     pub async fn respond(&self, request: PeerRequest, response: PeerResponse) {
         self.send(NetworkCommand::Respond { request, response }).await;
     }

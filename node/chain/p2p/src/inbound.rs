@@ -13,21 +13,22 @@ use crate::codec::{PeerResponse, RequestProtocol};
 use crate::handle::NetworkCommand;
 use crate::peers::Penalty;
 
-/// The capacity of each gossip queue, as (messages, bytes). The first `UNCOUNTED_BYTES` of each message do not count towards the
-/// byte limit. Including those bytes, the queues take less than 64 MiB.
+/// The capacity of the queue of gossiped proposals, as (messages, bytes). The first `UNCOUNTED_BYTES` of each message do not
+/// count towards the byte limit. Even with those bytes, this queue and the queues of attestations and transactions together take
+/// less than 64 MiB.
 const PROPOSAL_QUEUE_CAPACITY: (usize, usize) = (64, 30 << 20);
 const ATTESTATION_QUEUE_CAPACITY: (usize, usize) = (1024, 0);
 const TRANSACTION_QUEUE_CAPACITY: (usize, usize) = (256, 24 << 20);
-/// The number of bytes of each message that do not count towards a queue's byte limit. Large messages can therefore never crowd
-/// out an attestation or an ordinary proposal.
+/// The number of bytes of each gossip message that do not count towards its queue's byte limit. An attestation or an ordinary
+/// proposal is smaller than this, so it can still be queued when large messages have used up the byte limit.
 const UNCOUNTED_BYTES: usize = 8 << 10;
 /// The divisors that limit one peer to a quarter of a queue's messages and a third of its bytes, so that it cannot crowd out
 /// other peers.
 const PEER_SHARE_DIVISORS: (usize, usize) = (4, 3);
 /// The capacity of the queue of peers' requests that wait for a response.
 const REQUEST_QUEUE_CAPACITY: usize = 64;
-/// The capacity of the event loop's command channel. It fits every verdict and response that can be outstanding, and as many
-/// again for other commands.
+/// The capacity of the event loop's command channel. It is twice the number of gossip messages and requests that can be queued,
+/// so that a reply to each of them fits, with as much space again for other commands.
 pub(crate) const COMMAND_QUEUE_CAPACITY: usize =
     2 * (PROPOSAL_QUEUE_CAPACITY.0 + ATTESTATION_QUEUE_CAPACITY.0 + TRANSACTION_QUEUE_CAPACITY.0 + REQUEST_QUEUE_CAPACITY);
 
@@ -36,9 +37,7 @@ pub(crate) const COMMAND_QUEUE_CAPACITY: usize =
 pub struct Inbound {
     /// The queue of gossiped block proposals and checkpoint proposals.
     pub proposals: mpsc::Receiver<ReceivedGossip>,
-    /// The queue of gossiped attestations.
     pub attestations: mpsc::Receiver<ReceivedGossip>,
-    /// The queue of gossiped transactions.
     pub transactions: mpsc::Receiver<ReceivedGossip>,
     /// The queue of peers' requests for transactions, and of authentication challenges from configured peers.
     pub requests: mpsc::Receiver<PeerRequest>,
@@ -47,7 +46,6 @@ pub struct Inbound {
 /// A received gossip message that waits to be validated.
 #[derive(Debug)]
 pub struct ReceivedGossip {
-    /// The topic on which the message arrived.
     pub topic: GossipTopic,
     /// The decompressed message, including its length prefix.
     pub bytes: Vec<u8>,
@@ -80,11 +78,8 @@ pub enum GossipVerdict {
 /// A peer's request that the network's event loop cannot handle itself, and passes to a consumer.
 #[derive(Debug)]
 pub struct PeerRequest {
-    /// The peer that sent the request.
     pub peer: PeerId,
-    /// The protocol of the request.
     pub protocol: RequestProtocol,
-    /// The request's bytes.
     pub bytes: Vec<u8>,
     pub(crate) id: InboundRequestId,
     pub(crate) channel: ResponseChannel<PeerResponse>,
@@ -119,8 +114,8 @@ impl Ticket {
         self.peer
     }
 
-    /// Reports the verdict on the message. Gossipsub caches a message for only six heartbeats, so a later `Accept` forwards
-    /// nothing.
+    /// Reports the result of validating the gossip message. Gossipsub caches a message for only six heartbeats, so a message that
+    /// is accepted later than that is no longer forwarded.
     pub fn report(mut self, verdict: GossipVerdict) {
         self.send(verdict);
     }

@@ -28,13 +28,12 @@ const MAX_GROWTH_KIB: u64 = 512 << 10;
 pub(crate) struct InboundLimiter {
     connections: HashMap<ConnectionId, Ipv4Addr>,
     rates: Quotas<Ipv4Addr>,
-    /// The process's memory use when it last had no inbound connections. Growth is measured from here, because earlier growth was
-    /// not caused by inbound peers.
+    /// The process's memory use in KiB when it last had no inbound connections. The limit on memory growth is measured from this
+    /// value, because earlier growth was not caused by inbound peers.
     baseline_kib: Option<u64>,
     has_grown: bool,
 }
 
-/// The reason why an inbound connection is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum ConnectionRefusal {
     #[error("address_connections")]
@@ -146,7 +145,8 @@ mod tests {
 
     use super::*;
 
-    /// An address that is reserved for documentation. Nothing connects to it.
+    /// An IP address that tests use as a peer's public address. It is in a range reserved for documentation, and nothing connects
+    /// to it.
     const PUBLIC: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 7);
 
     #[test]

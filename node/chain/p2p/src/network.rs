@@ -69,7 +69,7 @@ pub enum NetworkError {
     #[error("cannot listen on {address} ({transport}): is another process using the port? Set P2P_PORT or P2P_LISTEN_ADDR")]
     Listen {
         address: SocketAddrV4,
-        /// The transport, which is `TCP` or `UDP`.
+        /// The transport of the port that could not be bound, either `TCP` or `UDP`.
         transport: &'static str,
         source: io::Error,
     },

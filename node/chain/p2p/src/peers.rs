@@ -18,8 +18,8 @@ use record::{ConnectionState, PeerConnection, PeerRecord};
 use crate::behaviour::MAX_DIALS;
 use crate::handle::{PeerView, Siblings};
 
-/// The scores below which a peer is disconnected and banned, respectively. They do not apply to peers that the operator
-/// configured.
+/// The score below which a peer is disconnected. A peer below `BAN_BELOW` is also banned. Neither limit applies to peers that the
+/// operator has configured.
 const DISCONNECT_BELOW: f64 = -50.0;
 const BAN_BELOW: f64 = -100.0;
 /// The maximum number of disconnected peers whose records are kept.
@@ -28,14 +28,14 @@ const MAX_DISCONNECTED_PEERS: usize = 1024;
 const MAX_FAILED_DIALS: u32 = 3;
 /// The time for which a peer is not dialled after it was unreachable or turned out to be on another network.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(300);
-/// The time within which an official node disconnects after it refuses an authentication. It is that node's 30 s heartbeat plus a
-/// margin.
+/// The time after a peer's authentication challenge within which a disconnect without any gossip counts as a refusal. An official
+/// node disconnects at its next heartbeat after refusing, so this is its 30 s heartbeat interval plus a margin.
 const REFUSAL_WINDOW: Duration = Duration::from_secs(35);
 /// The time for which no replica dials a node that refused a replica's authentication. Such a node bans the whole IP address
 /// after four refusals.
 const REFUSAL_BACKOFF: Duration = Duration::from_secs(3600);
-/// The minimum interval between two rounds of reconnecting to validator-only nodes. A round is triggered when another replica
-/// becomes unreachable.
+/// The minimum interval between two rounds of reconnecting to the nodes that accept only validators as peers. A round is
+/// triggered when another replica becomes unreachable, so that this replica can take its place at those nodes.
 const MIN_RECONNECT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The state machine that tracks all known peers and decides which to dial, disconnect or ban.
@@ -45,15 +45,14 @@ pub(crate) struct PeerTable {
     own: PeerId,
     max_peers: usize,
     siblings: Siblings,
-    /// The time of the last or next round of reconnecting to validator-only nodes, and a flag that is true while the round is
-    /// still pending.
+    /// The time of the last or next round of reconnecting to the nodes that accept only validators as peers. The flag is true
+    /// while that round is still pending.
     reconnect: Option<(Instant, bool)>,
 }
 
 /// An input to the peer state machine.
 #[derive(Clone, Debug)]
 pub(crate) enum PeerEvent {
-    /// The periodic timer fired.
     Tick,
     Discovered(PeerId, SocketAddrV4),
     DialFailed(PeerId),
@@ -124,7 +123,6 @@ impl PeerTable {
         Self { records, own, max_peers, siblings: Siblings::default(), reconnect: None }
     }
 
-    /// Processes one event and returns the actions to perform.
     pub(crate) fn step(&mut self, now: Instant, event: PeerEvent) -> Vec<PeerAction> {
         let action = match event {
             PeerEvent::Tick => return self.tick(now),
@@ -205,8 +203,8 @@ impl PeerTable {
         actions
     }
 
-    /// Returns actions that disconnect the validator-only nodes that sent a challenge but never any gossip, if a reconnect round
-    /// is due.
+    /// Returns actions that disconnect the nodes that accept only validators as peers, and that have challenged this replica but
+    /// never sent it any gossip. Does nothing unless a round of reconnecting is due.
     ///
     /// Such a node accepts only the first replica that authenticates as a given attester, and challenges only new connections.
     /// Reconnecting lets this replica take over from a replica that was lost.
@@ -292,8 +290,8 @@ impl PeerTable {
         None
     }
 
-    /// Marks the connection that `action` closes as closing. Returns the action, or `None` if the connection is already closing
-    /// or closed.
+    /// Marks a peer's connection as closing if `action` disconnects that peer. Returns the action, or `None` if the connection is
+    /// already closing or closed.
     fn leave(&mut self, action: PeerAction) -> Option<PeerAction> {
         let (PeerAction::Disconnect(peer) | PeerAction::SayGoodbye(peer, _)) = action else { return Some(action) };
         let ConnectionState::Open(connection) = &mut self.records.get_mut(&peer)?.link else { return None };

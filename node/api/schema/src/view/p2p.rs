@@ -10,10 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct P2pSection {
     /// True if this replica uses the p2p network.
     pub in_use: bool,
-    /// The reason why this replica does not use the p2p network.
+    /// The reason why this replica does not use the p2p network, or `None` if it does use the network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// This replica's peer id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_id: Option<String>,
     /// The address advertised in this replica's node record. Without an address, the replica makes only outgoing connections.
@@ -25,7 +24,7 @@ pub struct P2pSection {
     /// The number of peers in the gossip mesh of each topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub mesh: BTreeMap<String, usize>,
-    /// The attestation count of the latest slot that has any attestations.
+    /// The number of attestations collected and needed in the latest slot that has any attestations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attestations: Option<AttestationTally>,
 }
@@ -33,12 +32,10 @@ pub struct P2pSection {
 /// The count of attestations for one slot's checkpoint, regardless of who proposed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttestationTally {
-    /// The slot of the checkpoint.
     pub slot: Slot,
     /// The number of committee members whose attestation is known to this replica.
     pub collected: usize,
     /// The number of attestations that the rollup contract requires.
     pub needed: usize,
-    /// The size of the committee.
     pub committee: usize,
 }

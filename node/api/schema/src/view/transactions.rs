@@ -23,7 +23,6 @@ pub struct TransactionsSection {
 /// A summary of the transaction pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolSection {
-    /// The number of pending transactions.
     pub pending: usize,
     /// The total size of the pending transactions, in bytes.
     pub bytes: usize,
@@ -31,18 +30,14 @@ pub struct PoolSection {
     pub oldest_ms: Option<u64>,
 }
 
-/// The block number and the tree roots of the world state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateSection {
     /// The latest block applied to the world state.
     pub block: BlockNumber,
     /// The root of the archive tree, which holds the block hashes.
     pub archive: B256,
-    /// The root of the note hash tree.
     pub note_hashes: B256,
-    /// The root of the nullifier tree.
     pub nullifiers: B256,
-    /// The root of the public data tree.
     pub public_data: B256,
     /// The root of the L1-to-L2 message tree.
     pub messages: B256,
@@ -51,11 +46,8 @@ pub struct StateSection {
 /// A summary of an L2 block that has been published on L1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastBlock {
-    /// The block number.
     pub number: BlockNumber,
-    /// The block's slot.
     pub slot: Slot,
-    /// The number of transactions in the block.
     pub transactions: usize,
     /// The total mana (Aztec's L2 gas) that the block's transactions were billed for.
     pub mana: u64,
@@ -64,17 +56,14 @@ pub struct LastBlock {
 /// A summary of a block that this replica executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastExecuted {
-    /// The block number.
     pub number: BlockNumber,
-    /// The block's slot.
     pub slot: Slot,
-    /// The number of transactions in the block.
     pub transactions: usize,
     /// The time spent executing the transactions, in microseconds.
     pub execution_us: u64,
     /// The time spent hashing the state trees, in microseconds.
     pub hashing_us: u64,
-    /// The other replica that executed the block with the same result before it was claimed. Only the replica that built the
-    /// block knows this.
+    /// The other replica that rehearsed the block, that is, executed it with the same result before it was claimed. This is set
+    /// only on the replica that built the block.
     pub rehearsed_by: Option<ReplicaId>,
 }

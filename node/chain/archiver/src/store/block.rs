@@ -86,8 +86,8 @@ impl ArchiverStore {
         self.effects(block)?.ok_or_else(|| self.corrupt(format!("block {} lacks the effect of a transaction", block.number())))
     }
 
-    /// Returns the earliest or the latest row stored under `name` (a transaction hash, class id or address), as selected by
-    /// `which`.
+    /// Returns the first or the last row that `table` holds for `name`, which is a transaction hash, class id or address. Rows
+    /// are in chain order, and `which` selects the end from which to read.
     pub(super) fn find(
         &self,
         table: ArchiverTable,

@@ -47,7 +47,8 @@ impl ArchiverStore {
 }
 
 /// Returns the database rows for the contract classes and instances that a transaction publishes. A log whose class id or address
-/// does not match its contents is ignored. No root depends on that match, so such a log need not stop the archiver.
+/// does not match its contents is skipped. The state trees are the same either way, so the archiver need not treat such a log as
+/// a fault.
 pub(super) fn rows(effect: &TxEffect, place: TxPosition) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let classes = effect.contract_class_logs.iter().filter_map(move |log| {
         let class = ContractClass::from_log(log.contract_address, &log.fields).ok()??;

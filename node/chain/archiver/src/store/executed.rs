@@ -12,8 +12,9 @@ use super::{ArchiverStore, ArchiverTable, key};
 use crate::error::ArchiverError;
 use crate::proposed::ProposedBlock;
 
-/// The number of slots for which the blob fields of executed blocks and checkpoints are kept. L1 accepts a checkpoint only in its
-/// own slot. After that slot, the fields only save the archiver a download.
+/// The number of slots for which this replica keeps the blob fields of the blocks and checkpoints that it has executed. A new
+/// leader can use them only within their own slot, the only slot in which L1 accepts the checkpoint. Later, they merely save the
+/// archiver from downloading the blobs.
 const KEPT_SLOTS: u64 = 32;
 
 /// The choice of whether a write of executed effects is fsynced.
@@ -21,7 +22,8 @@ const KEPT_SLOTS: u64 = 32;
 pub enum Durability {
     /// The write is fsynced, because a new leader may need the effects to finish our slot (safety rule R17).
     Synced,
-    /// The write is not fsynced. This suffices for another proposer's effects, which only save the archiver a download.
+    /// The write is not fsynced. This suffices for the effects of another proposer's blocks, because the archiver can download
+    /// them from L1 if they are lost.
     Buffered,
 }
 

@@ -15,7 +15,8 @@ use crate::record::StoredBlock;
 use crate::topic::LogTopic;
 use crate::tx_position::TxPosition;
 
-/// The key of the record that marks the end of the index. Its value is the archive snapshot after the last indexed block.
+/// The database key that records how far the index of logs and archive roots extends. Its value is the archive snapshot after the
+/// last indexed block.
 const INDEXED_KEY: &[u8] = b"indexed";
 
 impl ArchiverStore {
@@ -38,14 +39,14 @@ impl ArchiverStore {
         })
     }
 
-    /// Adds a block to the index. The block must follow the last indexed block.
+    /// Adds a block's log topics and archive root to the lookup index. The block must directly follow the last indexed block.
     pub(super) fn index(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).try_for_each(|(key, count)| self.put(batch, key, &count))?;
         self.put(batch, root_key(block.archive.root), &block.number())?;
         self.put(batch, key(ArchiverTable::META, INDEXED_KEY), &block.archive)
     }
 
-    /// Removes the last indexed block from the index.
+    /// Removes a block's log topics and archive root from the lookup index. The block must be the last indexed block.
     pub(super) fn unindex(&self, batch: &mut WriteBatch, block: &StoredBlock, effects: &[TxEffect]) -> Result<(), ArchiverError> {
         topic_rows(block, effects).for_each(|(key, _)| batch.delete(key));
         batch.delete(root_key(block.archive.root));
@@ -91,7 +92,8 @@ fn root_key(root: Fr) -> Vec<u8> {
     key(ArchiverTable::ROOT, &root.to_be_bytes())
 }
 
-/// Returns the key prefix of a topic's index rows. No topic's prefix is a prefix of another topic's.
+/// Returns the common start of the database keys under which logs with `topic` are indexed. No topic's prefix is the start of
+/// another topic's prefix, so a scan by prefix finds only one topic.
 fn topic_prefix(topic: LogTopic) -> Vec<u8> {
     key(ArchiverTable::TOPIC, &postcard::to_stdvec(&topic).expect("numbers can be written"))
 }
@@ -104,7 +106,7 @@ fn topic_rows(block: &StoredBlock, effects: &[TxEffect]) -> impl Iterator<Item =
 
 #[cfg(test)]
 impl ArchiverStore {
-    /// Returns every row of the index.
+    /// Returns every key and value of the index of log topics and archive roots, for tests.
     pub(crate) fn index_rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let rows = self.db.iterator(IteratorMode::Start).map(Result::unwrap).map(|(key, value)| (key.to_vec(), value.to_vec()));
         rows.filter(|(row, _)| {

@@ -15,7 +15,7 @@ use super::{ArchiverStore, ArchiverTable, SCHEMA_KEY, key};
 use crate::error::ArchiverError;
 use crate::tx_position::TxPosition;
 
-/// The schema that this release writes. Raising it needs a step in [`ArchiverStore::migrate`].
+/// The version of the database layout that this release writes. Raising it requires a new step in [`ArchiverStore::migrate`].
 pub(super) const SCHEMA: u32 = 4;
 /// The oldest schema that is migrated. Earlier schemas held nothing that cannot be read from L1 again.
 pub(super) const OLDEST_MIGRATED: u32 = 3;

@@ -96,7 +96,7 @@ pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
     rename().map_err(|source| ArchiverError::NotMoved { path: path.to_owned(), source })
 }
 
-/// Reads the schema of a store without changing any file. Returns `None` if there is no store yet.
+/// Reads the version of a store's database layout, without changing any file. Returns `None` if there is no store yet.
 fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
     let corrupt = |what: &str| ArchiverError::Corrupt { path: path.to_owned(), what: what.to_owned() };
     if !path.join("CURRENT").exists() {

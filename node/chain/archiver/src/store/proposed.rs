@@ -8,8 +8,8 @@ use crate::error::ArchiverError;
 use crate::proposed::ProposedBlocks;
 
 impl ArchiverStore {
-    /// Returns the proposed blocks. A caller that also reads the database must call this first. A block that moves from memory to
-    /// the database in between is then found in at least one of the two.
+    /// Returns the proposed blocks, which are kept in memory until they are on L1. A caller that also reads the database must
+    /// call this first. Otherwise it could miss a block that moves from memory to the database between the two reads.
     pub(crate) fn proposed(&self) -> ProposedBlocks {
         self.proposed.read().clone()
     }
@@ -25,7 +25,8 @@ impl ArchiverStore {
         Ok(do_follow)
     }
 
-    /// Drops the proposed blocks if their slot is before `open`, because L1 no longer accepts their checkpoint.
+    /// Drops the proposed blocks if their slot is before `open`, the slot of the next L1 block. L1 no longer accepts their
+    /// checkpoint.
     pub(crate) fn expire_proposed(&self, open: Slot) {
         let mut proposed = self.proposed.write();
         if proposed.slot().is_some_and(|slot| slot < open) {

@@ -11,8 +11,8 @@ use crate::error::SyncError;
 use crate::inbox::validate_next_message;
 use crate::record::StoredMessage;
 
-/// The number of L1 slots for which inbox messages must stay missing before the search is widened. The wider search reads all
-/// logs since the last stored message.
+/// The number of L1 slots to wait when the inbox contract counts more messages than its recent logs show. After that, all logs
+/// since the last stored message are read again.
 const FULL_SCAN_DELAY_L1_SLOTS: u64 = 2;
 
 impl Synchronizer {

@@ -20,7 +20,8 @@ use crate::fault::CheckpointFault;
 use crate::record::SyncPoint;
 use crate::retention;
 
-/// The number of checkpoints whose blobs are checked together. At most two such groups are in memory, which is 24 MiB of blobs.
+/// The number of checkpoints whose blobs are checked against their commitments in one batch. At most two batches are in memory,
+/// which is 24 MiB of blobs.
 const BLOB_BATCH_CHECKPOINTS: usize = 16;
 /// The delay before a missing transaction trace is requested again.
 const TRACE_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -84,8 +85,8 @@ impl Synchronizer {
         Ok(self.faulty_checkpoint.as_ref().map(|obstacle| obstacle.reason.clone()))
     }
 
-    /// Returns the L1 block from which to read logs. This is the block after the sync point if the sync point is still canonical.
-    /// Otherwise it is `REWIND_BLOCKS` before the L1 block of the newest stored checkpoint.
+    /// Returns the L1 block from which to read `CheckpointProposed` logs. Reading resumes after the last block read, if that
+    /// block is still canonical. Otherwise it starts `REWIND_BLOCKS` before the L1 block of the newest stored checkpoint.
     async fn scan_start(&self) -> Result<L1BlockNumber, SyncError> {
         let start = self.l1.constants().l1_start_block;
         if let Some(point) = self.store.sync_point()? {
@@ -118,8 +119,8 @@ impl Synchronizer {
         Ok(())
     }
 
-    /// Removes from `events` the proposals that are already recorded as invalid. Then deletes the records of invalid checkpoints
-    /// that the remaining proposals replace.
+    /// Reconciles new `CheckpointProposed` events with the stored records of invalid checkpoints. Events that are already
+    /// recorded as invalid are removed from `events`. Records that a remaining event replaces are deleted.
     fn reconcile_with_skipped(&self, events: &mut Vec<CheckpointProposed>) -> Result<(), SyncError> {
         let skipped = self.store.invalid_checkpoints()?;
         let known = events.iter().take_while(|event| skipped.iter().any(|invalid| invalid.is_logged_by(event))).count();

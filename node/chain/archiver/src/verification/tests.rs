@@ -29,7 +29,7 @@ use crate::tip::TipState;
 use crate::topic::LogTopic;
 use crate::tx_position::TxPosition;
 
-/// One chain from the test vectors, and a store that syncs it.
+/// A test fixture with one chain recorded from official nodes, and an archiver store into which its checkpoints are synced.
 struct Followed {
     chain: Value,
     store: ArchiverStore,

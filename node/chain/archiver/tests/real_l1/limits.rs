@@ -59,7 +59,8 @@ impl Chain {
         L1::connect(L1ClientConfig { rpc_urls: urls.iter().copied().cloned().collect(), ..l1_config(&self.dev) }).await.unwrap()
     }
 
-    /// Returns the number of attestations that `find_recent_attestations` finds, and whether its result is partial.
+    /// Searches L1 for the development validators' attestations since this chain's checkpoint slot. Returns the number found, and
+    /// a flag that is true if the search may have missed some.
     async fn heard(&self, l1: &L1) -> (usize, bool) {
         let keys: BTreeSet<Address> = self.dev.info().validators.iter().map(|one| one.address).collect();
         let heard = find_recent_attestations(l1, &keys, self.slot).await.unwrap();
@@ -107,8 +108,9 @@ impl Chain {
         self.is_followed(&self.through(&[&pruned, self.direct()]).await).await;
     }
 
-    /// Checks the errors from blob sources that lack a blob. The mocks imitate Lighthouse without enough data columns, and S3 for
-    /// a client that may not list the bucket. Both require an API key in the query string.
+    /// Checks the errors reported when a blob source lacks a blob. One mock imitates a Lighthouse beacon node that stores too
+    /// little data to rebuild blobs. The other imitates an S3 bucket that the client may not list. Both require an API key in the
+    /// query string.
     async fn sources_of_blobs_say_what_they_lack(&self) {
         let (kept, lost) = (Blob::from_bytes(&[0; BLOB_BYTES]).unwrap().versioned_hash().unwrap(), B256::repeat_byte(1));
         let file =

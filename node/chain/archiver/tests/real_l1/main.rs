@@ -26,7 +26,7 @@ use proposer::{Proposer, PublishMode, l1_config, until};
 
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// An archiver that runs in a background task.
+/// A handle to an archiver that a test runs in a background task.
 struct Running {
     handle: ArchiverHandle,
     shutdown: CancellationToken,

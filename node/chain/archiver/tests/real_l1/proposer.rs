@@ -36,9 +36,9 @@ pub(crate) enum PublishMode {
     Assembled,
     /// The checkpoint states this value as its archive root. L1 accepts any value.
     WithArchive(B256),
-    /// The blobs contain a transaction whose effects are not in the checkpoint's trees.
+    /// The blobs contain an extra transaction that the checkpoint's state roots do not account for.
     WithTransaction,
-    /// The header has a wrong hash of the block headers. L1 cannot detect this.
+    /// The checkpoint's header has a wrong hash of its blocks' headers. L1 cannot detect this.
     WrongHeaders,
     /// The checkpoint has only the proposer's attestation. L1 accepts it.
     OneAttestation,
@@ -48,7 +48,6 @@ pub(crate) enum PublishMode {
     WrongFee,
 }
 
-/// A published checkpoint.
 pub(crate) struct PublishedCheckpoint {
     pub(crate) built: BuiltCheckpoint,
     pub(crate) slot: Slot,
@@ -60,7 +59,7 @@ pub(crate) struct Proposer<'a> {
     pub(crate) l1: &'a L1,
     pub(crate) dev: &'a DevL1,
     pub(crate) archiver: ArchiverHandle,
-    /// The attester in whose slots alone checkpoints are published, or `None` to use any slot.
+    /// If set, the test proposer waits for a slot in which this attester is the proposer. With `None`, it publishes in any slot.
     pub(crate) only: Option<Address>,
 }
 
@@ -93,8 +92,8 @@ pub(crate) async fn until<T>(what: &str, limit: Duration, mut condition: impl As
 }
 
 impl Proposer<'_> {
-    /// Waits for a slot that has just begun and builds a bundle for it. Returns the calldata, the blobs, the checkpoint and the
-    /// slot.
+    /// Waits for a slot that has just begun, and builds a checkpoint and its L1 transaction in the given `manner`. Returns the
+    /// calldata, the blobs, the checkpoint and the slot.
     pub(crate) async fn bundle(&self, manner: PublishMode) -> (Vec<u8>, Vec<blob::Blob>, BuiltCheckpoint, Slot) {
         let (slot, head) = self.fresh_slot().await;
         let committee = self.l1.committee(slot).await.unwrap();

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use url::Url;
 
-/// The fake API key. It is part of every mock provider's URL, and the mock repeats it in error messages.
+/// A fake API key. It is part of every mock L1 provider's URL, and the mocks repeat it in their error messages.
 pub(crate) const KEY: &str = "0a1b2c3d4e5f";
 
 #[derive(Clone, Copy, Debug)]
@@ -24,14 +24,16 @@ pub(crate) enum Limit {
     NoIndex,
     /// The endpoint has neither the debug API nor the trace API.
     NoTraces,
-    /// The endpoint responds to the given method with the given JSON, to imitate another client.
+    /// The endpoint responds to one RPC method (the first field) with fixed JSON (the second field), to imitate a different
+    /// Ethereum client.
     Answers(&'static str, &'static str),
 }
 
 #[derive(Default)]
 pub(crate) struct ProviderControls {
     pub(crate) refused: AtomicUsize,
-    /// A countdown of log requests. The request that brings it to zero is rate limited. The value 0 turns this off.
+    /// The number of `eth_getLogs` requests until the mock provider responds with a rate limit error once. Each request counts it
+    /// down, and 0 means that no request is limited.
     pub(crate) limited_at: AtomicUsize,
     /// True if every request is rejected, as Infura does when the daily credits are used up.
     pub(crate) is_spent: AtomicBool,

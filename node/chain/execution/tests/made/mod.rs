@@ -19,22 +19,17 @@ pub const CONDITIONS: BlockConditions = BlockConditions {
     mana_limit: 200_000_000,
 };
 
-/// The rollup version of the test transactions.
 pub const VERSION: u64 = 7;
 
-/// The teardown gas limit of the test transactions.
 pub const TEARDOWN_GAS: Gas = Gas { da_gas: 10_000, l2_gas: 800_000 };
 
 /// A public call that a transaction's private functions enqueue.
 #[derive(Clone, Debug, Default)]
 pub struct Call {
-    /// The address of the called contract.
     pub contract: Fr,
-    /// The address of the caller.
     pub sender: Fr,
     /// True if the call must not change state.
     pub is_static: bool,
-    /// The calldata passed to the contract.
     pub calldata: Vec<Fr>,
 }
 
@@ -77,8 +72,8 @@ pub fn part(tx: &mut Tx) -> &mut PublicPart {
     part
 }
 
-/// Adds a contract with a new class, at the next free address from 100 on. The address and the class id are made up rather than
-/// derived by hashing.
+/// Adds a test contract with a new class to `contracts`, and returns its address. Addresses are assigned in sequence from 100.
+/// The address and the class id are made up rather than derived by hashing.
 pub fn deploy(contracts: &mut PublishedContracts, bytecode: &[u8]) -> Fr {
     let number = 100 + contracts.instances.len() as u64;
     deploy_at(contracts, Fr::from_u64(number), Fr::from_u64(number << 32), bytecode).address
@@ -99,7 +94,8 @@ pub fn deploy_at<'a>(contracts: &'a mut PublishedContracts, address: Fr, id: Fr,
     })
 }
 
-/// Builds private transactions that emit the deployment nullifiers of the given contracts.
+/// Builds private transactions that emit each contract's deployment nullifier. Public code treats a contract as existing only
+/// once that nullifier is in the state.
 pub fn deployments(contracts: &PublishedContracts) -> Vec<Tx> {
     let nullifiers: Vec<Fr> = contracts.instances.keys().copied().map(deployment_nullifier).collect();
     let emitting = |nullifiers: &[Fr]| {

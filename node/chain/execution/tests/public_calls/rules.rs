@@ -112,8 +112,8 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
     assert_eq!(logs, [(0, 0), (1, 1)]);
 }
 
-/// Deploys two contracts that return 1 and 2. The first contract then sets its upgrade delay and schedules an upgrade to the
-/// second contract's class.
+/// Sets up a chain with a pending contract upgrade. It deploys two contracts that return 1 and 2. The first contract then sets
+/// its upgrade delay to `delay`, and schedules an upgrade to the second contract's class.
 fn upgraded(delay: u64) -> (Chain, Fr, Arc<PublishedContracts>) {
     let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
     let ask = |function, argument| Call { sender: contract, ..call(Fr::from_u64(2), &[selector(function), argument]) };

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::*;
 use crate::contract::{Call3, IMulticall3};
 
-/// A checkpoint that a rollup of 5.1.0 accepted.
+/// A recorded `propose` call that a rollup of Aztec release 5.1.0 accepted.
 #[derive(Deserialize)]
 pub(crate) struct Recorded {
     pub(crate) input: Bytes,

@@ -111,8 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// Starts a mock beacon node that requires the API key and serves the body that `respond` returns for each path. `None` is
-    /// served as 404, and an error message as 400.
+    /// Starts a mock beacon node that requires the tests' API key. `respond` maps a request's path to the response body. The HTTP
+    /// status is 404 if it returns `None`, and 400 if the body is an error message.
     async fn serve(respond: fn(&str) -> Option<String>) -> Url {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();

@@ -12,7 +12,6 @@ alloy::sol! {
     #[derive(Debug, PartialEq, Eq, serde::Deserialize)]
     struct G2Point { uint256 x0; uint256 x1; uint256 y0; uint256 y1; }
 
-    /// The staking functions of the rollup contract.
     interface IStaking {
         struct Exit { uint256 withdrawalId; uint256 amount; uint256 exitableAt; address recipientOrWithdrawer; bool isRecipient; bool exists; }
         struct AttesterConfig { G1Point publicKey; address withdrawer; }
@@ -35,7 +34,7 @@ alloy::sol! {
         function finalizeWithdraw(address attester) external;
     }
 
-    /// The governance staking escrow (GSE).
+    /// The governance staking escrow (GSE), the contract that keeps attesters' stake in the governance contract.
     interface IGse {
         function getGovernance() external view returns (address);
     }
@@ -56,7 +55,7 @@ alloy::sol! {
         );
     }
 
-    /// The staked token.
+    /// The ERC-20 token that attesters stake.
     interface IErc20 {
         function symbol() external view returns (string memory);
         function decimals() external view returns (uint8);

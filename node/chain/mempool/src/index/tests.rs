@@ -11,7 +11,7 @@ fn hash(number: u64) -> TxHash {
     TxHash::new(Fr::from_u64(number))
 }
 
-/// Creates an entry whose fee payer and nullifier are unique to `number`.
+/// Creates the metadata of a test transaction, whose fee payer and nullifier are derived from `number`.
 fn entry(number: u64, priority_fee: u128) -> TxMetadata {
     let own = Fr::from_u64(number);
     TxMetadata {

@@ -1,5 +1,5 @@
-//! Tests the validation of transactions from another replica. The `follower` scenario separately compares the error messages for
-//! wallets with an official node's.
+//! Tests the stateless validation of transactions from another replica. The error messages that wallets see are tested elsewhere,
+//! by the `follower` scenario, which compares them with an official node's.
 
 use ollin_dev_l1::test_transaction;
 

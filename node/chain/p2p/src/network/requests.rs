@@ -59,7 +59,8 @@ impl P2pNetwork {
         }
     }
 
-    /// Sends a potentially large response, or `RateLimited` if too many bytes of earlier responses are still unread.
+    /// Sends a potentially large response to a peer's request. To bound memory use, it sends `RateLimited` instead if peers have
+    /// left too many bytes of earlier responses unread.
     pub(super) fn respond_within_memory(&mut self, request: PeerRequest, response: PeerResponse) {
         if let PeerResponse::Success(body) = &response {
             if !self.unread.has_capacity(request.peer, self.peers.is_listed(&request.peer)) {
