@@ -10,7 +10,6 @@ const SECOND: Duration = Duration::from_secs(1);
 /// rate.
 #[derive(Debug)]
 pub(crate) struct Quotas<K> {
-    /// The time at which each key's quota will be full again.
     refilled_at: HashMap<K, Instant>,
 }
 

@@ -14,7 +14,7 @@ use futures::task::AtomicWaker;
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt, SubstreamBox};
 
-/// The common prefix of gossipsub's protocol names.
+/// The prefix that all versions of gossipsub's protocol name share. It identifies a stream as carrying gossip.
 const GOSSIP_PROTOCOL: &[u8] = b"/meshsub/";
 /// The number of bytes at the start of a stream that are searched for the name of the protocol that the peer proposes.
 const OPENING_BYTES: usize = 40;

@@ -7,10 +7,10 @@ use libp2p::PeerId;
 
 use crate::behaviour::INBOUND_REQUEST_TIMEOUT;
 
-/// The number of unread response bytes at which a peer gets no further responses.
+/// The limit on the bytes of responses that one peer has not read yet. A peer at the limit gets no further responses.
 const MAX_BYTES_OF_PEER: usize = 4 << 20;
-/// The total number of unread response bytes at which only configured peers get further responses. Each byte is held twice in
-/// memory, uncompressed and compressed.
+/// The limit on the bytes of unread responses, summed over all peers. At the limit, only peers that the operator has configured
+/// get further responses. Memory use is higher, because each response is held both uncompressed and compressed.
 const MAX_BYTES: usize = 32 << 20;
 
 /// The responses that are still being written, by request id, each with its peer, size and start time.
@@ -22,7 +22,8 @@ impl<Id: Eq + std::hash::Hash> UnreadResponses<Id> {
         Self(HashMap::new())
     }
 
-    /// Checks whether the limits on unread bytes allow another response to this peer.
+    /// Checks whether the limits on unread response bytes allow another response to `peer`. `is_listed` is true for a peer that
+    /// the operator has configured, which is exempt from the limit on all peers together.
     pub(crate) fn has_capacity(&self, peer: PeerId, is_listed: bool) -> bool {
         let of_all: usize = self.0.values().map(|(_, bytes, _)| bytes).sum();
         let of_peer: usize = self.0.values().filter(|(to, ..)| *to == peer).map(|(_, bytes, _)| bytes).sum();
@@ -38,7 +39,8 @@ impl<Id: Eq + std::hash::Hash> UnreadResponses<Id> {
         self.0.remove(request);
     }
 
-    /// Removes the responses whose streams have timed out. This covers a response whose end was reported before it was inserted.
+    /// Forgets the responses that are older than the request timeout. Without this, a response would be counted forever if its
+    /// completion was reported before it was added here.
     pub(crate) fn prune(&mut self, now: Instant) {
         self.0.retain(|_, (.., since)| now < *since + INBOUND_REQUEST_TIMEOUT);
     }

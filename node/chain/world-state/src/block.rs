@@ -1,5 +1,5 @@
-//! The two final stages of a block's state. A `SealedBlock` block has its tree roots, and a `ClosedBlock` block also has its own
-//! hash in the archive tree.
+//! The two final stages of a block's state. A `SealedBlock` has its tree roots, and a `ClosedBlock` also has its own hash in the
+//! archive tree.
 
 use std::sync::Arc;
 
@@ -56,7 +56,6 @@ impl SealedBlock {
 }
 
 impl ClosedBlock {
-    /// Returns the block's number.
     pub fn number(&self) -> BlockNumber {
         self.parent.block().saturating_add(1)
     }
@@ -66,7 +65,6 @@ impl ClosedBlock {
         &self.layer.state
     }
 
-    /// Returns a readable view of the state after the block.
     pub fn view(&self) -> StateView {
         self.parent.with(Arc::clone(&self.layer))
     }

@@ -1,4 +1,5 @@
-//! The set of tree pages and leaves that a block changes, each with its old and new value.
+//! The database rows of the trees that a block changes, each with its old and new value. A row is a leaf or a page, which is a
+//! group of neighbouring tree nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +15,8 @@ pub(crate) struct RowChange<T> {
     pub(crate) after: T,
 }
 
-/// All pages and leaves that a block changes. The old values are kept here too, because they may come from an earlier block of
-/// the same checkpoint that is not on disk yet.
+/// All leaves and pages (groups of tree nodes) that a block changes, with their old and new values. The old values cannot be read
+/// from disk later, because they may come from an earlier block of the same checkpoint that is not stored yet.
 #[derive(Debug, Default)]
 pub(crate) struct BlockChanges {
     pub(crate) pages: BTreeMap<PageAddress, RowChange<Arc<NodePage>>>,
@@ -30,13 +31,13 @@ pub(crate) struct ChangedRow {
 }
 
 impl BlockChanges {
-    /// Returns the changed rows in encoded form, pages first.
+    /// Returns the changed database rows in encoded form. The pages of tree nodes come before the leaves.
     pub(crate) fn rows(&self) -> impl Iterator<Item = ChangedRow> {
         let pages = self.pages.iter().map(|(at, change)| changed_row(at, change.before.as_deref(), &*change.after));
         pages.chain(self.leaves.iter().map(|(at, change)| changed_row(at, change.before.as_ref(), &change.after)))
     }
 
-    /// Merges in `others`, which must be changes to different trees.
+    /// Adds the changes in `others`. The two sets of changes must not touch the same tree.
     pub(crate) fn extend(&mut self, others: Self) {
         self.pages.extend(others.pages);
         self.leaves.extend(others.leaves);

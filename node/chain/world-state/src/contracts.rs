@@ -23,17 +23,15 @@ pub trait ContractSource: Debug + Send + Sync {
     /// Checks whether a contract class has been published, without the cost of reading its code.
     fn has_class(&self, id: Fr) -> Result<bool, StateReadError>;
 
-    /// Returns the upgrade announcement that applies to a contract in `block`. Announcements made in `block` or later are
-    /// ignored.
+    /// Returns the announcement of a change of contract class that applies to the contract at `address` in `block`. Announcements
+    /// made in `block` or later are ignored.
     fn update(&self, address: Fr, block: BlockNumber) -> Result<Option<ContractUpdate>, StateReadError>;
 }
 
 /// An in-memory set of published contracts, from one transaction or from blocks that are not on L1 yet.
 #[derive(Clone, Debug, Default)]
 pub struct PublishedContracts {
-    /// The contract classes, by class id.
     pub classes: BTreeMap<Fr, ContractClass>,
-    /// The contract instances, by address.
     pub instances: BTreeMap<Fr, ContractInstance>,
     /// The upgrade announcement that applies to each contract, with its [rank](ContractUpdate::ranked), which orders competing
     /// announcements. Entries are added only for whole blocks.
@@ -56,12 +54,12 @@ impl PublishedContracts {
         }
     }
 
-    /// Checks whether the set has no classes, instances or upgrades.
     pub fn is_empty(&self) -> bool {
         self.classes.is_empty() && self.instances.is_empty() && self.updates.is_empty()
     }
 
-    /// Adds contracts that were published later in the same checkpoint.
+    /// Adds `more`, which must have been published later in the same checkpoint. If both sets announce an upgrade of one
+    /// contract, the higher rank wins, and `more` wins a tie.
     pub fn extend(&mut self, more: Self) {
         self.classes.extend(more.classes);
         self.instances.extend(more.instances);

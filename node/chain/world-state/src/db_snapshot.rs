@@ -86,7 +86,7 @@ impl<'a> DbSnapshot<'a> {
         value.ok_or_else(|| StateReadError::damaged("no earlier value", HISTORY_FAMILY, &key))
     }
 
-    /// Returns a row's value at the tip.
+    /// Returns a row's value after the newest stored block, or `None` if the row does not exist.
     pub(crate) fn row_at_tip<R: TreeRow>(&self, at: &R::At) -> Result<Option<R>, StateReadError> {
         self.read(TIP_FAMILY, &R::key(at), |bytes| R::read(at, bytes))
     }
@@ -111,8 +111,8 @@ impl<'a> DbSnapshot<'a> {
         }
     }
 
-    /// Returns the leaf with the greatest key up to `key` among the first `size` leaves of an indexed tree. The leaf's contents
-    /// are as of the tip.
+    /// Returns the low leaf of `key` in an indexed tree, that is, the leaf with the greatest key at or below `key`. Only the
+    /// tree's first `size` leaves are considered, but the leaf's contents are those after the newest stored block.
     pub(crate) fn low_leaf(&self, tree: Tree, key: Fr, size: u32) -> Result<(LeafKey, LeafRow), StateReadError> {
         let first = LeafRow::key(&LeafKey { tree, key: Fr::ZERO });
         let mut options = ReadOptions::default();
@@ -136,7 +136,7 @@ impl<'a> DbSnapshot<'a> {
     }
 }
 
-/// Returns the block number from the state key at which the iterator is positioned.
+/// Parses the block number from the database key at the iterator's position. The key must be one that `state_key` made.
 fn read_number(blocks: &rocksdb::DBRawIterator<'_>) -> Result<BlockNumber, StateReadError> {
     blocks.status()?;
     let key = blocks.key().unwrap_or_default();

@@ -27,7 +27,8 @@ pub(crate) struct TreeEdit<'a> {
     base: Option<&'a ViewReader<'a>>,
     state: BlockState,
     changes: BlockChanges,
-    /// The new leaves of append-only trees. In these trees, a leaf's value is its node and needs no hashing.
+    /// The leaves added to append-only trees, each with its address. These trees use a leaf's value directly as the bottom node,
+    /// so the values need no hashing.
     nodes: Vec<(NodeAddress, Fr)>,
 }
 
@@ -118,7 +119,7 @@ impl<'a> TreeEdit<'a> {
         parents.into_iter().zip(hashes).collect()
     }
 
-    /// Returns the hashes of a node's two children. At least one of the children must have changed.
+    /// Returns the hashes of a node's two children. Panics unless this edit has changed the page that stores them.
     fn children(&self, parent: NodeAddress) -> [Fr; 2] {
         let left = parent.left_child();
         let page = self.changes.pages.get(&left.page()).expect("the page of a changed node was set");
@@ -163,7 +164,8 @@ impl<'a> TreeEdit<'a> {
         }
     }
 
-    /// Returns the change entry of a leaf. If the leaf has no entry yet, one is created with `before` as its old value.
+    /// Returns the record of a leaf's old and new value, so that the caller can modify the new value. If the leaf is unchanged so
+    /// far, both values start as `before`.
     fn change(&mut self, at: LeafKey, before: LeafRow) -> &mut RowChange<LeafRow> {
         self.changes.leaves.entry(at).or_insert(RowChange { before: Some(before), after: before })
     }

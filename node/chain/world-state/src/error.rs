@@ -8,32 +8,21 @@ use crate::tree::Tree;
 /// An error from reading the world state.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StateReadError {
-    /// The block that the view is based on has been unwound or pruned. The caller should start again from the tip.
+    /// The block whose state a `StateView` shows has been unwound or pruned. The caller should get a new view of the newest block
+    /// and start again.
     #[error("the state after block {block} is gone: the block was unwound or pruned")]
-    BlockGone {
-        /// The stored block that the view was based on.
-        block: BlockNumber,
-    },
+    BlockGone { block: BlockNumber },
     /// The requested block has been pruned, or does not exist yet.
     #[error("the state after block {block} is not kept, only those after blocks {oldest} to {newest}")]
-    NotKept {
-        /// The requested block.
-        block: BlockNumber,
-        /// The oldest block whose state is kept.
-        oldest: BlockNumber,
-        /// The newest stored block.
-        newest: BlockNumber,
-    },
+    NotKept { block: BlockNumber, oldest: BlockNumber, newest: BlockNumber },
     /// The stored data is damaged. The state must be rebuilt from L1.
     #[error("the world state is damaged: {what} at key 0x{key} of column family {family}")]
     Damaged {
-        /// A description of the damage.
         what: &'static str,
         family: &'static str,
         /// The key of the damaged row, in hex.
         key: String,
     },
-    /// The database failed.
     #[error("the database of the world state cannot be read")]
     Database(#[from] rocksdb::Error),
 }
@@ -52,21 +41,10 @@ pub enum StateOpenError {
     Family(&'static str),
     /// The state was written in another format, by a different release.
     #[error("the world state has format {found}, expected {expected}: remove it to rebuild it from L1")]
-    Format {
-        /// The format version on disk.
-        found: u8,
-        /// The format version that this release uses.
-        expected: u8,
-    },
+    Format { found: u8, expected: u8 },
     /// The stored state has a different genesis, so it belongs to another network.
     #[error("the world state begins with archive root {found}, expected {expected}: check the funded accounts, or remove it")]
-    Genesis {
-        /// The archive root after block 0 on disk.
-        found: Fr,
-        /// The archive root of the configured genesis.
-        expected: Fr,
-    },
-    /// The stored state cannot be read.
+    Genesis { found: Fr, expected: Fr },
     #[error(transparent)]
     Read(#[from] StateReadError),
 }
@@ -80,7 +58,6 @@ pub enum ApplyEffectError {
     /// The transaction has more than the allowed 64 note hashes or 64 nullifiers.
     #[error("a transaction has more than 64 leaves in the {0} tree")]
     TooMany(Tree),
-    /// The state cannot be read.
     #[error(transparent)]
     Read(#[from] StateReadError),
 }
@@ -88,11 +65,9 @@ pub enum ApplyEffectError {
 /// An error from computing a block's state.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlockSealError {
-    /// The tree has no free leaves left. Its size is limited by its height, and by the four bytes in which a snapshot stores the
-    /// size.
+    /// The tree cannot take more leaves. The number of leaves is limited by the tree's height, and must also fit into a `u32`.
     #[error("the {0} tree is full")]
     Full(Tree),
-    /// The state cannot be read.
     #[error(transparent)]
     Read(#[from] StateReadError),
 }
@@ -102,13 +77,7 @@ pub enum BlockSealError {
 pub enum CommitError {
     /// A block was not built on the state that it would follow, which is the stored tip or the previous block in the same commit.
     #[error("the state after block {block} does not follow block {tip} as it is on disk")]
-    NotNext {
-        /// The block to commit.
-        block: BlockNumber,
-        /// The block that `block` would follow.
-        tip: BlockNumber,
-    },
-    /// The tip cannot be read.
+    NotNext { block: BlockNumber, tip: BlockNumber },
     #[error(transparent)]
     Read(#[from] StateReadError),
 }

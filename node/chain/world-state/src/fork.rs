@@ -89,7 +89,6 @@ impl Fork {
         insert_nullifier(&self.parent.read()?, &mut self.pending, nullifier)
     }
 
-    /// Sets the value of a public data slot.
     pub fn write_public_data(&mut self, slot: Fr, value: Fr) {
         self.pending.write(slot, value);
     }

@@ -34,15 +34,15 @@ impl LeafRow {
         Some(IndexedLeaf { key: at.key, value, next_key: self.next_key, next_index: self.next_index })
     }
 
-    /// Checks whether this leaf has the greatest key up to `key`. That is the case if `key` is at least this leaf's key and is
-    /// below the next linked key, if there is any.
+    /// Checks whether this leaf, stored at `at`, is the low leaf of `key`. That is the case if `key` is at least this leaf's own
+    /// key, and is below the next key in the tree or there is no next key.
     pub(crate) fn precedes(&self, at: &LeafKey, key: Fr) -> bool {
         at.key <= key && (self.next_key.is_zero() || key < self.next_key)
     }
 }
 
-/// Returns the encoded size in bytes of a leaf of `tree`. Each tree stores a prefix of the fields index, next index, next key and
-/// value.
+/// Returns the encoded size in bytes of a leaf of `tree`. Append-only trees store only the leaf's index. Indexed trees add the
+/// index and key of the next leaf, and the public data tree also adds the value.
 const fn width(tree: Tree) -> usize {
     match tree {
         Tree::NoteHash | Tree::L1ToL2Message | Tree::Archive => 4,

@@ -7,9 +7,9 @@
 //! 1. [`WorldState::tip`] returns a [`StateView`], which is the read-only state after one block.
 //! 2. [`StateView::fork`] starts the next block as a [`Fork`]. Transactions read and write values on the fork, and nothing is
 //!    hashed yet.
-//! 3. [`Fork::seal`] hashes all changes once and returns a [`SealedBlock`] block, which has the roots for the block's header.
-//! 4. [`SealedBlock::close`] appends the block's hash to the archive and returns a [`ClosedBlock`] block. The next block can
-//!    build on it even before it is on disk.
+//! 3. [`Fork::seal`] hashes all changes once and returns a [`SealedBlock`], which has the roots for the block's header.
+//! 4. [`SealedBlock::close`] appends the block's hash to the archive and returns a [`ClosedBlock`]. The next block can build on
+//!    it even before it is on disk.
 //! 5. [`WorldState::commit`] adds closed blocks to a write batch, which the caller writes.
 //!
 //! Invariants:

@@ -7,13 +7,14 @@ use ollin_protocol::tree::empty_root;
 use crate::row::TreeRow;
 use crate::tree::Tree;
 
-/// The number of tree levels in a page.
+/// The number of tree levels whose nodes are stored together in one database row, called a page.
 pub(crate) const PAGE_LEVELS: u8 = 4;
 
-/// The number of nodes in a page, whose four levels have 16, 8, 4 and 2 nodes.
+/// The number of tree nodes in a page, which is one database row. A page spans four tree levels, with 16, 8, 4 and 2 nodes.
 const PAGE_NODES: usize = 30;
 
-/// The size in bytes of the bitmap at the start of an encoded page. The bitmap marks the nodes that are stored.
+/// The size in bytes of the bitmap that starts an encoded page of tree nodes. The bitmap has one bit per node, which is set if
+/// the node's hash follows.
 const BITMAP_BYTES: usize = 4;
 
 /// The address of a node in a tree. Level 0 holds the leaves, and `position` counts from the left within a level.
@@ -24,8 +25,8 @@ pub(crate) struct NodeAddress {
     pub(crate) position: u32,
 }
 
-/// The address of a page. `level` is the page's lowest tree level, a multiple of four. `position` counts the pages of that level
-/// from the left.
+/// The address of a page, which is a database row with four levels of tree nodes. `level` is the page's lowest tree level, a
+/// multiple of four. `position` counts the pages of that level from the left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PageAddress {
     pub(crate) tree: Tree,
@@ -42,7 +43,8 @@ impl NodeAddress {
         Self { tree, level: 0, position: index }
     }
 
-    /// Checks whether this node is its tree's root. The root is stored with the block instead of in a page.
+    /// Checks whether this node is its tree's root. Unlike other nodes, a root is stored in the block's `BlockState` and not in a
+    /// page.
     pub(crate) const fn is_root(self) -> bool {
         self.level == self.tree.height()
     }
@@ -59,13 +61,14 @@ impl NodeAddress {
         Self { tree: self.tree, level: self.level, position: self.position ^ 1 }
     }
 
-    /// Returns the address of the page that holds this node.
+    /// Returns the address of the page (the database row) that stores this node.
     pub(crate) const fn page(self) -> PageAddress {
         let depth = self.level % PAGE_LEVELS;
         PageAddress { tree: self.tree, level: self.level - depth, position: self.position >> (PAGE_LEVELS - depth) }
     }
 
-    /// Returns the node's index within its page, in which the lowest level comes first.
+    /// Returns the node's index in the array of its page. The array lists the page's four tree levels from the lowest to the
+    /// highest.
     fn slot(self) -> usize {
         let (start, width) = match self.level % PAGE_LEVELS {
             0 => (0, 16),
@@ -78,7 +81,7 @@ impl NodeAddress {
 }
 
 impl NodePage {
-    /// Returns the page at `level` of a subtree whose leaves are all zero.
+    /// Returns a page in which every node has the hash of an all-zero subtree. `level` is the page's lowest tree level.
     pub(crate) fn empty(level: u8) -> Self {
         let mut nodes = [Fr::ZERO; PAGE_NODES];
         for (range, above) in [(0..16, 0), (16..24, 1), (24..28, 2), (28..30, 3)] {

@@ -4,7 +4,7 @@
 /// The size in bytes of the checksum that follows each value.
 const CHECKSUM_BYTES: usize = 4;
 
-/// A part of a tree (a page or a leaf) that is stored as one database row.
+/// A part of a tree that is stored as one database row. It is either a leaf or a page, which is a group of neighbouring nodes.
 pub(crate) trait TreeRow: Sized {
     /// The address that identifies a row of this kind.
     type At;

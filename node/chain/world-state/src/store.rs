@@ -12,18 +12,17 @@ use crate::error::StateOpenError;
 use crate::row::with_checksum;
 use crate::tree::{BlockState, Tree};
 
-/// The column family with the pages and leaves as of the tip.
+/// The column family with the trees' nodes and leaves as they are after the newest stored block.
 pub(crate) const TIP_FAMILY: &str = "state";
 
-/// The column family with the old values of the pages and leaves that each block changed, keyed by row key and block number. An
-/// empty value means that the row did not exist before the block.
+/// The column family with the old value of each tree row that a block changed, keyed by row key and block number. An empty value
+/// means that the row did not exist before the block.
 pub(crate) const HISTORY_FAMILY: &str = "state-before";
 
 /// The column family with each block's tree roots and sizes, and the list of keys that the block changed. It also holds the
 /// format version and the genesis archive root.
 pub(crate) const BLOCKS_FAMILY: &str = "state-blocks";
 
-/// The version of the on-disk format of this crate.
 pub(crate) const FORMAT: u8 = 1;
 
 pub(crate) const FORMAT_KEY: &[u8] = b"format";
@@ -123,7 +122,7 @@ impl StateStore {
     }
 }
 
-/// Returns the key of a block's [`BlockState`].
+/// Returns the database key under which the trees' roots and sizes after `block` are stored.
 pub(crate) fn state_key(block: BlockNumber) -> Vec<u8> {
     [&b"s"[..], &block.get().to_be_bytes()].concat()
 }

@@ -88,7 +88,6 @@ impl BlockState {
         }
     }
 
-    /// Returns the root and size of one tree.
     pub const fn of(&self, tree: Tree) -> &TreeSnapshot {
         match tree {
             Tree::Nullifier => &self.state.partial.nullifier,

@@ -19,10 +19,10 @@ use crate::tree::{BlockState, Tree};
 #[derive(Clone, Debug)]
 pub struct StateView {
     store: StateStore,
-    /// The stored block on which this view is based. `base_state` has the roots and sizes after that block.
+    /// The newest block of this view that is read from the database. Any later blocks of the view are held in memory.
     base: BlockNumber,
     base_state: BlockState,
-    /// The blocks on top of `base` that are held in memory, oldest first.
+    /// The blocks of this view that are held in memory, oldest first. They follow the view's newest stored block.
     above: Vec<Arc<BlockLayer>>,
 }
 
@@ -51,7 +51,6 @@ impl StateView {
         self.base.saturating_add(self.above.len() as u64)
     }
 
-    /// Returns the roots and sizes of the trees.
     pub fn state(&self) -> &BlockState {
         self.above.last().map_or(&self.base_state, |block| &block.state)
     }
@@ -131,7 +130,8 @@ impl StateView {
 /// A [`StateView`] combined with a database snapshot, so that several reads see the same data.
 pub(crate) struct ViewReader<'a> {
     snapshot: DbSnapshot<'a>,
-    /// True if the view's base block is the stored tip. Rows can then be read directly, without searching the saved old values.
+    /// True if the stored block on which the view is based is the newest block in the database. Rows can then be read directly,
+    /// without searching the old values that later blocks have saved.
     is_tip: bool,
     view: &'a StateView,
 }

@@ -17,7 +17,8 @@ use crate::store::{BLOCKS_FAMILY, HISTORY_FAMILY, StateStore, before_key, change
 use crate::tree::{BlockState, Tree};
 use crate::view::StateView;
 
-/// The five trees as of every block whose state is kept.
+/// The five Merkle trees of L2's state, stored in RocksDB. They can be read as they were after any block that has not been
+/// pruned.
 ///
 /// Nothing about the tip is cached in memory, so a write batch that is never written has no effect. There must be a single
 /// writer, which writes each batch before it prepares the next batch. Any number of readers may run concurrently.
@@ -157,7 +158,6 @@ impl WorldState {
     }
 }
 
-/// Writes the genesis state into an empty database.
 fn write_genesis(store: &StateStore, genesis: &Genesis) -> Result<(), StateReadError> {
     let (state, changes) = build(genesis).expect("nothing is read before genesis, and no tree is full");
     let mut batch = WriteBatch::default();

@@ -20,17 +20,18 @@ use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// The step commits these blocks of transactions together.
+    /// The test builds one block from each list of transaction effects, and commits the blocks together.
     Checkpoint(Vec<Vec<TxEffect>>),
-    /// The step unwinds this many blocks, if their states are still kept.
+    /// The test unwinds this many blocks, if their states have not been pruned.
     Unwind(usize),
-    /// The step prunes all states except for this many blocks below the tip.
+    /// The test prunes the states of all blocks except the newest block and this many before it.
     Prune(usize),
-    /// The step starts a fork, which is finished only at the end of the test.
+    /// The test starts building a block on a fork, and finishes it only after all other steps have run.
     Fork,
 }
 
-/// The reference model of the trees. It holds every leaf by index, including zero padding.
+/// A simple in-memory implementation of the trees, against which the stored world state is compared. It holds every leaf by
+/// index, including zero padding.
 #[derive(Clone, Debug, Default)]
 struct Model {
     messages: Vec<Fr>,
@@ -140,7 +141,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The database under test, together with the expected model after every block since genesis.
+/// The database under test, together with the expected contents of the trees after every block since genesis.
 struct History {
     database: Database,
     chain: Vec<(Model, BlockState)>,
@@ -195,7 +196,8 @@ impl History {
         self.database.commit(&closed);
     }
 
-    /// Checks that every kept state matches the model, and that pruned and future states cannot be read.
+    /// Checks that the stored state after each unpruned block matches the in-memory reference trees, and that pruned and future
+    /// blocks cannot be read.
     fn check(&self) {
         let state = self.database.state();
         for (height, (model, expected)) in self.chain.iter().enumerate() {
@@ -222,8 +224,8 @@ impl History {
         assert!(matches!(state.at(number(self.chain.len())), Err(StateReadError::NotKept { .. })));
     }
 
-    /// Finishes the forks that were started earlier. Each must either build correctly on its original parent, or report that the
-    /// parent is gone.
+    /// Finishes the blocks that `Step::Fork` started and left open. Each must either build correctly on its original parent
+    /// block, or report that the parent was unwound or pruned.
     fn finish_forks(&mut self) {
         let effects = [TxEffect {
             nullifiers: vec![Fr::from_u64(401), Fr::from_u64(125_000)],
@@ -244,8 +246,8 @@ impl History {
     }
 }
 
-/// Applies the same transactions to the fork and to the model. The fork also gets extra writes that are undone, which must leave
-/// no trace.
+/// Applies `effects` both to the fork under test and to `model`, the in-memory reference trees. The fork also gets extra writes
+/// that are undone, which must leave no trace.
 fn fill(fork: &mut Fork, model: &mut Model, effects: &[TxEffect]) {
     for effect in effects {
         let mark = fork.savepoint();

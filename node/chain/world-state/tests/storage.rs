@@ -34,8 +34,8 @@ fn begun() -> Database {
     database
 }
 
-/// Reads every stored row. This covers all leaves and their paths at the tip and before the last block, and the rows that
-/// unwinding and pruning need.
+/// Reads every row of the test database, so that damage to any row surfaces as an error. This covers all leaves and their Merkle
+/// paths before and after block 1, and the rows that unwinding and pruning need.
 fn read_all(database: &Database, genesis: &Genesis) -> Result<(), StateReadError> {
     let state = database.state();
     for block in [GENESIS, BlockNumber::new(1)] {

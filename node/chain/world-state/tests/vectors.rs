@@ -19,7 +19,8 @@ use ollin_protocol::units::BlockNumber;
 use ollin_world_state::{ApplyEffectError, BlockState, Fork, Tree};
 use serde_json::Value;
 
-/// The fee payment contract that the official node's `--local-network` mode funds, in addition to the accounts in the settings.
+/// The address of a fee-paying contract that an official node started with `--local-network` funds at genesis, in addition to the
+/// configured accounts.
 const BANANA_FPC: &str = "0x099602ed42e355e5338ade3a9e314b3d15b6030b058a0c17c385f4a0f2d2b71a";
 
 fn main() {
@@ -45,8 +46,8 @@ fn main() {
     vectors.finish_part();
 }
 
-/// Checks the official tree operations twice. First each operation is its own block, and then all operations on a tree form one
-/// block.
+/// Replays the tree insertions recorded from the official world state, and compares the resulting roots and sizes. Each insertion
+/// is first applied as its own block, and then the insertions into one tree are applied together as a single block.
 fn tree_operations(vectors: &mut Fixture) {
     let operations = vectors.at("treeOps");
     let database = Database::begin(&Genesis::default());
@@ -103,7 +104,8 @@ fn operate(fork: &mut Fork, operation: &Value) -> Tree {
     }
 }
 
-/// Checks that duplicate nullifiers are rejected. The nullifier of each case is parsed from the official node's error message.
+/// Checks that the duplicate nullifiers that the official world state rejected are rejected here too. Each nullifier is parsed
+/// from the official error message in the fixture.
 fn duplicates(vectors: &mut Fixture) {
     let texts = vectors.at("nullifierDuplicates");
     let names: Vec<Value> = texts.as_object().unwrap().keys().cloned().map(Value::String).collect();
@@ -173,7 +175,7 @@ impl Replay {
         self.database.reopen(&self.genesis);
     }
 
-    /// Builds the blocks starting at index `first`, and commits them together.
+    /// Builds the recorded blocks from index `first` on, and commits them to the test database together.
     fn build(&self, first: usize) {
         let mut fork = self.database.state().fork().unwrap();
         let mut closed = Vec::new();
@@ -191,7 +193,7 @@ impl Replay {
         self.database.commit(&closed);
     }
 
-    /// Checks that the state after every block can still be read, and has the values from that time.
+    /// Checks that the state after each replayed block can still be read, and is unaffected by later blocks.
     fn look_back(&self) {
         let mut values = std::collections::BTreeMap::new();
         for (number, block) in (1..).map(BlockNumber::new).zip(&self.blocks) {
@@ -218,7 +220,8 @@ impl Replay {
         }
     }
 
-    /// Unwinds to each height and rebuilds the chain from there, checking that the stored rows end up identical.
+    /// Unwinds the replayed chain to each earlier block in turn and rebuilds it from there. The database must end up with the
+    /// same rows each time.
     fn unwind_to_every_height(&self) {
         let whole = self.database.rows();
         for height in (0..self.blocks.len()).rev() {

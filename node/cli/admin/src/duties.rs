@@ -40,7 +40,6 @@ use postgres::TableTakeover;
 use text::text;
 use verify::verify;
 
-/// Runs a subcommand of `ollin duties` and returns its exit code.
 pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     match command {
         DutiesCommand::List(arguments) => exit(arguments.source.admin.json, list(arguments).await),
@@ -51,7 +50,6 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
     }
 }
 
-/// Runs a subcommand of `ollin attester` and returns its exit code.
 pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
     match command {
         AttesterCommand::Add(arguments) => exit(arguments.admin.json, add(arguments).await),
@@ -118,7 +116,7 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
     write_interchange(out, &file, admin)
 }
 
-/// Writes an interchange file to `out`, which must not exist yet, and prints a summary of its contents.
+/// Writes the interchange document `file` to the path `out`, which must not exist yet, and prints a summary of its contents.
 fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<ExitCode, CliError> {
     let interchange = Interchange::parse(file.as_bytes()).context("the file to write")?;
     let mut open = fs::OpenOptions::new();
@@ -167,8 +165,8 @@ fn import_options(arguments: &ImportArgs, schema_version: Option<i32>) -> (Vec<S
     (arguments.accept.clone(), arguments.drop_in.then_some(drop_in))
 }
 
-/// Revokes the official signers' write privileges on their PostgreSQL table, and returns the table as the text of an interchange
-/// file.
+/// Revokes all write privileges on the official nodes' PostgreSQL table `validator_duties`, so that those nodes can no longer
+/// sign. Returns the table's contents as the text of an interchange file.
 ///
 /// The privileges stay revoked even if a later step fails. In that case the operator can run the command again.
 async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
@@ -204,7 +202,8 @@ async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     Ok(file.to_json())
 }
 
-/// Performs a dry run of the import, so that any refusal occurs before the official signers lose their write privileges.
+/// Performs a dry run of importing `table`. A refusal must be found now, because the real import permanently locks the official
+/// nodes out of their PostgreSQL table.
 async fn dry_run_import(
     arguments: &ImportArgs,
     table: &OfficialDutyTable,
@@ -265,7 +264,6 @@ fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(EXIT_REFUSED) })
 }
 
-/// Sends a request to the replica and prints the response.
 async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
     print_response(admin, &send_request(admin, &request).await?)
 }

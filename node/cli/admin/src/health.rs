@@ -2,7 +2,7 @@
 
 use ollin_schema::view::{ClusterStatus, DutyState, FitnessName, MemberStatus, RoleName};
 
-/// The age, in milliseconds, of a member's last report at which the member counts as unreachable.
+/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
 pub(crate) const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The health of a cluster, with the reasons if it is not healthy.
@@ -17,8 +17,8 @@ pub(crate) enum ClusterHealth {
 }
 
 impl ClusterHealth {
-    /// Derives the health from a replica's status. The leader knows directly which members are reachable. On any other replica,
-    /// reachability is inferred from the age of each member's last report.
+    /// Derives the cluster's health from one replica's status. A leader's status states which members are reachable. In any other
+    /// replica's status, a member counts as unreachable if its last health report is too old.
     pub(crate) fn from_status(status: &ClusterStatus) -> Self {
         // Skip these two warnings, because the checks below report the same conditions as the first reason.
         let warnings = status.warnings.iter().filter(|warning| !["not_created", "no_leader"].contains(&warning.code.as_str()));
@@ -83,7 +83,7 @@ impl ClusterHealth {
         }
     }
 
-    /// Returns the reasons why the cluster is not healthy.
+    /// Returns the reasons why the cluster is not healthy. The list is empty for a healthy cluster.
     pub(crate) fn reasons(&self) -> &[String] {
         match self {
             Self::Healthy => &[],

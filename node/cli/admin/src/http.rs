@@ -17,9 +17,9 @@ use crate::health::ClusterHealth;
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode};
 
-/// The timeout for fetching a replica's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout for an admin request. It is longer than the time for which the replica itself waits for the request's outcome.
+/// The timeout for a request to a replica's admin port. It exceeds the replica's own timeout for carrying out the request, so
+/// that the replica's response arrives first.
 const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(200);
 
 /// The refresh interval of `ollin status --watch`.
@@ -57,7 +57,6 @@ async fn fetch(arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
     fetch_status(&url, arguments.api_key_file.as_deref()).await
 }
 
-/// Fetches a replica's cluster status from `url`.
 pub(crate) async fn fetch_status(url: &Url, api_key_file: Option<&Path>) -> anyhow::Result<ClusterStatus> {
     let request = with_key(client()?.get(url.clone()), api_key_file)?.timeout(STATUS_TIMEOUT);
     let response = send(request, url).await?;
@@ -73,7 +72,6 @@ fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyho
     Ok(status_text::render(status, &ClusterHealth::from_status(status), ink))
 }
 
-/// Runs `ollin cluster create` and returns its exit code.
 pub(crate) async fn create_cluster(arguments: &CreateArgs) -> ExitCode {
     exit(arguments.admin.json, create_and_print(arguments).await.map(|()| ExitCode::SUCCESS))
 }
@@ -123,8 +121,8 @@ fn print_companion(companion: &CompanionSetup) {
     }
 }
 
-/// Posts a request to a replica's admin port and returns the parsed response. If the replica refuses, the error message is
-/// prefixed with `undone`.
+/// Posts a request to a replica's admin port and returns the parsed response. `undone` is a short text that says what did not
+/// happen, and is put in front of the error message if the replica refuses.
 pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     admin: &AdminAccess,
     path: &str,

@@ -15,26 +15,25 @@ use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, Upgra
 use crate::http::post_admin_request;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 
-/// Runs `ollin cluster transfer` and returns its exit code.
+/// Runs `ollin cluster transfer`. The exit code is that of a refusal if `--to` names a replica that did not become leader.
 pub(crate) async fn transfer(arguments: &TransferArgs) -> ExitCode {
     let missed = |done: &LeadershipRequestOutcome| arguments.to.is_some() && done.leader != arguments.to;
     send_and_print(&arguments.admin, LeadershipRequest::Transfer { to: arguments.to }, missed).await
 }
 
-/// Runs `ollin cluster drain` and returns its exit code.
+/// Runs `ollin cluster drain`. The exit code is that of a refusal if the drained replica is still the leader.
 pub(crate) async fn drain(arguments: &DrainArgs) -> ExitCode {
     let order = LeadershipRequest::Drain { replica: arguments.replica, undo: arguments.undo };
     send_and_print(&arguments.admin, order, |done| done.still_leads).await
 }
 
-/// Runs `ollin cluster proceed-without` and returns its exit code.
 pub(crate) async fn proceed_without(arguments: &ProceedWithoutArgs) -> ExitCode {
     let order = LeadershipRequest::ProceedWithout { replica: arguments.replica };
     send_and_print(&arguments.admin, order, |_| false).await
 }
 
-/// Sends a leadership request and prints the result. If `missed` returns true, the request did not have the intended effect, and
-/// the exit code is that of a refusal.
+/// Sends a leadership request to a replica and prints the outcome. `missed` tests whether the outcome differs from what the
+/// operator intended, in which case the exit code is that of a refusal.
 async fn send_and_print(
     admin: &AdminAccess,
     order: LeadershipRequest,
@@ -47,7 +46,6 @@ async fn send_and_print(
     exit(admin.json, shown)
 }
 
-/// Runs `ollin cluster upgrade` and returns its exit code.
 pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
     let admin = &arguments.admin;
     let shown = post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &serde_json::Value::Null, "refused")

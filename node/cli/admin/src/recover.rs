@@ -46,8 +46,8 @@ async fn recover(arguments: &RecoverArgs) -> Result<RecoveredCluster, CliError> 
     recovered.map_err(|error| CliError::new(error.code(), format!("{:#}", anyhow::Error::new(error))))
 }
 
-/// Refuses to continue unless the current user owns the store. The replica's anchor, which proves that its disk was not rolled
-/// back, is kept per user. The store's files must also keep their owner.
+/// Refuses to continue unless the current user owns the store. Another user would not find the replica's anchor, which is kept
+/// per user, and would change the owner of the store's files.
 fn require_owner(store: &Path) -> Result<(), CliError> {
     require_access(store, "cluster recover")?;
     // A missing store is reported later, by the recovery itself.

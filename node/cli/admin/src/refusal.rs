@@ -24,7 +24,7 @@ const UNKNOWN_OUTCOME_CODES: [&str; 5] = ["unknown", "halted", "stopping", "not_
 /// The error of a command that failed, was refused or timed out. It determines the exit code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CliError {
-    /// The machine-readable error code.
+    /// The machine-readable error code, such as `failed` or `too_long`.
     pub code: String,
     /// The human-readable description of what is wrong and what to do about it.
     pub message: String,
@@ -46,7 +46,7 @@ impl CliError {
         Self { code, message: message.into(), exit }
     }
 
-    /// Creates the error for a wait that timed out.
+    /// Creates the error for a command that gave up waiting. Its code is `too_long`, and its exit code is `EXIT_TIMED_OUT`.
     pub fn timed_out(message: impl Into<String>) -> Self {
         Self { code: "too_long".to_owned(), message: message.into(), exit: EXIT_TIMED_OUT }
     }

@@ -10,19 +10,15 @@ use ollin_stake::display::date;
 
 use crate::health::ClusterHealth;
 
-/// The number of wei in one ether.
 const WEI_PER_ETHER: u128 = 1_000_000_000_000_000_000;
 /// The number of wei in a millionth of an ether, which is the smallest amount shown.
 const WEI_PER_MICROETHER: u128 = 1_000_000_000_000;
-/// The number of most recent slots that the `released` table shows.
+/// The number of most recent slots for which `ollin status` lists the released signatures.
 const SLOTS_SHOWN: usize = 8;
 
-/// The choice between plain and coloured output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColourMode {
-    /// The output has no colour codes, as suits a file or a pipe.
     Plain,
-    /// The output uses ANSI colours, for a terminal.
     Colour,
 }
 
@@ -255,7 +251,6 @@ fn duty_state(state: DutyState) -> &'static str {
     }
 }
 
-/// Returns the human-readable name of a kind of duty.
 pub(crate) fn duty_label(kind: DutyName) -> &'static str {
     match kind {
         DutyName::BlockProposal => "block",
@@ -288,8 +283,8 @@ struct StatusTextBuilder(String);
 impl StatusTextBuilder {
     const LABEL_WIDTH: usize = 16;
 
-    /// Appends a line whose value may be coloured. The value is not sanitized, because it is a constant and does not come from
-    /// the network.
+    /// Appends a labelled line, with the value in the ANSI colour `colour` if that is given. Control characters are not replaced,
+    /// because the value is a constant and does not come from the network.
     fn heading(&mut self, label: &str, value: &'static str, colour: Option<u8>) {
         let width = Self::LABEL_WIDTH;
         let written = match colour {
@@ -415,7 +410,7 @@ mod tests {
         assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
     }
 
-    /// Renders a status with this p2p section, and returns only the lines of that section.
+    /// Renders a sample cluster status whose p2p section is `p2p`, and returns only the lines of that section.
     fn p2p_lines(p2p: P2pSection) -> Vec<String> {
         let text = render(&ClusterStatus { p2p, ..status() }, &ClusterHealth::Healthy, ColourMode::Plain);
         let lines = text.lines().skip_while(|line| !line.starts_with("p2p"));

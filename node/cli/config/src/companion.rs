@@ -16,8 +16,8 @@ use crate::{parse, print};
 /// The maximum number of replica hosts that a companion accepts.
 const MAX_REPLICA_HOSTS: usize = 16;
 const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
-/// The `OLLIN_` variables that are not companion settings but cause no warning. They name the configuration file, the build
-/// cache, and a directory that Ollin's container image sets.
+/// The `OLLIN_` environment variables that a companion accepts without an "unknown variable" warning, although they are not among
+/// its settings. They name the configuration file, the build cache, and a directory that Ollin's container image sets.
 const NON_SETTING_VARIABLES: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
 
 /// All settings of a companion, in the order in which they are printed and their errors are reported.
@@ -51,8 +51,9 @@ static SETTINGS: SettingsTable = &[
     setting("rpc.port", "AZTEC_PORT", "Port of /status and /metrics").number().flag("port").default("18080"),
 ];
 
-/// Declares a companion setting whose invalid values are shown with port secrets hidden. The official node's secret is kept in or
-/// next to the same `.env` file, so it could be pasted into any setting by mistake.
+/// Declares a companion setting. If its value is invalid, the error message hides anything that looks like the official node's
+/// login secret. That secret is kept in or next to the companion's `.env` file, so it could be pasted into any setting by
+/// mistake.
 const fn setting(key: &'static str, env: &'static str, help: &'static str) -> SettingSpec {
     text(key, env, help).hiding_port_secrets()
 }
@@ -62,9 +63,8 @@ const fn setting(key: &'static str, env: &'static str, help: &'static str) -> Se
 pub struct CompanionSettings {
     /// The replicas to forward requests to, and the ports to listen on.
     pub companion: CompanionConfig,
-    /// The logging settings.
     pub log: LogConfig,
-    /// Warnings about these settings, which are logged once at start.
+    /// Warnings about the companion's settings, such as unknown variables. They are logged once at startup.
     pub notes: Vec<String>,
     printed: String,
 }

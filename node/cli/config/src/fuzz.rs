@@ -7,7 +7,8 @@ use crate::setting::SETTINGS;
 use crate::tests::{guide_environment, request};
 use crate::{Environment, NodeConfig};
 
-/// The API key inside the endpoint URL of the test environment, `guide_environment()`.
+/// The API key that `guide_environment()` embeds in its L1 endpoint URL. The fuzz test checks that it is hidden when that URL is
+/// displayed.
 const SECRET: &str = "SECRETKEY";
 const URL: &str = "//user:hunter2@rpc.example/v3/SECRETKEY";
 
@@ -29,7 +30,8 @@ fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
     );
 }
 
-/// Parses each line of the fuzz input as an environment variable, `NAME=value`.
+/// Checks that any environment yields either a valid configuration or a list of errors, and that the API key in an L1 endpoint's
+/// URL is never displayed. Each line of the fuzz input is one variable, `NAME=value`.
 #[test]
 fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets() {
     let text =

@@ -26,7 +26,6 @@ pub(crate) struct MergedSettings {
     values: Values,
 }
 
-/// A map from a setting's key to its value.
 type Values = BTreeMap<&'static str, SourcedValue>;
 
 impl MergedSettings {
@@ -56,7 +55,6 @@ impl MergedSettings {
         Self { table, values: table.iter().filter_map(strongest).collect() }
     }
 
-    /// Returns the effective value of the setting with this key.
     pub(crate) fn get(&self, key: &str) -> Option<&SourcedValue> {
         self.values.get(key)
     }

@@ -61,20 +61,17 @@ pub struct NodeConfig {
     pub signs_only: bool,
     /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.
     pub ports: Option<ollin_drop_in::PortsConfig>,
-    /// The logging settings.
     pub log: LogConfig,
-    /// The settings of the public and admin HTTP ports.
     pub rpc: RpcConfig,
     /// The L1 endpoints and contracts. `None` on a witness without L1 settings, which votes and stores the log but never reads
     /// L1.
     pub l1: Option<L1Config>,
-    /// The settings for building blocks and checkpoints.
     pub sequencer: SequencerConfig,
     /// The size, in bytes, of the read cache for the archiver's database.
     pub archive_cache_bytes: usize,
     /// The transaction pool's limits and admission rules.
     pub pool: ollin_mempool::PoolConfig,
-    /// The fee limits and fee increases for L1 transactions.
+    /// The limits on the fees of L1 transactions, and the rules for raising the fees of a transaction that is not mined.
     pub publishing: PublishingConfig,
     /// This replica's identity in the cluster and its Raft settings.
     pub cluster: ClusterConfig,
@@ -89,9 +86,9 @@ pub struct NodeConfig {
     pub failpoints: Option<PathBuf>,
     /// The planted fault to activate, which breaks a safety rule on purpose. It can be set only in a test build.
     pub planted: Option<ollin_planted::Fault>,
-    /// The rules versions that this replica supports. Only a test build can support more versions than the release does.
+    /// The rules versions that this replica supports. A test build can add the next, unreleased version with `OLLIN_NEXT_RULES`.
     pub rules: ollin_consensus::SupportedRules,
-    /// Warnings about these settings, which are logged once at startup.
+    /// Warnings about the configuration, such as variables that are set but unused. They are logged once at startup.
     pub notes: Vec<String>,
     printed: String,
 }

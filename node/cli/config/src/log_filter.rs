@@ -30,10 +30,9 @@ const MODULES: [(&str, &[&str]); 16] = [
     ("node", &["ollin"]),
 ];
 
-/// The result of parsing `LOG_LEVEL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogLevelDirectives {
-    /// Directives for `EnvFilter`.
+    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub(crate) directives: String,
     /// The module names in `LOG_LEVEL` that have no equivalent in Ollin.
     pub(crate) unknown_modules: Vec<String>,

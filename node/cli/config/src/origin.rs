@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The source of a setting's value.
+/// The place from which a setting's value came: a flag, the environment, the configuration file or the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SettingOrigin {
     Flag(&'static str),

@@ -11,25 +11,25 @@ use crate::fault::ExpectedValue;
 use crate::parse;
 use crate::reader::SettingsReader;
 
-/// The name of the peer key's file in the data directory.
+/// The name of the file in the data directory that holds the private key of this replica's p2p identity.
 const KEY_FILE: &str = "p2p-private-key";
 /// The upper limit for a replica's peer count, and for the number of node records in one setting.
 const MAX_PEERS: u64 = 1_000;
 
-/// The settings of a replica that has p2p enabled.
+/// The settings for this replica's part in Aztec's p2p network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct P2pConfig {
     /// The addresses, peers, discovery settings and gossip mesh settings.
     pub network: NetworkConfig,
     /// The private key of this replica's p2p identity, if `PEER_ID_PRIVATE_KEY` sets it.
     pub key: Option<PeerKey>,
-    /// The file that stores the peer key. It is used if `key` is `None`.
+    /// The file that stores the private key of this replica's p2p identity. It is used unless `PEER_ID_PRIVATE_KEY` sets the key.
     pub key_path: PathBuf,
 }
 
 impl P2pConfig {
-    /// Reads the p2p settings. Returns `None` if p2p is off or a required value is invalid. P2p is also off unless `builds` is
-    /// true, which means that the replica runs the sequencer and is not a witness.
+    /// Reads the p2p settings. `builds` is true if the replica runs the sequencer and is not a witness, and only such a replica
+    /// uses p2p. Returns `None` if p2p is not used or a required value is invalid.
     pub(crate) fn read(
         reader: &mut SettingsReader<'_>,
         notes: &mut Vec<String>,

@@ -42,8 +42,8 @@ pub(crate) fn planted(text: &str) -> Result<ollin_planted::Fault, ExpectedValue>
     fault.copied().ok_or_else(|| ExpectedValue::rule("a fault of `chaos museum --list`"))
 }
 
-/// Parses the switch `OLLIN_NEXT_RULES` into the rules versions to support. `true` is an error unless this build implements an
-/// unreleased version.
+/// Parses the boolean `OLLIN_NEXT_RULES`, and returns the rules versions that the replica should support. `true` adds the next,
+/// unreleased version, and is an error if this build does not implement one.
 pub(crate) fn next_rules(text: &str) -> Result<SupportedRules, ExpectedValue> {
     match switch(text)? {
         false => Ok(SupportedRules::RELEASED),
@@ -61,7 +61,6 @@ pub(crate) fn switch(text: &str) -> Result<bool, ExpectedValue> {
     }
 }
 
-/// Parses a non-negative count.
 pub(crate) fn count(text: &str) -> Result<usize, ExpectedValue> {
     number(0, u64::MAX)(text).map(|count| usize::try_from(count).unwrap_or(usize::MAX))
 }
@@ -120,7 +119,7 @@ pub(crate) fn factor(text: &str) -> Result<u64, ExpectedValue> {
     percent.ok_or_else(|| ExpectedValue::rule("a factor from 1 to 100 with up to two decimals, such as 1.2"))
 }
 
-/// Parses the name of a Raft timer profile.
+/// Parses the name of a timer profile, which is `one-region` or `multi-region`.
 pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, ExpectedValue> {
     TimerProfile::named(text).ok_or_else(|| ExpectedValue::rule("one-region or multi-region"))
 }
@@ -140,7 +139,6 @@ pub(crate) fn port(text: &str) -> Result<u16, ExpectedValue> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| ExpectedValue::rule("a port from 1 to 65535"))
 }
 
-/// Parses an IPv4 or IPv6 address.
 pub(crate) fn ip(text: &str) -> Result<IpAddr, ExpectedValue> {
     text.parse().map_err(|_| ExpectedValue::rule("an IPv4 or IPv6 address"))
 }
@@ -192,7 +190,8 @@ pub(crate) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
     }
 }
 
-/// Parses a comma-separated list with one entry per endpoint. An empty entry becomes `None`.
+/// Parses a comma-separated list whose n-th entry belongs to the n-th L1 endpoint, such as a list of API keys. An empty entry
+/// becomes `None`.
 pub(crate) fn per_endpoint_list<T: FromStr>(text: &str) -> Result<Vec<Option<T>>, ExpectedValue> {
     let places = text.split(',').map(str::trim).map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
     places

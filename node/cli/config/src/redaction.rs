@@ -27,7 +27,8 @@ pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
     }
 }
 
-/// Hides every word that has the form of a secret in `OLLIN_PORTS_SECRET_FILE`.
+/// Hides every word that is long enough to be a secret with which an official node logs in at the database port or the signer
+/// port.
 fn without_port_secrets(text: &str) -> String {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '-'));
     words.filter(|word| word.len() >= MIN_PORT_SECRET_CHARS).fold(text.to_owned(), |text, word| text.replace(word, "<hidden>"))

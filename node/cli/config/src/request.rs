@@ -10,7 +10,7 @@ use crate::setting::SettingFlags;
 /// own environment.
 pub type Environment = BTreeMap<String, String>;
 
-/// The components that the flags of `ollin start` select.
+/// The components that `ollin start` is asked to run, by the flags `--node`, `--archiver` and `--sequencer`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Modules {
     /// True if `--node` was given.
@@ -24,11 +24,9 @@ pub struct Modules {
 /// The command line of `ollin start`, before validation.
 #[derive(Clone, Debug, Default)]
 pub struct StartRequest {
-    /// The components to start.
     pub modules: Modules,
     /// The configuration file given with `--config`.
     pub file: Option<PathBuf>,
-    /// The settings that were given as flags.
     pub flags: SettingFlags,
 }
 

@@ -24,18 +24,19 @@ use crate::reader::SettingsReader;
 use crate::request::Modules;
 use crate::{log_filter, network, parse};
 
-/// The chain id of the development L1, which includes a transaction within a second.
+/// The chain id of the development L1. That chain mines a transaction within a second, so the default time reserved for
+/// publishing is shorter there.
 const DEVELOPMENT_CHAIN_ID: u64 = 31337;
 /// The minimum election timeout, in heartbeat intervals. With a shorter timeout, ordinary jitter would trigger elections.
 const HEARTBEATS_PER_ELECTION_MIN: u32 = 3;
-/// One day in seconds, used as the upper limit for durations. A longer value is assumed to be a typing error.
+/// The upper limit for settings that hold a duration, which is one day in seconds. A longer value is assumed to be a typing
+/// error.
 const DAY_S: u64 = 86_400;
 
-/// The minimum default time before a pending L1 transaction counts as stalled. On an L1 with one-second blocks, one or two blocks
-/// may be produced while the transaction is still propagating.
+/// The lower limit for the default time after which the fees of an unmined L1 transaction are raised. The default is otherwise
+/// one L1 slot. With one-second slots, that could expire while the transaction is still propagating.
 const MIN_DEFAULT_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
     /// The filter directives for `tracing_subscriber`'s `EnvFilter`.
@@ -58,11 +59,8 @@ impl LogConfig {
 /// The settings of the public and admin HTTP ports.
 #[derive(Clone, Debug)]
 pub struct RpcConfig {
-    /// The listen address of the public port.
     pub public: SocketAddr,
-    /// The listen address of the admin port.
     pub admin: SocketAddr,
-    /// The source of the API key that protects the admin port.
     pub admin_key: AdminKeySource,
     /// The limits on requests, such as batch size and body size.
     pub limits: Limits,
@@ -97,7 +95,6 @@ impl RpcConfig {
     }
 }
 
-/// The L1 endpoints and contract addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct L1Config {
     /// The URLs of the L1 execution clients, in order of preference.
@@ -125,7 +122,6 @@ pub struct L1Config {
 }
 
 impl L1Config {
-    /// Converts these settings into the configuration type of the L1 client.
     pub fn client(&self) -> ollin_l1::L1ClientConfig {
         ollin_l1::L1ClientConfig {
             rpc_urls: self.rpc_urls.clone(),
@@ -215,17 +211,14 @@ fn beacon_endpoints(reader: &mut SettingsReader<'_>) -> Vec<BeaconEndpoint> {
 /// The settings for building blocks and checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequencerConfig {
-    /// True if a checkpoint is built even when there are no transactions.
     pub build_checkpoint_if_empty: bool,
-    /// The minimum number of transactions needed to build a block.
     pub min_txs_per_block: u64,
-    /// The maximum number of transactions in a block.
     pub max_txs_per_block: Option<usize>,
-    /// The maximum number of transactions in a checkpoint.
     pub max_txs_per_checkpoint: Option<usize>,
     /// The length of a sub-slot, in which one block is built. `None` means one block per checkpoint.
     pub block_duration: Option<Duration>,
-    /// The limit for one block, as a percentage of an even share of its checkpoint's limits.
+    /// The part of a checkpoint's limits that one block may use, in percent of an even split between the sub-slots. For example,
+    /// 200 allows twice the even share.
     pub block_allocation_percent: u64,
     /// The time at the end of a slot that is reserved for getting the checkpoint included on L1.
     pub l1_publishing_time: Duration,
@@ -300,7 +293,6 @@ pub(crate) fn pool(reader: &mut SettingsReader<'_>, notes: &mut Vec<String>) -> 
 /// The fee limits for L1 transactions, and the rules for raising the fees of a transaction that is not included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishingConfig {
-    /// The upper limits on the fees of an L1 transaction.
     pub caps: FeeCaps,
     /// The time, by L1's clock, that an attempt may stay unincluded before its fees are raised. It is rounded up to whole
     /// seconds.
@@ -342,11 +334,12 @@ pub struct ClusterConfig {
     /// The listen address for connections from other replicas. `None` means all interfaces, on the port in this replica's entry
     /// in `cluster.json`.
     pub listen: Option<SocketAddr>,
-    /// The timer profile that supplies the defaults for `timers`.
+    /// The preset that supplies Raft's heartbeat interval and election timeout, unless the operator sets them individually.
     pub profile: TimerProfile,
-    /// The Raft timers, taken from the profile unless a setting overrides them.
+    /// Raft's heartbeat interval and election timeout. They come from the timer profile unless a setting overrides them.
     pub timers: RaftTimers,
-    /// The maximum time that a leadership hand-over waits for a point in the slot at which no step is half done.
+    /// The maximum time that a leadership hand-over is delayed so that the leader can finish the step of the slot that it is
+    /// working on.
     pub hand_over_timeout: Duration,
     /// The memory-backed directory for the anchor, which proves after a restart that the store was not rolled back. `None`
     /// selects the default under `/dev/shm`.

@@ -7,18 +7,15 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 /// The list of settings that one command accepts.
 pub(crate) type SettingsTable = &'static [SettingSpec];
 
-/// The definition of one setting.
 #[derive(Debug)]
 pub(crate) struct SettingSpec {
     /// The key in the TOML file, in the form `section.name`.
     pub(crate) key: &'static str,
-    /// The name of the environment variable.
     pub(crate) env: &'static str,
     /// The command-line flag, without the leading dashes.
     pub(crate) flag: Option<&'static str>,
     /// The kind of value, which determines how it is written in the TOML file.
     pub(crate) form: ValueKind,
-    /// The rule for hiding secrets when the value is displayed.
     pub(crate) secrecy: Secrecy,
     /// The default value. `None` if a default would mask a missing setting, or if it depends on another setting.
     pub(crate) default: Option<&'static str>,
@@ -41,7 +38,8 @@ pub(crate) enum ValueKind {
 pub(crate) enum Secrecy {
     /// The whole value is shown.
     Open,
-    /// A valid value is shown in full. In an invalid value, anything that looks like an official node's port secret is hidden.
+    /// A valid value is shown in full. In an invalid value, anything is hidden that looks like the secret with which an official
+    /// node logs in at the database port or the signer port.
     NoPortSecret,
     /// Each URL is reduced to its scheme, host and port, because API keys are often in the path, query or user info.
     Urls,
@@ -86,7 +84,6 @@ impl SettingSpec {
         Self { secrecy: Secrecy::NoPortSecret, ..self }
     }
 
-    /// Returns the setting with this key in `table`.
     pub(crate) fn find(table: SettingsTable, key: &str) -> Option<&'static Self> {
         table.iter().find(|setting| setting.key == key)
     }
@@ -355,7 +352,6 @@ pub(crate) static SETTINGS: SettingsTable = &[
 pub struct SettingFlags(BTreeMap<&'static str, String>);
 
 impl SettingFlags {
-    /// Returns the flag value of the setting with this key, if the flag was given.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
     }

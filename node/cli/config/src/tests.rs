@@ -408,7 +408,8 @@ fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
     assert_eq!(sent, [(None, None), (Some("key=SECOND"), None), (None, Some("THIRD"))]);
 }
 
-/// Loads the configuration of `ollin start --node` without a keystore or a blob source, after applying `changes`.
+/// Loads the configuration of a replica that only signs for official nodes, and so has no `--sequencer`, keystore or blob source.
+/// `changes` lists environment variables to set on top of the default test environment.
 fn signing_only(changes: &[(&str, &str)]) -> Result<NodeConfig, ConfigError> {
     let request = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };
     NodeConfig::load(&request, &with(&[&[("KEY_STORE_DIRECTORY", ""), ("L1_CONSENSUS_HOST_URLS", "")], changes].concat()))

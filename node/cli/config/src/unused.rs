@@ -4,7 +4,8 @@ use crate::fault::ConfigFault;
 use crate::request::Environment;
 use crate::setting::SETTINGS;
 
-/// The prefixes of the official node's variables. Official variables without such a prefix are listed in [`OFFICIAL_NAMES`].
+/// The prefixes by which an environment variable is recognized as a setting of the official node. Official variables without such
+/// a prefix are listed in [`OFFICIAL_NAMES`].
 const OFFICIAL_PREFIXES: [&str; 15] = [
     "SEQ_",
     "VALIDATOR_",
@@ -42,8 +43,8 @@ const OFFICIAL_NAMES: [&str; 13] = [
     "SKIP_ARCHIVER_INITIAL_SYNC",
 ];
 
-/// The official variables that must not be true, because a replica would do the opposite of what they request. Each is paired
-/// with the reason shown to the operator.
+/// The official node's boolean variables that are an error if set to true, because a replica would do the opposite of what they
+/// request. Each is paired with the reason shown to the operator.
 const CONFLICTING_VARIABLES: [(&str, &str); 3] = [
     (
         "VALIDATOR_HA_SIGNING_ENABLED",
@@ -59,7 +60,8 @@ const CONFLICTING_VARIABLES: [(&str, &str); 3] = [
 const RENAMED: [(&str, &str); 2] =
     [("L1_FEE_PER_GAS_GWEI_MAX", "L1_GAS_PRICE_MAX"), ("L1_BLOB_FEE_PER_GAS_GWEI_MAX", "L1_BLOB_FEE_PER_GAS_MAX")];
 
-/// The official variables that supply keys. Ollin ignores them, as the official node does when it has a keystore file.
+/// The environment variables from which the official node can read its keys. Ollin ignores them, as the official node does when
+/// it has a keystore file.
 const KEY_VARIABLES: [&str; 7] = [
     "VALIDATOR_PRIVATE_KEY",
     "VALIDATOR_PRIVATE_KEYS",
@@ -70,7 +72,8 @@ const KEY_VARIABLES: [&str; 7] = [
     "WEB3_SIGNER_URL",
 ];
 
-/// The `OLLIN_` variables that are not settings and cause no warning. They name the build cache and the configuration file.
+/// The `OLLIN_` environment variables that are accepted without an "unknown variable" warning, although they are not settings.
+/// They name the build cache and the configuration file.
 const NON_SETTING_VARIABLES: [&str; 2] = ["OLLIN_CACHE", "OLLIN_CONFIG"];
 
 /// Returns a warning for each variable that is set but has no effect. Variables that must not be ignored are added to `faults`

@@ -42,8 +42,8 @@ pub(crate) fn path_mistake(text: &str) -> Option<&'static str> {
     }
 }
 
-/// Checks whether a path with exactly this name exists. Such a path is accepted even if it looks like a mistake, because it may
-/// hold a signing log that must not be abandoned for an empty directory.
+/// Checks whether `text`, taken literally, names an existing path. Such a path is accepted even if it looks like a mistake, for
+/// example an unexpanded `~`. It may already hold a signing log, which a corrected path would leave behind.
 pub(crate) fn path_exists(text: &str) -> bool {
     Path::new(text).exists()
 }

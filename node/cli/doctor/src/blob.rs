@@ -9,7 +9,8 @@ use crate::diagnosis::Diagnosis;
 use crate::endpoint::ProbedEndpoint;
 use crate::report::CheckResult;
 
-/// The number of recent L1 blocks that are searched for a checkpoint to test with.
+/// The number of recent L1 blocks in which the doctor searches for a checkpoint. It then tests the blob sources by fetching that
+/// checkpoint's blobs.
 const RECENT_BLOCKS: u64 = 300;
 
 pub(crate) async fn check_beacons(config: &L1ClientConfig) -> Vec<CheckResult> {

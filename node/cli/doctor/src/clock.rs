@@ -8,10 +8,11 @@ use ollin_l1::diagnostics::ExecutionEndpoint;
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
 
-/// The maximum normal age, in seconds, of a new L1 block on arrival. An Ethereum block may take four seconds to propagate, and
-/// timestamps are rounded to whole seconds.
+/// The greatest age, in seconds, that a new L1 block may have on arrival before the doctor reports this host's clock as ahead. An
+/// Ethereum block may take four seconds to propagate, and timestamps are rounded to whole seconds.
 pub(crate) const MAX_BLOCK_AGE_S: i64 = 5;
-/// The minimum normal age, in seconds, of a new L1 block on arrival. Only rounding can make a block appear before its timestamp.
+/// The lowest age, in seconds, that a new L1 block may have on arrival before the doctor reports this host's clock as behind. It
+/// is negative because rounding can make a block appear to arrive before its timestamp.
 const MIN_BLOCK_AGE_S: i64 = -1;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -20,15 +21,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct BlockArrival {
     /// The number of the endpoint's newest block.
     pub(crate) head: u64,
-    /// The smallest observed age of the newest block, in seconds, by this host's clock.
+    /// The time, in seconds, from a block's timestamp until this host saw the block. It is the smallest value of all polls, and
+    /// is negative if this host's clock is behind.
     pub(crate) delay_s: i64,
     /// True if the newest block is old and no new block arrived during the measurement.
     pub(crate) is_stalled: bool,
 }
 
 impl BlockArrival {
-    /// Polls the endpoint until it has a fresh block, for at most three L1 slots. A single old block is not conclusive, because
-    /// L1 may have missed a slot.
+    /// Measures how old new L1 blocks are when they reach `endpoint`. It polls until the endpoint has a recent block, for at most
+    /// three L1 slots. A single old block is not conclusive, because L1 may have missed a slot.
     pub(crate) async fn measure(endpoint: &ExecutionEndpoint, l1_slot_s: u64) -> Result<Self, L1Error> {
         let deadline = Instant::now() + Duration::from_secs(l1_slot_s.min(12) * 3);
         let (mut first, mut delay_s) = (None, i64::MAX);
@@ -45,7 +47,9 @@ impl BlockArrival {
     }
 }
 
-/// Returns the report line for this host's clock. `delay_s` is the age of new blocks at the endpoint that receives them soonest.
+/// Checks whether this host's clock agrees with L1. `delay_s` is the age of a new L1 block by that clock, at the endpoint that
+/// receives blocks soonest. A new block should be only a few seconds old, so a larger age suggests that the clock is ahead, and a
+/// negative age that it is behind.
 pub(crate) fn check_offset(delay_s: i64) -> CheckResult {
     match delay_s {
         ..MIN_BLOCK_AGE_S => {

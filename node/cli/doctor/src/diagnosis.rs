@@ -6,11 +6,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// The check passed.
     Ok,
     /// The check was inconclusive, or no duty depends on its result.
     Note,
-    /// The cluster can work, but with less safety margin.
+    /// The cluster can work, but is more likely to miss a duty if something else goes wrong.
     Warn,
     /// The problem keeps this replica from performing a duty.
     Fail,
@@ -29,10 +28,9 @@ macro_rules! diagnoses {
         }
 
         impl Diagnosis {
-            /// All variants of this enum.
             pub const ALL: &[Self] = &[$($(Self::$name,)*)*];
 
-            /// Returns the severity, the subject and the suggested fix.
+            /// Returns this diagnosis's severity, the area that it concerns (such as `disk`), and the suggested fix.
             pub(crate) const fn row(self) -> (Severity, &'static str, &'static str) {
                 match self {
                     $($(Self::$name => (Severity::$verdict, $subject, $cure),)*)*

@@ -63,8 +63,8 @@ async fn probe(url: &Url, config: &L1ClientConfig) -> Result<ProbedEndpoint, Che
     Ok(ProbedEndpoint { url: url.clone(), client, arrival: pulse })
 }
 
-/// Returns the message for an error from a single endpoint. It omits the wrapper text that describes a failure of several
-/// endpoints.
+/// Returns the message of an error from a single L1 endpoint. The L1 client normally introduces such an error as a failure of all
+/// its endpoints, and that introduction is left out.
 pub(crate) fn reason(error: &L1Error) -> String {
     if let L1Error::Unreachable(all) = error
         && let [only] = all.failures.as_slice()

@@ -12,7 +12,8 @@ use crate::report::CheckResult;
 use crate::settings::{ListedPeer, P2pCheckSettings};
 
 const SUBJECT: &str = "p2p";
-/// Maximum number of listed peers that are dialled at once. Each takes a file descriptor.
+/// The maximum number of trusted, private and preferred peers from the settings that the doctor dials at once. Each connection
+/// takes a file descriptor.
 const MAX_DIALS: usize = 64;
 
 /// The replica's p2p state, which determines what the p2p checks expect to find.
@@ -24,7 +25,8 @@ enum P2pState {
     Joined { peers: u64 },
 }
 
-/// Checks the key, the ports and the peers. `section` is the p2p section of the replica's status, if the replica runs.
+/// Checks the replica's p2p identity key, its p2p ports and its peers. `section` is the p2p section of the replica's status, or
+/// `None` if the replica is not running.
 pub(crate) async fn examine(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<CheckResult> {
     let mut lines = Vec::from_iter(settings.key_fault.as_ref().map(|fault| Diagnosis::PeerKeyUnusable.with_message(fault)));
     let participation = match section {
@@ -138,8 +140,8 @@ mod tests {
         P2pCheckSettings { tcp: None, udp: None, external: None, bootnodes: 1, listed: Vec::new(), key_fault: None }
     }
 
-    /// Returns a fixed port on a loopback address that no other test uses, so that no other test can take the port while it is
-    /// unbound.
+    /// Returns a socket address for a test that leaves its port unbound for a while. The loopback IP is derived from the process
+    /// id and `host`, so that no other test can take the port in the meantime.
     fn address(host: u8) -> SocketAddrV4 {
         let [.., high, low] = std::process::id().to_be_bytes();
         SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)

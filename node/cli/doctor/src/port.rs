@@ -21,7 +21,8 @@ use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The number of times to poll for an inbound connection. Replicas send each other several reports during that time.
+/// The number of times that the doctor polls for a connection from another replica before it reports that there is none. The
+/// polls span several of the health reports that replicas send each other.
 const INBOUND_POLLS: u32 = 10;
 const INBOUND_POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The code for `TCP_ESTABLISHED` in the kernel's socket table.

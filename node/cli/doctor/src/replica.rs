@@ -14,8 +14,8 @@ use crate::settings::DoctorSettings;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_STATUS_BYTES: usize = 4 << 20;
-/// The age, in milliseconds, of a member's last report at which the member counts as unreachable. `ollin status` uses the same
-/// value.
+/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable. `ollin status`
+/// uses the same value.
 const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
@@ -29,7 +29,6 @@ impl RawClusterStatus {
         self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
     }
 
-    /// Returns the status's `p2p` section.
     pub(crate) fn p2p(&self) -> &Value {
         &self.0["p2p"]
     }
@@ -89,8 +88,8 @@ fn warning(warning: &Value) -> Option<CheckResult> {
     Some(ailment.with_message(format!("{code}: {message}")))
 }
 
-/// Returns a warning line if the member is unreachable. The leader's status states reachability directly. On any other replica,
-/// it is inferred from the age of the member's last report.
+/// Returns a warning if `member` is unreachable. A leader's status states which members are reachable. In any other replica's
+/// status, a member counts as unreachable if its last health report is too old.
 fn check_reachable(status: &RawClusterStatus, member: &Value) -> Option<CheckResult> {
     let report = status.list("/leadership/replicas").iter().find(|report| report["id"] == member["id"]);
     let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < MEMBER_TIMEOUT_MS));

@@ -16,7 +16,6 @@ pub struct DoctorReport {
 /// The result of one check, shown as one line of the report.
 #[derive(Clone, Debug, Serialize)]
 pub struct CheckResult {
-    /// The severity of the result.
     pub verdict: Severity,
     /// The area that was checked, such as `disk` or `L1`.
     pub subject: &'static str,

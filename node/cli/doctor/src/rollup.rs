@@ -11,8 +11,8 @@ use crate::endpoint::{ProbedEndpoint, reason};
 use crate::report::CheckResult;
 use crate::settings::RollupSettings;
 
-/// The sizes, in L1 blocks, of the log queries to try. The largest covers the hundred checkpoints that a replica reads at a time
-/// on mainnet.
+/// The sizes, in L1 blocks, of the `eth_getLogs` ranges with which the doctor tests an endpoint. The largest spans a hundred
+/// mainnet checkpoints, which is how many a replica reads at a time.
 const LOG_RANGE_SIZES: [u64; 4] = [600, 100, 10, 1];
 
 /// Checks each endpoint's log and fee queries, and the rollup's compatibility. Returns an L1 client for the first usable

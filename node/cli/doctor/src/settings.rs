@@ -17,14 +17,13 @@ pub struct DoctorSettings {
     pub replica: ReplicaId,
     /// The directory that holds the replica's stores.
     pub data_directory: PathBuf,
-    /// The requirements on the disk that holds the data directory.
     pub disk: DiskRequirements,
     /// True if the replica is a witness (`OLLIN_WITNESS`).
     pub witness: bool,
     /// True if the replica only signs for official nodes and builds no blocks. Blobs, publisher funds and L2 tips are then not
     /// checked, because those nodes handle them.
     pub signs_only: bool,
-    /// The settings of the database port and the signer port for official nodes.
+    /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.
     pub ports: Option<PortsConfig>,
     /// The path of the keystore. `None` on a witness, or if the keys stay on the official nodes.
     pub keystore: Option<PathBuf>,
@@ -34,9 +33,7 @@ pub struct DoctorSettings {
     pub cluster_directory: PathBuf,
     /// The listen address for connections from other replicas. `None` means the port in this replica's entry in `cluster.json`.
     pub cluster_listen: Option<SocketAddr>,
-    /// The listen address of the public HTTP port.
     pub public: SocketAddr,
-    /// The listen address of the admin HTTP port.
     pub admin: SocketAddr,
     /// The IP address at which other hosts reach this host (`P2P_IP`).
     pub external_ip: Option<IpAddr>,
@@ -55,16 +52,16 @@ pub struct P2pCheckSettings {
     pub external: Option<SocketAddrV4>,
     /// The number of bootnodes that discovery starts from.
     pub bootnodes: usize,
-    /// The trusted, private and preferred peers.
+    /// The peers that the operator's settings name as trusted, private or preferred.
     pub listed: Vec<ListedPeer>,
-    /// The reason why an existing peer key file cannot be used. The text never quotes the file's contents.
+    /// The reason why the file with the replica's p2p identity key cannot be used, or `None` if the file is valid or absent. The
+    /// text never quotes the file's contents.
     pub key_fault: Option<String>,
 }
 
 /// A trusted, private or preferred p2p peer from the settings.
 #[derive(Clone, Debug)]
 pub struct ListedPeer {
-    /// The peer id.
     pub id: String,
     /// The TCP address, if the peer's record names one.
     pub address: Option<SocketAddrV4>,
@@ -75,13 +72,12 @@ pub struct ListedPeer {
 pub struct RollupSettings {
     /// The L1 endpoints and the registry address.
     pub l1: L1ClientConfig,
-    /// The address of the rollup contract, if the settings specify it.
+    /// The address of the rollup contract, or `None` if the settings do not name it directly.
     pub address: Option<alloy_primitives::Address>,
     /// The accounts that were funded in the rollup's genesis state.
     pub genesis: GenesisSettings,
 }
 
-/// A replica's requirements on its disk.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskRequirements {
     /// The longest acceptable time for one fsync.
@@ -93,8 +89,8 @@ pub struct DiskRequirements {
 }
 
 impl DiskRequirements {
-    /// Derives the requirements from the Raft timers. Two fsyncs must fit into the election timeout. The free-space thresholds
-    /// are the same as those that determine a replica's fitness to lead.
+    /// Returns the disk requirements for a replica with these Raft timers. Two fsyncs must fit into the election timeout. The
+    /// free-space thresholds are fixed, and equal those that determine a replica's fitness to lead.
     pub fn from_timers(timers: RaftTimers) -> Self {
         Self { max_sync_time: timers.election_timeout_min / 2, recommended_free_bytes: 1 << 30, min_free_bytes: 128 << 20 }
     }

@@ -20,9 +20,7 @@ pub enum KeysError {
     /// The file given with a flag does not have the content that the flag requires.
     #[error("the file of {flag} {found}, expected {expected}")]
     Content {
-        /// The command-line flag that names the file.
         flag: &'static str,
-        /// A description of what is wrong with the content.
         found: String,
         /// A description of valid content, with a suggested fix.
         expected: &'static str,
@@ -31,19 +29,13 @@ pub enum KeysError {
     #[error(
         "the BLS key of attester {attester} {found}: `ollin keys new --from-mnemonic FILE --count N --staker-output` derives it"
     )]
-    Bls {
-        attester: Address,
-        /// A description of what is wrong with the key.
-        found: String,
-    },
-    /// The keystore could not be loaded.
+    Bls { attester: Address, found: String },
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
     /// The file given with the named flag cannot be read. The error omits the path, because the operator may have typed the
     /// secret itself in place of a path.
     #[error("the file of {0} cannot be read (give the name of a file, or - for standard input)")]
     Read(&'static str, #[source] io::Error),
-    /// A file cannot be written.
     #[error("{0} cannot be written, and nothing was kept")]
     Write(PathBuf, #[source] io::Error),
     /// The mnemonic yields no valid key at this index. The probability is 2^-127 for each key.

@@ -13,16 +13,13 @@ use crate::error::KeysError;
 /// The maximum size of an input file. A staker output for a thousand attesters fits within it.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// The reason that a string was rejected as an Ethereum address.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressFault {
-    /// The string is not 20 bytes in hex.
     #[error("expected an Ethereum address: 0x and 40 hex digits")]
     Form,
     /// The string has mixed case that does not match the EIP-55 checksum.
     #[error("its checksum (EIP-55) is wrong: copy the address again")]
     Checksum,
-    /// The string is the zero address.
     #[error("the zero address is not allowed, as nobody has its key")]
     Zero,
 }

@@ -43,12 +43,13 @@ pub(crate) enum BlsFileError {
     Password,
 }
 
-/// An encrypted key and its encryption parameters, before they are formatted as a key file.
+/// An encrypted private key and its encryption parameters, before they are formatted as a key file.
 struct EncryptedKey {
     parameters: Value,
     iv: String,
     ciphertext: String,
-    /// The bytes from which the file's MAC or checksum is computed.
+    /// The input to the hash that the key file stores as its MAC (JSON V3) or checksum (EIP-2335). That hash reveals a wrong
+    /// password on decryption.
     authenticated: Zeroizing<Vec<u8>>,
 }
 

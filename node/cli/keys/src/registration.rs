@@ -22,12 +22,9 @@ const FLAG: &str = "--staker-output";
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Registration {
-    /// The attester's address.
     #[serde(deserialize_with = "checked_address")]
     pub attester: Address,
-    /// The attester's BLS public key in the group G1.
     pub public_key_g1: G1Point,
-    /// The attester's BLS public key in the group G2.
     pub public_key_g2: G2Point,
     /// A BLS signature over the attester's own public key, which proves possession of the private key.
     pub proof_of_possession: G1Point,

@@ -16,7 +16,8 @@ pub(crate) struct StakeCall {
     /// The amount of ether to send. It is always zero, but is shown because wallets require it.
     value: &'static str,
     pub(crate) data: Bytes,
-    /// The gas used in the simulation. It is `None` while the call depends on a token approval that is not yet mined.
+    /// The gas used when the transaction was simulated. It is `None` while the transaction cannot be simulated, because it needs
+    /// a token approval that is not yet mined.
     pub(crate) gas: Option<u64>,
     /// The transaction hash, set once the transaction is mined.
     pub(crate) hash: Option<B256>,

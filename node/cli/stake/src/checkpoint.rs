@@ -13,13 +13,15 @@ pub(crate) struct Checkpoint {
     /// The account that sent the transaction.
     pub(crate) payer: Address,
     payload_digest: B256,
-    /// The packed attestations, or `None` if they were not found in the calldata.
+    /// The committee's attestations in the packed form of the `propose` call, or `None` if they were not found in the
+    /// transaction's calldata.
     attestations: Option<CommitteeAttestations>,
 }
 
-/// The result of verifying a checkpoint's attestations. The rollup verifies only the proposer's, while nodes verify all of them.
+/// The result of verifying a checkpoint's attestations as an Aztec node would. A checkpoint on L1 can still be invalid, because
+/// the rollup contract verifies only the proposer's signature.
 pub(crate) enum AttestationValidity {
-    /// Nodes accept the attestations. The list has one entry for each member, in committee order.
+    /// Aztec nodes accept the attestations. The list has one entry for each committee member, in committee order.
     Valid(Vec<CommitteeEntry>),
     /// Nodes reject the attestations, because a signature is wrong or there are too few.
     Invalid,
@@ -44,9 +46,9 @@ impl Checkpoint {
 
     /// Verifies the attestations against the committee of the checkpoint's epoch.
     ///
-    /// Attesters of 4.1.2 sign the logged digest with the prefix of EIP-191, and those of 5 and 6 sign the digest itself. Trying
-    /// both cannot make an invalid checkpoint valid: the rollup has verified the proposer's signature, which fits only the right
-    /// form.
+    /// Attesters of Aztec 4.1.2 sign the payload digest with the EIP-191 prefix, and those of versions 5 and 6 sign the bare
+    /// digest, so both forms are tried. This cannot make an invalid checkpoint valid, because the proposer's signature, which the
+    /// rollup has verified, fits only the right form.
     pub(crate) fn verify(&self, committee: &[Address]) -> AttestationValidity {
         let Some(attestations) = &self.attestations else { return AttestationValidity::Unreadable };
         let roots = [eip191(self.payload_digest), SigningRoot::new(self.payload_digest)];
@@ -65,7 +67,8 @@ fn has_member_signed(attestations: &CommitteeAttestations, committee: &[Address]
     signatures.filter_map(|signature| recover(root, &signature).ok()).any(|signer| committee.contains(&signer))
 }
 
-/// Returns the slot of the event's L1 block. The rollup accepts a checkpoint only during the checkpoint's own slot.
+/// Returns the slot of the checkpoint that `event` announces, computed from the timestamp of the event's L1 block. This works
+/// because the rollup accepts a checkpoint only during the checkpoint's own slot.
 async fn slot_of(l1: &L1, event: &CheckpointProposed) -> Result<Slot, L1Error> {
     let slot = l1.block_at(event.l1_block).await?.and_then(|block| l1.schedule().slot_at(block.timestamp));
     slot.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no block {}", event.l1_block) })

@@ -10,7 +10,6 @@ pub enum StakeError {
     /// A precondition is not met, so nothing was sent.
     #[error("{message}")]
     Refused {
-        /// The machine-readable error code.
         code: &'static str,
         /// A description of the problem and its fix.
         message: String,

@@ -17,17 +17,19 @@ use crate::checkpoint::{AttestationValidity, Checkpoint};
 /// The maximum number of checkpoint transactions that are fetched concurrently.
 const CONCURRENT_FETCHES_MAX: usize = 4;
 
-/// The counts of due and completed duties in the slots from `from_slot` up to, but not including, `until_slot`.
+/// The number of attestations and proposals that were due and that were made, in the slots from `from_slot` up to, but not
+/// including, `until_slot`.
 #[derive(Debug, Serialize)]
 pub(crate) struct Performance {
     pub(crate) from_slot: Slot,
     pub(crate) until_slot: Slot,
-    /// The totals over all committee members.
+    /// The attestation and proposal rates of all committee members together, against which one attester's rates are compared.
     pub(crate) committee: DutyRates,
     /// The number of checkpoints whose attestations could not be read. They count as proposals, but are left out of all
     /// attestation rates.
     pub(crate) unread_checkpoints: u64,
-    /// The number of checkpoints with unreadable attestations, for each member of the committees concerned.
+    /// The number of checkpoints whose attestations could not be read, for each attester that was on the committee of such a
+    /// checkpoint.
     #[serde(skip)]
     pub(crate) unread_by_member: BTreeMap<Address, u64>,
     #[serde(skip)]
@@ -39,9 +41,11 @@ pub(crate) struct Performance {
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct DutyRates {
-    /// The number of valid checkpoints that contain the member's signature, out of all valid checkpoints of its committees.
+    /// The attestations that reached L1. One is due for each valid checkpoint while the attester is on the committee, and counts
+    /// as made if the checkpoint contains the attester's signature.
     pub(crate) attestations: Rate,
-    /// The number of slots with a valid checkpoint, out of all slots in which the member was the proposer.
+    /// The checkpoints that reached L1. One is due for each slot in which the attester was the proposer, and counts as made if
+    /// the slot has a valid checkpoint.
     pub(crate) proposals: Rate,
 }
 

@@ -42,8 +42,8 @@ pub(crate) struct StakeReport {
     pub(crate) checkpointed: CheckpointNumber,
     pub(crate) proven: CheckpointNumber,
     pub(crate) performance: Option<Performance>,
-    /// The reason that `performance` is missing. The command still succeeds, because an endpoint that serves no logs can still
-    /// report the stake.
+    /// The reason why the attestation and proposal rates could not be read from L1, or `None` if they were read. The command
+    /// still succeeds, because an endpoint that serves no logs can still report the stake.
     pub(crate) performance_error: Option<String>,
     pub(crate) attesters: Vec<AttesterReport>,
 }
@@ -60,8 +60,8 @@ pub(crate) struct AttesterReport {
     pub(crate) exit: Option<ExitReport>,
     pub(crate) publishers: Vec<PublisherFunds>,
     pub(crate) performance: Option<DutyRates>,
-    /// The number of checkpoints of this attester's committees whose attestations could not be read. Those attestations are
-    /// missing from `performance`.
+    /// The number of checkpoints that this attester should have attested, but whose attestations could not be read. They are left
+    /// out of its attestation rate.
     pub(crate) unread_checkpoints: Option<u64>,
 }
 

@@ -66,8 +66,8 @@ fn write_attester(f: &mut Formatter<'_>, attester: &AttesterReport, terms: &Stak
     Ok(())
 }
 
-/// Formats an attestation rate. `unread` is the number of checkpoints left out of the rate because their attestations were
-/// unreadable. It is shown too, since attestations were also due in those checkpoints.
+/// Formats an attestation rate, followed by `unread` if that is not zero. `unread` is the number of checkpoints that are left out
+/// of the rate because their attestations could not be read.
 fn attestations(rate: Rate, unread: u64) -> String {
     match (rate.due, unread) {
         (_, 0) => rate.to_string(),

@@ -71,7 +71,7 @@ impl<'a> StakeWallet<'a> {
         Ok(wallet)
     }
 
-    /// Returns the address of the key from `--key-file`, if a key was given.
+    /// Returns the address of the key from `--key-file`, or `None` if the transactions are only printed.
     pub(crate) fn address(&self) -> Option<Address> {
         self.key.as_ref().map(PrivateKeySigner::address)
     }

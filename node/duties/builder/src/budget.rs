@@ -14,25 +14,23 @@ use crate::pace::SubSlot;
 pub struct BlockPolicy {
     /// The minimum number of transactions in a block. A sub-slot with fewer gets no block.
     pub min_transactions: usize,
-    /// True if a slot that has no block by its last sub-slot gets a block anyway, even an empty one.
+    /// True if the last sub-slot builds a block, even an empty one, when the slot has no block yet.
     pub builds_if_empty: bool,
-    /// The maximum number of transactions in a block.
+    /// The maximum number of transactions in a block. If `None`, each block gets a share of the checkpoint's limit, if there is
+    /// one.
     pub max_per_block: Option<usize>,
-    /// The maximum number of transactions in a checkpoint.
     pub max_per_checkpoint: Option<usize>,
-    /// The maximum number of transactions in a block that our own validator would attest. This is only an extra cap, whereas
-    /// `max_per_block` replaces the block's share of `max_per_checkpoint`.
+    /// The maximum number of transactions in a block that this replica's validator would attest. It only lowers the limit that
+    /// the policy's other settings give, so that we never build a block that we would reject.
     pub max_attested_per_block: Option<usize>,
     /// The part of a checkpoint's limits that one block may use, in percent of an even split between the sub-slots.
     pub allocation_percent: u64,
 }
 
-/// The limits for filling one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockBudget {
     /// The minimum number of transactions. A block with fewer is built only if it is full.
     pub min_transactions: usize,
-    /// The maximum number of transactions.
     pub max_transactions: usize,
     /// The block's share of the checkpoint's gas.
     pub share: BlockCapacity,
@@ -41,11 +39,11 @@ pub struct BlockBudget {
 }
 
 impl BlockPolicy {
-    /// Returns the policy with a limit of 32 transactions per block, unless a limit is already set. This default is for a network
-    /// with official validators, whose own proposers include no more than that.
+    /// Returns the policy with a limit of 32 transactions per block, unless a limit per block or per checkpoint is already set.
+    /// Official proposers include no more than 32.
     ///
-    /// Official validators need 12 to 38 ms per transaction just to update their trees, so they might not attest a larger block
-    /// in time.
+    /// The limit is meant for a network with official validators. They need 12 to 38 ms per transaction just to update their
+    /// trees, so they might not attest a larger block in time.
     #[must_use]
     pub fn with_official_default(self) -> Self {
         const OFFICIAL_MAX_PER_BLOCK: usize = 32;
@@ -106,7 +104,8 @@ mod tests {
         allocation_percent: 120,
     };
 
-    /// Returns the minimum and maximum transaction count of the block that follows `blocks` blocks of one transaction each.
+    /// Returns the minimum and maximum transaction count that `policy` allows for a block in sub-slot `number` of `count`. The
+    /// checkpoint already has `blocks` blocks of one transaction each.
     fn bounds(policy: BlockPolicy, blocks: usize, number: u64, count: u64) -> (usize, usize) {
         let earlier = SlotClaims { blocks: several(1, 3).blocks[..blocks].to_vec(), checkpoint: None };
         let budget = policy.budget(&earlier, SubSlot { number, count, time: Duration::ZERO }, 1);

@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 /// The payloads that a proposer claims in one slot: its blocks and, at the end, its checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotClaims {
-    /// The slot's blocks, in order.
     pub blocks: Vec<BlockPayload>,
-    /// The checkpoint that covers all the blocks, or `None` until it is closed.
+    /// The checkpoint that consists of the slot's blocks, or `None` until it is closed.
     pub checkpoint: Option<CheckpointPayload>,
 }
 
@@ -22,7 +21,8 @@ pub struct SlotClaims {
 pub struct PendingClaim {
     /// The number of blocks that were bound in the log when the claim was submitted.
     pub bound_blocks: usize,
-    /// The payloads that were already bound, followed by the newly submitted ones.
+    /// The slot's payloads as they will be if the claim commits: those that were already bound, followed by the newly submitted
+    /// ones.
     pub claims: SlotClaims,
 }
 
@@ -32,8 +32,8 @@ impl SlotClaims {
         Self { blocks: vec![checkpoint.last_block.clone()], checkpoint: Some(checkpoint) }
     }
 
-    /// Converts another proposer's gossiped blocks into payloads, along with its checkpoint if `closing` is given. Fields that no
-    /// signature covers are left empty.
+    /// Converts another proposer's gossiped blocks into payloads. `closing` is the data of the proposer's checkpoint proposal, or
+    /// `None` if there are only blocks so far. Payload fields that no signature covers are left empty.
     pub fn from_gossip(blocks: &[BlockProposal], closing: Option<ProposeArgs>, checkpoint: CheckpointNumber) -> Self {
         let payload = |block: &BlockProposal| {
             let BlockProposal { header, index, in_hash, archive, .. } = *block;
@@ -79,11 +79,11 @@ impl SlotClaims {
         Some(Self { blocks: (0..count).map_while(block).collect(), checkpoint })
     }
 
-    /// Returns the payloads with which the slot must continue: the bound payloads in `self`, or the unanswered claim in `asked`
-    /// (rule R14).
+    /// Returns the payloads with which the proposer must continue the slot (rule R14). `self` holds the payloads that the signing
+    /// log has bound, and `asked` is this process's claim that has had no response yet.
     ///
-    /// The log wins if it has bound anything since `asked` was submitted. Otherwise that claim may still commit, so it must be
-    /// retried before a different root or the next block is claimed.
+    /// If the log has bound anything since `asked` was submitted, the result is `self`. Otherwise the result is the payloads of
+    /// `asked`, because that claim may still commit. It must be retried before a different root or the next block is claimed.
     #[must_use]
     pub fn or_pending(self, asked: Option<&PendingClaim>) -> Self {
         let is_open = |asked: &&PendingClaim| self.checkpoint.is_none() && self.blocks.len() == asked.bound_blocks;
@@ -91,12 +91,10 @@ impl SlotClaims {
         asked.filter(|_| !planted(Fault::DraftForgotten)).map_or(self, |asked| asked.claims.clone())
     }
 
-    /// Checks whether there is neither a block nor a checkpoint.
     pub const fn is_empty(&self) -> bool {
         self.blocks.is_empty() && self.checkpoint.is_none()
     }
 
-    /// Returns the total number of transactions in all blocks.
     pub fn transactions(&self) -> usize {
         self.blocks.iter().map(|block| block.tx_hashes.len()).sum()
     }
@@ -107,7 +105,7 @@ mod tests {
     use super::*;
     use crate::sample::{drafted, several};
 
-    /// Returns the result of `SlotClaims::from_log` for a log that has bound these payloads.
+    /// Returns the result of `SlotClaims::from_log` for a signing log that has bound `blocks` and `checkpoint`.
     fn bound(blocks: &[BlockPayload], checkpoint: Option<&CheckpointPayload>) -> Option<SlotClaims> {
         let payloads = blocks.iter().cloned().map(DutyPayload::Block).chain(checkpoint.cloned().map(DutyPayload::Checkpoint));
         let payloads: Vec<_> = payloads.collect();

@@ -14,7 +14,6 @@ pub enum ExecutionError {
     /// The blocks could not be reproduced exactly as given, so they must not be sent or attested.
     #[error(transparent)]
     Abandoned(AbandonReason),
-    /// The checkpoint cannot be built.
     #[error(transparent)]
     NotBuilt(BuildError),
 }
@@ -22,19 +21,16 @@ pub enum ExecutionError {
 /// A temporary reason why a block cannot be executed.
 #[derive(Debug, thiserror::Error)]
 pub enum TransientError {
-    /// The archiver has not yet synced L1 up to the slot.
     #[error("the archiver has not synced L1 up to the slot yet")]
     NotSynced,
     /// The rollup contract would reject a checkpoint from this proposer.
     #[error("the contract does not take a proposal for the slot yet: {0}")]
     NotProposable(String),
-    /// A request to L1 failed.
     #[error(transparent)]
     L1(#[from] L1Error),
     /// The archiver's database cannot be read or written.
     #[error("the archiver cannot be read: {0}")]
     Archiver(#[from] ollin_archiver::ArchiverError),
-    /// The world state's trees cannot be read.
     #[error("the world state failed: {0}")]
     State(#[from] ollin_world_state::BlockSealError),
     /// The transaction pool returned an error or lacks a transaction.

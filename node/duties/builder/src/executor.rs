@@ -29,8 +29,8 @@ use crate::progress::{BlockOutput, CheckpointProgress};
 use crate::proposal::{AbandonReason, ClosedCheckpoint, L1Inputs, Recipients};
 use crate::suspects::Suspects;
 
-/// The maximum number of world-state forks kept in memory per slot. They hold the claimed blocks and the drafts on top of them.
-/// An evicted fork is rebuilt from disk when needed.
+/// The maximum number of world-state forks kept in memory per slot. Each is the state after one of the slot's claimed or drafted
+/// blocks. An evicted fork is rebuilt from disk when needed.
 const MAX_FORKS_PER_SLOT: usize = 4;
 
 /// A handle that builds and re-executes blocks for the sequencer and for rehearsals. Clones share the same state.
@@ -44,7 +44,8 @@ pub struct Executor {
     /// A lock held while blocks are re-executed. A second caller that needs the same blocks waits for it and then finds their
     /// fork in the cache.
     repeating: Arc<Mutex<()>>,
-    /// The payers and transactions that recently wasted block time. The lock is held while a block is filled.
+    /// The fee payers and transactions that recently used up block-building time without being included. The lock is held while a
+    /// block is filled.
     suspects: Arc<parking_lot::Mutex<Suspects>>,
     last_block: watch::Sender<Option<ExecutedBlock>>,
 }
@@ -52,7 +53,7 @@ pub struct Executor {
 /// Payloads that this replica has built, or has reproduced byte for byte, by executing their blocks.
 #[derive(Clone, Debug)]
 pub struct ExecutedClaims {
-    /// The blocks, and their checkpoint once it is closed.
+    /// The payloads of the executed blocks, and of their checkpoint once it is closed.
     pub claims: SlotClaims,
     /// The checkpoint with its blobs, or `None` until the checkpoint is closed.
     pub proposal: Option<ClosedCheckpoint>,
@@ -61,39 +62,32 @@ pub struct ExecutedClaims {
 /// The proposer of the blocks that are re-executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Author {
-    /// Our cluster proposed the blocks. Their effects are fsynced, and their transactions are pending in the pool.
+    /// Our cluster proposed the blocks, so their transactions are pending in the pool. After execution, their effects are fsynced
+    /// to disk.
     Ours,
-    /// Another proposer made the blocks. They must stay within the operator's limits, and the caller must have added their
-    /// transactions to the pool.
+    /// Another proposer made the blocks. They are checked against the limits that the operator has set for attesting. The caller
+    /// must already have added their transactions to the pool.
     OtherProposer {
         /// The time at which the execution of the blocks is given up, so that it does not delay the next slot.
         deadline: Instant,
     },
 }
 
-/// A request to build one block.
 #[derive(Clone, Copy, Debug)]
 pub struct BuildRequest {
-    /// The slot that the block belongs to.
     pub slot: Slot,
     /// The recipients of rewards and fees. They are used only for a checkpoint's first block, and later blocks inherit them.
     pub recipients: Recipients,
-    /// The sub-slot in which the block is made.
     pub sub_slot: SubSlot,
-    /// The limits for filling the block.
     pub budget: BlockBudget,
 }
 
 /// Statistics about a non-empty block that this replica has executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExecutedBlock {
-    /// The slot that the block belongs to.
     pub slot: Slot,
-    /// The block's number in the L2 chain.
     pub number: BlockNumber,
-    /// The number of transactions in the block.
     pub transactions: usize,
-    /// The time spent executing the transactions.
     pub execution: Duration,
     /// The time spent hashing the state trees.
     pub hashing: Duration,
@@ -105,9 +99,8 @@ pub struct ExecutedBlock {
 /// A follower's result from executing a draft. The leader compares it with its own result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DraftResult {
-    /// The slot that the draft belongs to.
     pub slot: Slot,
-    /// The archive root after the last block.
+    /// The archive root after the draft's last block.
     pub archive: Fr,
     /// The versioned hashes of the checkpoint's blobs, in order. The list is empty until the checkpoint is closed.
     pub blob_hashes: Vec<B256>,
@@ -142,7 +135,6 @@ impl ExecutedClaims {
 }
 
 impl Executor {
-    /// Creates an executor that works on the archiver's world state and takes transactions from `mempool`.
     pub fn new(archiver: ArchiverHandle, mempool: Mempool) -> Self {
         Self {
             archiver,
@@ -154,12 +146,11 @@ impl Executor {
         }
     }
 
-    /// Returns the archiver on whose state blocks are executed.
     pub const fn archiver(&self) -> &ArchiverHandle {
         &self.archiver
     }
 
-    /// Returns the operator's limits for blocks.
+    /// Returns the limits that the operator has set for the blocks that this replica attests.
     pub fn limits(&self) -> ValidatorLimits {
         self.mempool.pool().limits()
     }
@@ -169,7 +160,8 @@ impl Executor {
         *self.last_block.borrow()
     }
 
-    /// Checks whether the pool has enough pending transactions for the next block. The gas price is ignored.
+    /// Checks whether the pool has the minimum number of transactions that `budget` requires, not counting those in the slot's
+    /// `earlier` blocks. Transactions count even if they offer too low a fee.
     pub fn has_enough(&self, earlier: &SlotClaims, budget: &BlockBudget) -> bool {
         budget.min_transactions == 0
             || self.pending_candidates(&earlier.blocks, 0, budget.min_transactions.saturating_add(earlier.transactions())).len()
@@ -238,7 +230,7 @@ impl Executor {
         self.fork(blocks).map_or(0, |progress| progress.blocks().len())
     }
 
-    /// Passes claimed blocks to the archiver as proposed, which makes them visible to wallets and the pool. Blocks that this
+    /// Adds claimed blocks to the archiver's proposed chain, which makes them visible to wallets and the pool. Blocks that this
     /// replica has not executed are left out.
     pub async fn expose_as_proposed(&self, blocks: &[BlockPayload]) -> Result<(), TransientError> {
         let (archiver, Some(progress)) = (self.archiver.clone(), self.fork(blocks)) else { return Ok(()) };
@@ -292,8 +284,8 @@ impl Executor {
         Ok(BlockSource::Bodies(self.mempool.bodies(&hashes).await?))
     }
 
-    /// Returns the pool's best `limit` transactions, minus those in the `earlier` blocks. The pool may not have processed these
-    /// blocks yet.
+    /// Returns the pool's `limit` highest-priority transactions that can pay `fee_per_l2_gas`, minus those in the slot's
+    /// `earlier` blocks. The pool may still list the transactions of those blocks as pending.
     fn pending_candidates(&self, earlier: &[BlockPayload], fee_per_l2_gas: u128, limit: usize) -> Vec<TxCandidate> {
         let taken: BTreeSet<_> = earlier.iter().flat_map(|block| &block.tx_hashes).collect();
         self.mempool

@@ -17,23 +17,25 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::budget::BlockBudget;
 use crate::suspects::Suspects;
 
-/// The estimated time of one Poseidon2 permutation on a slow core, including the reads that it needs.
+/// The estimated time of one Poseidon2 permutation on a slow core, including the database reads that it needs. It is used to
+/// budget for hashing a block's changes into the trees.
 const HASH_TIME_ESTIMATE: Duration = Duration::from_micros(30);
 /// The percentage of a block's time, gas and transaction count that is reserved for small transactions.
 const RESERVE_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted on transactions that end up not included. Beyond it,
-/// [`FillRound::ByPriority`] skips transactions with public calls.
+/// The percentage of a block's time that may be wasted on transactions that end up not included. Once more is wasted, the first
+/// pass over the pool, [`FillRound::ByPriority`], skips transactions with public calls.
 const WASTED_BY_PRIORITY_PERCENT: u8 = 25;
-/// The percentage of a block's time that may be wasted before [`FillRound::Oldest`] skips transactions with public calls. Time
-/// wasted in the first round counts too.
+/// The percentage of a block's time that may be wasted on transactions that end up not included, summed over the first and the
+/// last pass over the pool. Once more is wasted, the last pass, [`FillRound::Oldest`], skips transactions with public calls.
 const WASTED_IN_ALL_PERCENT: u8 = 75;
-/// The percentage of a block's time after which a rolled-back transaction is marked as overlong.
+/// The percentage of a block's time for which a transaction must have run, before being rolled back for lack of time or capacity,
+/// to be marked as overlong.
 ///
 /// An overlong transaction is only tried as the first of a later block, where it has no time limit. It then either pays or fails,
 /// and cannot waste time in block after block.
 const OVERLONG_PERCENT: u8 = 25;
 /// The percentage of a block's time that one transaction with public calls may use in the block's reserve for small transactions.
-/// A payer that wastes three quarters of that time is marked as wasteful.
+/// A fee payer is marked as wasteful once its transactions that were not included have used three quarters of this limit.
 const QUICK_TIME_PERCENT: u8 = 2;
 /// The maximum number of blob fields, public effects included, for a transaction with public calls in the block's reserve for
 /// small transactions.
@@ -42,20 +44,21 @@ const QUICK_MAX_BLOB_FIELDS: usize = 192;
 /// A callback that returns a transaction's body, or `None` if it has left the pool.
 type BodyLookup<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
 
-/// One pass over the transactions that are not yet in the block. The passes run in the order listed.
+/// One of the passes over the waiting transactions with which a block is filled. The passes run in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FillRound {
-    /// This pass fills the block up to the reserve in order of priority fee. It skips transactions with public calls whose payer
-    /// recently had a transaction fail without paying.
+    /// This pass fills the first three quarters of the block in order of priority fee. It skips transactions with public calls
+    /// whose payer recently had a transaction fail without paying.
     ByPriority,
-    /// This pass fills the reserve with small transactions that have no public calls. They cannot fail, and their cost is known
-    /// in advance.
+    /// This pass fills the block's reserve with small transactions that have no public calls. They cannot fail, and their cost is
+    /// known in advance.
     Plain,
-    /// This pass fills the reserve with small transactions that have public calls, giving each a short time limit. It skips
-    /// payers that recently wasted time. Transactions that were rolled back before come last, the least recently tried first.
+    /// This pass fills the block's reserve with small transactions that have public calls, giving each a short time limit. It
+    /// skips payers whose transactions recently used up time without being included. Transactions that were rolled back before
+    /// come last, the least recently tried first.
     Quick,
-    /// This pass works like `Quick`, but for payers that recently wasted time. Many users can share a payer, and one user must
-    /// not lock out the rest.
+    /// This pass offers the block's reserve to small transactions with public calls whose payer recently wasted block-building
+    /// time. They still get a chance because many users can share a payer, and one user must not lock out the rest.
     QuickOfSuspects,
     /// This pass offers the remaining capacity to all transactions, oldest first. A stream of newer, failing transactions
     /// therefore cannot starve an old transaction.
@@ -67,7 +70,7 @@ enum FillRound {
 enum OfferOutcome {
     /// The transaction is in the block, or cannot enter it.
     Decided,
-    /// The transaction ran out of time or block capacity. A later round may try it again.
+    /// The transaction ran out of time or block capacity. A later pass over the waiting transactions may try it again.
     StillWaits,
 }
 
@@ -80,7 +83,6 @@ struct TimeSpent {
     processor: Duration,
 }
 
-/// The result of filling a block.
 #[derive(Debug, Default)]
 pub(crate) struct Filled {
     pub(crate) included: Vec<Tx>,
@@ -90,7 +92,7 @@ pub(crate) struct Filled {
     is_full: bool,
 }
 
-/// One block while it is being filled.
+/// The state of filling one block with transactions from the pool, including the time used and wasted so far.
 pub(crate) struct Filler<'a> {
     block: &'a mut BlockExecution,
     budget: &'a BlockBudget,
@@ -99,13 +101,16 @@ pub(crate) struct Filler<'a> {
     filled: Filled,
     /// True once a transaction has been offered to the block. At least one is always tried, even if no time is left.
     has_offered: bool,
-    /// The time spent, outside the reserve's rounds, on transactions that were not included.
+    /// The time spent on transactions that were tried but not included. The passes that fill the block's reserve for small
+    /// transactions do not count.
     wasted: Duration,
-    /// The CPU time per payer, over all rounds, spent on transactions with public calls that were not included.
+    /// The CPU time that each fee payer has wasted in this block, on transactions with public calls that were tried but not
+    /// included.
     wasted_by_payer: BTreeMap<Fr, Duration>,
 }
 
-/// The cumulative limits that the block must not exceed by the end of a round.
+/// The limits on time, capacity and transaction count for one pass over the waiting transactions. They apply to the whole block,
+/// including what earlier passes have used.
 #[derive(Clone, Copy, Debug)]
 struct Allowance {
     time: Duration,
@@ -212,7 +217,7 @@ impl<'a> Filler<'a> {
         }
     }
 
-    /// Offers one transaction to the block.
+    /// Executes one transaction within the limits of `round`, and adds it to the block if it is valid and fits.
     fn attempt(
         &mut self,
         candidate: &TxCandidate,
@@ -241,7 +246,8 @@ impl<'a> Filler<'a> {
         Ok(OfferOutcome::Decided)
     }
 
-    /// Returns the capacity that the block must not exceed with the next transaction, and that transaction's time limit.
+    /// Returns the limits for trying the next transaction in `round`. They are the capacity that the whole block may then use,
+    /// and the time for which the transaction may run (`None` for no limit).
     fn limits(&self, round: FillRound, allowance: Allowance) -> (BlockCapacity, Option<Duration>) {
         let time_left = allowance.time.saturating_sub(self.spent());
         match round {
@@ -256,8 +262,9 @@ impl<'a> Filler<'a> {
         }
     }
 
-    /// Records the time wasted on a transaction that was not included, and marks it or its payer as suspect if needed. `left` is
-    /// the reason it was left out, or `None` if it was included.
+    /// Records the result of trying a transaction. `left` is the reason why it was left out of the block, or `None` if it was
+    /// included. The time of a transaction that was left out counts as wasted, and may put the transaction or its payer into
+    /// `Suspects`.
     fn note_attempt(
         &mut self,
         &TxCandidate { hash, payer, cost, .. }: &TxCandidate,
@@ -300,7 +307,6 @@ impl<'a> Filler<'a> {
     }
 }
 
-/// Returns the processor time that this thread has used.
 fn processor_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

@@ -11,9 +11,7 @@ use crate::proposal::L1Inputs;
 /// This replica's view of L1: a client for live calls, and the archiver for the history synced so far.
 #[derive(Clone, Debug)]
 pub struct L1View {
-    /// The client for calls to L1.
     pub l1: L1,
-    /// The handle for reading the archiver's synced chain.
     pub archiver: ArchiverHandle,
 }
 

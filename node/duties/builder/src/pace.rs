@@ -11,7 +11,6 @@ use ollin_protocol::schedule::Timetable;
 pub struct SubSlot {
     /// The sub-slot's position in the slot, starting at 0.
     pub number: u64,
-    /// The total number of sub-slots in the slot.
     pub count: u64,
     /// The time allowed for executing and hashing the block. A follower needs the same time again to re-execute the block before
     /// it is claimed.
@@ -23,9 +22,9 @@ pub struct SubSlot {
 pub enum Pace {
     /// A block may be started in this sub-slot.
     Build(SubSlot),
-    /// The next sub-slot has not begun.
+    /// No block may be started until the next sub-slot begins.
     Wait,
-    /// No sub-slot is left.
+    /// The slot has no sub-slot left in which a block could be started.
     Over,
 }
 
@@ -43,8 +42,8 @@ impl SubSlot {
     }
 }
 
-/// Decides whether a block may be started now. `elapsed` is the time since the slot's build start, and `first_free` is the first
-/// sub-slot that is not used yet.
+/// Decides whether a block may be started now. `elapsed` is the time since building could begin for this slot, and `first_free`
+/// is the number of the first sub-slot that is not used yet.
 pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     let Some(length) = timetable.block_duration else {
         return if first_free == 0 { Pace::Build(SubSlot::latest(timetable)) } else { Pace::Over };
@@ -60,10 +59,12 @@ pub fn pace(timetable: &Timetable, elapsed: Duration, first_free: u64) -> Pace {
     }
 }
 
-/// Returns the latest time, counted from the slot's build start, at which a checkpoint may be started.
+/// Returns the latest time at which a checkpoint may be started, counted from the moment at which building could begin for its
+/// slot.
 ///
-/// With sub-slots this can be later than the official deadline. A slot without transactions waits for its last sub-slot, and a
-/// failover at that point must not lose the slot. The spare time after the last sub-slot is therefore allowed too.
+/// With sub-slots, this can be later than the official node's deadline, because it includes the spare time after the last
+/// sub-slot. A slot without transactions builds nothing until its last sub-slot, and a new leader that takes over at that point
+/// must still be able to start.
 pub fn start_deadline(timetable: &Timetable) -> Duration {
     let latest = timetable.block_duration.map(|_| timetable.assemble_deadline.saturating_sub(min_time_to_start(timetable)));
     timetable.initialize_deadline.max(latest.unwrap_or_default())

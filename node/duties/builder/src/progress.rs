@@ -14,7 +14,7 @@ use crate::error::{ExecutionError, TransientError};
 use crate::pace::SubSlot;
 use crate::proposal::{AbandonReason, L1Inputs, PayloadAssembler, Recipients};
 
-/// A block's content, and the trees after it.
+/// The result of executing a block: its content, and the state trees after it.
 pub(crate) type BlockOutput = (BlockContent, SealedBlock);
 
 /// A checkpoint under construction, with the blocks that this replica has executed so far.
@@ -53,8 +53,8 @@ impl CheckpointProgress {
         self.assembly.blocks()
     }
 
-    /// Starts the checkpoint's next block. The block sees the contracts published by earlier blocks, and is limited to the
-    /// checkpoint's remaining capacity.
+    /// Starts executing the checkpoint's next block. The block can call the contracts published by earlier blocks, and is limited
+    /// to the checkpoint's remaining capacity.
     pub(crate) fn next_block(&self, runtime: Arc<ExecutionRuntime>) -> BlockExecution {
         let mut block = BlockExecution::new(self.fork.clone(), self.conditions, runtime)
             .with_published(Arc::clone(self.proposed.published()));

@@ -17,17 +17,13 @@ use crate::pace::SubSlot;
 /// The values that L1 prescribes for a slot's checkpoint, all read at the same L1 block.
 #[derive(Clone, Debug)]
 pub struct L1Inputs {
-    /// The number of the L1 block at which these inputs were read.
     pub l1_block: L1BlockNumber,
-    /// The hash of the L1 block at which these inputs were read.
     pub l1_block_hash: B256,
-    /// The chain id of L1.
     pub chain_id: u64,
-    /// The rollup's version.
     pub rollup_version: u64,
     /// The L2 chain state after the latest checkpoint on L1.
     pub parent: ChainState,
-    /// The number of the checkpoint to build, which is the tip's number plus one.
+    /// The number of the checkpoint to build, which follows the latest checkpoint on L1.
     pub checkpoint: CheckpointNumber,
     /// The number of the checkpoint's first block.
     pub block: BlockNumber,
@@ -62,10 +58,9 @@ pub struct ClosedCheckpoint {
     pub checkpoint: CheckpointPayload,
     /// The encoded blob commitments: one byte for the number of blobs, then 48 bytes per commitment.
     pub blob_input: Vec<u8>,
-    /// The field elements that the blobs contain.
     pub blob_fields: Vec<Fr>,
-    /// The call that removes invalid checkpoints, placed before `propose` in the same L1 transaction. It does no harm if it is no
-    /// longer needed by then.
+    /// The call that removes earlier checkpoints with invalid attestations from L1, if there are any. It is placed before
+    /// `propose` in the same L1 transaction, and does no harm if it is no longer needed by then.
     pub invalidation: Option<Invalidation>,
 }
 
@@ -87,7 +82,7 @@ impl L1Inputs {
     }
 
     /// Checks that claimed blocks still match these L1 inputs, as far as possible without executing them. The checks run in the
-    /// same order as on L1.
+    /// same order as in the rollup contract.
     ///
     /// # Errors
     /// [`AbandonReason`] for the first check that fails.
@@ -115,13 +110,13 @@ impl Recipients {
     }
 }
 
-/// The reason why a claimed proposal is not sent. A grant permits signing but does not require it (rule R16).
+/// The reason why a proposal is not sent, although it is claimed in the signing log. A proposal is abandoned if re-executing it
+/// with L1's current inputs does not reproduce it (rule R16).
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AbandonReason {
     /// The tip on L1 is no longer the parent that the proposal was built on.
     #[error("the parent changed on L1: built on archive {claimed}, the tip's is {found}")]
     ParentChanged { claimed: Fr, found: Fr },
-    /// L1 expects a different checkpoint number.
     #[error("checkpoint {claimed} was claimed but L1 expects checkpoint {due}")]
     NumberChanged { claimed: CheckpointNumber, due: CheckpointNumber },
     /// L1 requires a different fee than the claimed block uses.
@@ -135,10 +130,10 @@ pub enum AbandonReason {
     HeaderDiffers {
         /// The hash of the claimed block header or checkpoint header.
         claimed: Fr,
-        /// The hash of the header that this replica computed.
+        /// The hash of the header that this replica computed by re-execution.
         found: Fr,
     },
-    /// A claimed block has more transactions than this version supports, so a newer version must have built it.
+    /// A claimed block has more transactions than this version of Ollin supports, so a newer version must have built it.
     #[error("a claimed block has {transactions} transactions: more than this version executes")]
     TooLarge { transactions: usize },
     /// The claimed blocks cannot be executed on top of the current state.
@@ -152,13 +147,11 @@ pub enum BuildError {
     /// The block or checkpoint cannot be appended to the chain state.
     #[error(transparent)]
     Chain(#[from] CheckpointBuildError),
-    /// The checkpoint's blobs cannot be encoded.
     #[error(transparent)]
     Blob(#[from] blob::BlobCodecError),
 }
 
 impl PayloadAssembler {
-    /// Begins the checkpoint of `slot`.
     pub(crate) fn begin(slot: Slot, recipients: Recipients, inputs: &L1Inputs) -> Result<Self, CheckpointBuildError> {
         let (Recipients { coinbase, fee_recipient }, gas_fees) = (recipients, inputs.conditions().gas_fees);
         let start = CheckpointStart {
@@ -188,7 +181,6 @@ impl PayloadAssembler {
         Ok(Self { builder, checkpoint: inputs.checkpoint, start, in_hash: in_hash(&inputs.messages)?, blocks: Vec::new() })
     }
 
-    /// Returns the payloads of the blocks added so far.
     pub(crate) fn blocks(&self) -> &[BlockPayload] {
         &self.blocks
     }
@@ -253,8 +245,8 @@ impl AbandonReason {
     }
 }
 
-/// Returns the error from `otherwise` unless `holds` is true. All comparisons of a claim with this replica's own result (rule
-/// R16) use this function, so that one planted fault can disable them.
+/// Returns the error from `otherwise` unless `holds` is true. Every comparison of a claimed payload with this replica's
+/// re-execution (rule R16) goes through this function, so that a test build can disable them all with one planted fault.
 fn require(holds: bool, otherwise: impl FnOnce() -> AbandonReason) -> Result<(), AbandonReason> {
     if holds || planted(Fault::ResumeWithoutReexecution) { Ok(()) } else { Err(otherwise()) }
 }

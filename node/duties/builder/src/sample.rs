@@ -36,7 +36,7 @@ pub fn inputs() -> L1Inputs {
     }
 }
 
-/// Returns the payload of the empty checkpoint of slot 9.
+/// Returns the payload of a sample checkpoint for slot 9, with a single empty block.
 pub fn claimed() -> CheckpointPayload {
     drafted(1).checkpoint
 }
@@ -48,7 +48,8 @@ pub fn drafted(coinbase: u8) -> ClosedCheckpoint {
     assembly.close(&inputs()).unwrap()
 }
 
-/// Returns a closed checkpoint for slot 9 with `blocks` blocks of one transaction each. The slot's last sub-slot has no block.
+/// Returns a sample closed checkpoint for slot 9, with `blocks` blocks of one transaction each. They occupy the earliest of the
+/// slot's eight sub-slots, so none is marked as the last block. Every byte of the coinbase address is `coinbase`.
 pub fn several(coinbase: u8, blocks: u32) -> SlotClaims {
     let mut assembly = begin(coinbase);
     for number in 0..blocks {
@@ -57,8 +58,8 @@ pub fn several(coinbase: u8, blocks: u32) -> SlotClaims {
     SlotClaims { blocks: assembly.blocks().to_vec(), checkpoint: Some(assembly.close(&inputs()).unwrap().checkpoint) }
 }
 
-/// Rebuilds a sample from [`drafted`] or [`several`] with the same checks as a successor. Sample block contents stand in for real
-/// execution.
+/// Rebuilds a sample checkpoint from [`drafted`] or [`several`], with the checks that a new leader applies to claimed blocks. No
+/// transaction is executed, and fixed sample contents take the place of the results.
 pub fn reexecute(claims: SlotClaims, inputs: &L1Inputs) -> Result<ClosedCheckpoint, AbandonReason> {
     inputs.check(&claims.blocks)?;
     let mut assembly =

@@ -7,17 +7,19 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 
-/// The number of slots for which a payer or a transaction stays marked.
+/// The number of slots for which a payer or a transaction is remembered as having wasted block-building time.
 const REMEMBERED_SLOTS: u64 = 32;
-/// The maximum number of entries in each set of payers or transactions. The oldest entry is evicted first.
+/// The maximum number of entries in each set of payers or transactions that wasted block-building time. The oldest entry is
+/// evicted first.
 const MAX_REMEMBERED: usize = 16_384;
 
 /// The payers and transactions that recently wasted block-building time, and so are not tried in plain fee order.
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
-    /// Payers whose transactions have wasted time and then failed without paying.
+    /// The fee payers whose transactions have used up block-building time and then failed without paying.
     pub(crate) failed_payers: ExpiringSet<Fr>,
-    /// Payers whose transactions have wasted time by failing or by being rolled back.
+    /// The fee payers whose transactions have used up block-building time without being included, because they failed or were
+    /// rolled back.
     pub(crate) wasteful_payers: ExpiringSet<Fr>,
     /// Transactions whose public calls were rolled back for lack of time or block capacity.
     pub(crate) rolled_back: ExpiringSet<TxHash>,

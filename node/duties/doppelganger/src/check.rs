@@ -15,10 +15,10 @@ use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
 use ollin_text::comma_separated;
 
-/// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the check is off there by
-/// default.
+/// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the doppelganger check is off
+/// there by default.
 pub const DEVELOPMENT_CHAIN: u64 = 31_337;
-/// The minimum number of past slots that are checked, which is four mainnet epochs.
+/// The minimum number of past slots that the doppelganger check searches for attestations, which is four mainnet epochs.
 const MIN_CHECKED_SLOTS: u64 = 128;
 /// The refusal code for a key that is in use elsewhere. Passing it to `--accept` overrides the refusal.
 const AT_WORK: &str = "at_work";
@@ -28,7 +28,6 @@ pub const UNHEARD: &str = "unheard";
 /// The known signing history of keys from before they are bound to this cluster.
 #[derive(Clone, Debug)]
 pub enum SigningHistory {
-    /// Nothing is known about earlier signing.
     Unknown,
     /// The previous signer's duties were imported, with these signing roots.
     Imported(BTreeMap<Duty, SigningRoot>),
@@ -41,19 +40,18 @@ pub enum SigningHistory {
 pub struct DoppelgangerCheck<'a> {
     /// The attesters to bind, with their chain and whether each is native or drop-in.
     pub binding: &'a Binding,
-    /// The known signing history of the keys.
     pub history: SigningHistory,
     /// The refusal codes that the operator overrides with `--accept`.
     pub accept: &'a [String],
-    /// The number of past slots to check, from the operator's `--listen`.
+    /// The number of past slots to search for attestations, or `None` if the operator did not pass `--listen`.
     pub slots: Option<u64>,
     /// The slot and signing root of the latest attestation received by gossip from each key.
     pub gossiped: BTreeMap<Address, (Slot, SigningRoot)>,
 }
 
 impl SigningHistory {
-    /// Checks whether an attestation is unexplained by the known history, so that it cannot come from the signer that handed the
-    /// key over.
+    /// Checks whether an attestation cannot be attributed to the key's previous signer, given what is known of that signer's
+    /// history. Such an attestation shows that the key is still in use elsewhere.
     fn is_foreign(&self, attester: Address, slot: Slot, root: &SigningRoot) -> bool {
         match self {
             Self::Unknown => true,
@@ -95,8 +93,8 @@ impl DoppelgangerCheck<'_> {
         check_l1_attestations(heard, &self.history, slots)
     }
 
-    /// Refuses a key with an unexplained attestation in gossip since slot `from`. Gossip carries all of a slot's attestations,
-    /// while L1 shows only two thirds.
+    /// Refuses a key if gossip has carried an attestation by it, in slot `from` or later, that its known signing history does not
+    /// explain. Gossip can reveal more than L1, because a checkpoint on L1 needs only two thirds of the attestations.
     fn check_gossip(&self, from: Slot) -> Result<(), CommandRefused> {
         let mut heard =
             self.gossiped.iter().filter(|(attester, (slot, _))| *slot >= from && self.binding.attesters.contains_key(*attester));
@@ -112,8 +110,9 @@ impl DoppelgangerCheck<'_> {
         Err(CommandRefused::new(AT_WORK, message))
     }
 
-    /// Validates the `--accept` values, and refuses drop-in attesters with an unknown history unless the operator accepts that.
-    /// Keys of official nodes are usually in use, and finding no attestation on L1 does not prove otherwise.
+    /// Validates the `--accept` values, and refuses drop-in attesters with an unknown signing history unless `--accept unheard`
+    /// was given. Such keys are usually still in use on official nodes, and finding no attestation on L1 does not prove
+    /// otherwise.
     fn require_known_history(&self) -> Result<(), CommandRefused> {
         if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
             return Err(CommandRefused::new("accept", format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}")));

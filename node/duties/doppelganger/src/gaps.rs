@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{ENDPOINT_CHECK_INTERVAL, MAX_BLOCKS_PER_REQUEST};
 
-/// The maximum number of block ranges that are remembered. This covers years of L1 blocks.
+/// The maximum number of incompletely scanned L1 block ranges that are remembered for a retry. This covers years of L1 blocks.
 const MAX_GAPS: usize = 8_192;
 
 #[derive(Debug, Default)]
@@ -34,7 +34,8 @@ impl Gaps {
         self.ranges.push_back((from, to));
     }
 
-    /// Returns the range to retry now, if a retry is due. The retry counts as failed unless [`Self::close`] is called afterwards.
+    /// Returns the incompletely scanned L1 block range to scan again now, or `None` if no retry is due. The retry counts as
+    /// failed unless [`Self::close`] is called afterwards.
     pub(super) fn due(&mut self, now: Instant) -> Option<(L1BlockNumber, L1BlockNumber)> {
         if self.failed.is_some_and(|failed| now < failed + ENDPOINT_CHECK_INTERVAL) {
             return None;

@@ -51,12 +51,13 @@ const ENDPOINT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const REORG_REWIND_BLOCKS: u64 = 64;
 /// The maximum number of processed L1 events that are remembered, so that they are skipped when recent blocks are read again.
 const MAX_PROCESSED_EVENTS: usize = 1_024;
-/// The maximum number of signatures queued for reporting. Scanning pauses when the queue is half full, because one transaction
-/// can add a whole committee's signatures.
+/// The maximum number of foreign signatures queued for reporting to the leader. Scanning pauses when the queue is half full,
+/// because one L1 transaction can add a whole committee's signatures.
 const MAX_QUEUED_SIGNATURES: usize = 1_024;
 
-/// The factor for the backoff before a failed trace request is retried. The backoff is the request's duration, times this factor,
-/// times the number of missing traces. Retries therefore take only a small part of the scan's time.
+/// The factor for the delay before a failed request for an L1 transaction's trace is retried. The delay is the request's
+/// duration, times this factor, times the number of traces that are missing. Retries therefore take only a small part of the
+/// scan's time.
 const TRACE_BACKOFF_FACTOR: u32 = 10;
 
 /// The identity of a processed L1 event: its block number, its transaction hash, and which event of that transaction it is.
@@ -64,8 +65,8 @@ type ScannedEventKey = (L1BlockNumber, B256, ScannedEvent);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ScannedEvent {
-    /// A checkpoint was proposed. The hashes identify it, because one transaction can propose several times with invalidations in
-    /// between.
+    /// The rollup logged a proposed checkpoint. The fields identify the checkpoint within its L1 transaction, which can propose
+    /// several if it invalidates each before the next.
     Checkpoint {
         payload_digest: B256,
         attestations_hash: B256,
@@ -82,7 +83,7 @@ enum ScanOutcome {
     Whole,
     /// No reachable endpoint had all of the range's logs and the transaction traces needed to decode them.
     Partial,
-    /// The scan paused because too many signatures are queued for reporting.
+    /// The scan paused because too many foreign signatures are waiting to be reported to the leader.
     Interrupted,
 }
 
@@ -96,18 +97,20 @@ pub struct EvidenceScan {
     read: BTreeSet<ScannedEventKey>,
     /// The checkpoints whose transaction trace could not be fetched, each with the time of its next retry.
     untraced: BTreeMap<ScannedEventKey, Instant>,
-    /// The signatures that this replica's log does not account for and that have not been recorded as evidence yet.
+    /// The signatures by our attesters that were found on L1 without a matching claim in the signing log, and that have not been
+    /// recorded as evidence yet. The key is the attester, the slot and the signing root.
     waiting: BTreeMap<(Address, Slot, B256), SeenSignature>,
     /// The attesters that were frozen when the current scan began, each with the slot of its latest evidence.
     frozen: BTreeMap<Address, Slot>,
-    /// The last time that an endpoint passed the check that it really serves logs.
+    /// The last time that an L1 endpoint was verified to return logs. An endpoint that returns none would hide every checkpoint
+    /// from the scan.
     checked: Option<Instant>,
     gaps: Gaps,
     last_logged_error: Option<String>,
 }
 
 impl EvidenceScan {
-    /// Creates a scan that starts at the log's floor.
+    /// Creates a scan that starts just after the signing log's floor, where the cluster's records begin.
     pub fn new(log: SigningLog, l1: L1, head: HeadFeed) -> Self {
         Self {
             log,
@@ -152,7 +155,8 @@ impl EvidenceScan {
         }
     }
 
-    /// Scans from the last scanned block up to the L1 head, then retries an incomplete older range if a retry is due.
+    /// Scans from the last scanned block up to the L1 head. If a retry is due, it then scans one older block range again, for
+    /// which logs or traces were missing.
     async fn scan_to_head(&mut self) -> Result<(), L1Error> {
         let Some(head) = self.head.latest() else { return Ok(()) };
         if self.read_to.as_ref().is_some_and(|read_to| read_to.hash == head.hash) {
@@ -294,8 +298,8 @@ impl EvidenceScan {
         Ok(())
     }
 
-    /// Checks whether scanning must pause until the queued signatures are reported. It resumes afterwards, so no signature is
-    /// skipped.
+    /// Checks whether so many foreign signatures are waiting to be reported that scanning must pause. Scanning resumes once they
+    /// are reported, so no signature is skipped.
     fn is_full(&self) -> bool {
         self.waiting.len() >= MAX_QUEUED_SIGNATURES / 2
     }
@@ -315,8 +319,8 @@ impl EvidenceScan {
         }
     }
 
-    /// Reports the queued signatures that the log still does not account for. Only the latest signature per attester is sent,
-    /// because it shows the operator that the other key holder is still signing.
+    /// Reports to the leader the queued signatures that still have no matching claim in the signing log. Only the latest
+    /// signature per attester is sent, because it shows the operator how recently someone else used the key.
     async fn report(&mut self) {
         let (log, frozen) = (&self.log, self.frozen());
         self.waiting.retain(|(attester, slot, _), signature| {

@@ -66,7 +66,7 @@ pub(super) mod tests {
         propose_calldata: Bytes,
     }
 
-    /// Returns the calldata of two `propose` calls that the rollup contract accepted.
+    /// Returns the calldata of two recorded `propose` calls that the rollup contract accepted.
     pub(crate) fn calldata() -> [Bytes; 2] {
         let fixture: Fixture = serde_json::from_str(include_str!("../../../chain/archiver/fixtures/proposals.json")).unwrap();
         [0, 1].map(|at: usize| fixture.proposals[at].propose_calldata.clone())
@@ -95,9 +95,8 @@ pub(super) mod tests {
         }
     }
 
-    /// Replays our published bundle in someone else's call for another slot in which we are also the proposer. The contract
-    /// checks only the proposer's signature and would accept the call. It must not count as evidence, because we signed nothing
-    /// in that slot.
+    /// Checks that an old bundle of ours is not taken as evidence when someone copies it into a `propose` call for another slot.
+    /// The rollup would accept that call if we are that slot's proposer too, although we signed nothing in that slot.
     #[test]
     fn an_old_bundle_in_a_new_call_proves_nothing() {
         let [old, new] = calls();

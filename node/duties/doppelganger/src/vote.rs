@@ -24,7 +24,7 @@ pub(super) struct VoteContext {
     pub(super) chain_id: u64,
     pub(super) rollup: Address,
     pub(super) contract: Address,
-    /// The slot that contains the L1 block's timestamp.
+    /// The L2 slot in which the vote was counted, computed from the timestamp of its L1 block.
     pub(super) slot: Slot,
 }
 
@@ -86,7 +86,7 @@ pub(super) mod tests {
         slash_votes: Vec<Vote>,
     }
 
-    /// A vote as the official node signs and encodes it.
+    /// A sample governance or slashing vote, as the official node signs and encodes it.
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     pub(crate) struct Vote {

@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 const MAX_TRACKED_NODES: usize = 64;
 /// The minimum time between two log lines for the same refusal reason.
 const MIN_LOG_INTERVAL: Duration = Duration::from_secs(1);
-/// The time for which the status keeps reporting that a claim arrived too early. It is long because duties may be epochs apart.
+/// The time for which the status keeps reporting that an official node claimed a duty before its slot was open for claims. It is
+/// long because duties may be epochs apart.
 const EARLY_CLAIM_RETENTION: Duration = Duration::from_secs(3600);
 
 /// A shared record of the official nodes that sent requests to this process, and of the requests that it refused.
@@ -29,10 +30,9 @@ pub struct PortActivitySnapshot {
     pub closed_because: Option<String>,
     /// The official nodes that have sent requests, sorted by name.
     pub nodes: Vec<NodeLastSeen>,
-    /// The refused requests, grouped by reason.
     pub refusals: Vec<RefusalSummary>,
-    /// The time by which a recent claim arrived before this leader's clock allowed claims for its slot. `None` if no claim was
-    /// early in the last hour.
+    /// The time by which an official node recently claimed a duty too early, according to this leader's clock. It suggests that
+    /// the node's clock and the leader's clock differ. `None` if no claim was early in the last hour.
     pub asked_early: Option<Duration>,
 }
 
@@ -50,7 +50,7 @@ pub struct NodeLastSeen {
 pub struct RefusalSummary {
     /// The machine-readable code of the reason, such as `login`.
     pub reason: &'static str,
-    /// The number of such refusals since this process started.
+    /// The number of refusals with this reason since the process started.
     pub count: u64,
     /// The human-readable message of the latest refusal. It never contains a signing root.
     pub last: String,
@@ -76,7 +76,6 @@ struct RefusalCounter {
 }
 
 impl PortActivity {
-    /// Returns a copy of the current state.
     pub fn snapshot(&self) -> PortActivitySnapshot {
         let book = self.0.lock();
         let refusals = |(&reason, tally): (_, &RefusalCounter)| RefusalSummary {
@@ -131,9 +130,9 @@ impl PortActivity {
         }
     }
 
-    /// Records and logs that a claim arrived too early by the given time.
+    /// Records and logs that an official node claimed a duty `by` too early for the duty's slot.
     ///
-    /// A waiting node retries the claim, and each retry is less early. Only the first attempt is recorded.
+    /// The node retries such a claim, and each retry is less early. Only the first attempt is recorded.
     pub(crate) fn record_early_claim(&self, by: Duration) {
         let mut book = self.0.lock();
         if book.early.is_some_and(|(first, at)| by <= first && at.elapsed() <= first + MIN_LOG_INTERVAL) {
@@ -163,7 +162,8 @@ pub(crate) fn excerpt(text: &str) -> String {
     one_line(text, 80)
 }
 
-/// Returns the first `characters` of a text, with single spaces in the place of white space and control characters.
+/// Returns a text as a single line of at most `characters` characters. Each run of white space and control characters becomes one
+/// space.
 pub(crate) fn one_line(text: &str, characters: usize) -> String {
     let words = text.split(|character: char| character.is_whitespace() || character.is_control()).filter(|word| !word.is_empty());
     words.flat_map(|word| " ".chars().chain(word.chars())).skip(1).take(characters).collect()

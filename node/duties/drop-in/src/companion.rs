@@ -76,7 +76,6 @@ pub struct Companion {
     status_requests: JoinSet<()>,
 }
 
-/// The state shared by all connections of a companion.
 struct CompanionState {
     access: Arc<AccessControl>,
     database_name: String,
@@ -88,7 +87,8 @@ struct CompanionState {
 }
 
 impl Companion {
-    /// Reads the secret and the certificate authority, and opens the three ports. No replica needs to be reachable yet.
+    /// Reads the node's secret and the certificate authority, and opens the database, signer and status ports. No replica needs
+    /// to be reachable yet.
     ///
     /// # Errors
     /// [`CompanionError`] names the setting that cannot be used.
@@ -155,8 +155,8 @@ impl Companion {
         while self.connections.try_join_next().or_else(|| self.status_requests.try_join_next()).is_some() {}
     }
 
-    /// Closes the listening sockets, and waits for the node to close its open connections. A 4.x node crashes if the server
-    /// closes an idle connection.
+    /// Closes the listening sockets, and waits for the official node to close its open connections. The companion does not close
+    /// them first, because a 4.x node crashes if the server closes an idle connection.
     async fn drain(&mut self) {
         let stopped = Instant::now();
         self.shared.stop.cancel();

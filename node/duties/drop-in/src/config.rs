@@ -41,12 +41,7 @@ pub enum PortsError {
     /// The ports would be reachable from other hosts without secrets or without TLS. Anyone who reached them could claim duties
     /// and have them signed.
     #[error("OLLIN_PORTS_LISTEN_ADDRESS is {listen}, which other hosts can reach: set {}", lacking.join(", "))]
-    Exposed {
-        listen: IpAddr,
-        /// The names of the required settings that are missing.
-        lacking: Vec<&'static str>,
-    },
-    /// The certificate is set without the key, or the key without the certificate.
+    Exposed { listen: IpAddr, lacking: Vec<&'static str> },
     #[error("{CERTIFICATE} and {KEY} go together: set both or neither")]
     IncompleteKeyPair,
     /// The certificate file or the key file cannot be read.
@@ -55,7 +50,6 @@ pub enum PortsError {
     /// The TLS library rejects the combination of certificate and key.
     #[error("{CERTIFICATE} and {KEY} cannot be used together: name the two files of one pair")]
     Pair(#[from] rustls::Error),
-    /// The secrets file is unreadable or invalid.
     #[error("{SECRET_FILE} is {}, which cannot be used", path.display())]
     Secrets { path: PathBuf, source: SecretsError },
     /// The address is already in use, or does not belong to this host.

@@ -34,7 +34,7 @@ pub(crate) use wire::{CloseReason, MAX_FRAME_BYTES, PgConnection};
 /// A client that has logged in at the database port of a replica or a companion.
 pub(crate) struct DatabaseClient {
     pub(crate) peer: SocketAddr,
-    /// The login with which the client authenticated, or `None` if no secrets file is configured.
+    /// The entry of the secrets file with which the client authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
     names: LoginNames,

@@ -5,14 +5,17 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-/// The time that shutdown waits after the last statement. A node's pool closes a connection 10 s after its last use.
+/// The time that shutdown waits after an official node last used a connection. The node's connection pool closes an idle
+/// connection after 10 s, so this lets the node close first.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(11);
 /// The maximum time that shutdown waits for official nodes to close their connections.
 ///
-/// It covers two idle periods of a node's pool, because a connection may be reused just before it would be closed. Together with
-/// the 8 s that the rest of a replica gets to stop, it stays below the 30 s stop timeout of the systemd units and compose files.
+/// A node closes a connection after 10 idle seconds, but may reuse it just before that, so the wait covers two such periods.
+/// Together with the 8 s that the rest of a replica gets to stop, it stays below the 30 s stop timeout of the systemd units and
+/// compose files.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(21);
-/// The interval between checks of the ports and their connections.
+/// The interval at which the ports are opened or closed to match the replica's availability, and at which shutdown checks for
+/// remaining connections.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time at which a node last used a connection. The lock is held for one read or update.

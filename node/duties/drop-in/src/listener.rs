@@ -30,7 +30,6 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
 /// The delay after a failed `accept`, which indicates a lack of file descriptors or memory.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// The interval at which the secrets file is reloaded.
 const SECRETS_RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The listening socket of one port, with its connection limits.
@@ -63,7 +62,7 @@ pub(crate) struct LoginPermit {
     connection_permits: Arc<Semaphore>,
 }
 
-/// A connection, with TLS or without.
+/// A client's or a replica's connection, either plain TCP or TLS.
 pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
@@ -95,8 +94,8 @@ impl PortListener {
         Ok(())
     }
 
-    /// Closes the listening socket, so that new connections are refused. A refused connection is the only failure after which
-    /// Node.js tries a host name's next address.
+    /// Closes the listening socket, so that new connections are refused. This sends an official node to another replica, because
+    /// Node.js tries a host name's next address only after a refused connection.
     pub(crate) fn close(&mut self) {
         self.socket = None;
     }

@@ -14,8 +14,8 @@ use subtle::ConstantTimeEq;
 /// The size limit of the secrets file, which is enough for hundreds of nodes.
 const MAX_FILE_BYTES: u16 = u16::MAX;
 
-/// The logins from the last valid version of the secrets file. All connections read them, so they are behind a lock that is held
-/// for a single lookup.
+/// The names and secrets with which official nodes may log in, from the last valid version of the secrets file. All connections
+/// share them, behind a lock that is held for a single lookup.
 pub(crate) struct Secrets {
     path: PathBuf,
     max_logins: usize,
@@ -50,7 +50,7 @@ pub enum SecretsError {
 }
 
 impl Secrets {
-    /// Reads a file that may hold up to `max_logins` secrets.
+    /// Loads a secrets file that may hold up to `most_logins` secrets.
     pub(crate) fn open(path: &Path, most_logins: usize) -> Result<Self, SecretsError> {
         let secrets = Self { path: path.to_owned(), max_logins: most_logins, logins: RwLock::default() };
         secrets.refresh()?;
@@ -86,7 +86,7 @@ impl Secrets {
         self.logins.read().values().any(|listed| listed.digest == login.digest)
     }
 
-    /// Returns the login that has this secret, if any.
+    /// Returns the login that has this secret, if any. Secrets are compared by hash and in constant time.
     pub(crate) fn login_with(&self, secret: &str) -> Option<Login> {
         let digest = keccak256(secret);
         self.logins.read().values().find(|login| login.digest.ct_eq(digest.as_slice()).into()).cloned()

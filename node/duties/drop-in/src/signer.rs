@@ -52,8 +52,8 @@ impl SignerBackend for SigningService {
         self.availability().is_ok() && !self.signers_fail()
     }
 
-    /// Keeps connections open only while this replica is available. Otherwise the node must reconnect, finds the port closed, and
-    /// moves to another replica.
+    /// Returns true only while this replica is available. Closing the connection makes the official node reconnect, find the port
+    /// closed, and move to another replica.
     fn keeps_connections(&self) -> bool {
         self.availability().is_ok()
     }

@@ -35,26 +35,24 @@ pub(crate) use sign::{MessageToSign, SignRequestError};
 use timeouts::PortTimeouts;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// The threshold from which a claim that arrived too early is reported. Smaller clock differences are normal, and the `INSERT`
-/// simply waits for its slot.
+/// The minimum time by which an official node's claim must be early for the operator to be warned. Smaller clock differences are
+/// normal, and the `INSERT` then simply waits until its slot is open for claims.
 const EARLY_CLAIM_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// The components of the replica that the database and signer ports depend on.
 pub struct PortsContext {
-    /// This replica's handle to the signing log.
     pub log: SigningLog,
     /// Raft's timers, which determine how long the ports wait for a leader.
     pub timers: RaftTimers,
-    /// This replica's keystore, if it has one.
+    /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
-    /// The rollup's slot schedule.
     pub schedule: Schedule,
     /// The only contract for which a slashing `Vote` is signed.
     pub slashing_proposer: Option<Address>,
     /// The only contract for which a governance `Signal` is signed.
     pub governance_proposer: Option<Address>,
-    /// A function that returns the current time since the Unix epoch, as used by safety rule R7. It returns `None` while the
-    /// local clock and L1 disagree.
+    /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
+    /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,
     /// A function that returns true while this replica is draining, so that nodes should move to other replicas.
     pub draining: Box<dyn Fn() -> bool + Send + Sync>,
@@ -66,12 +64,10 @@ pub(crate) struct SigningService {
     pub(crate) parts: PortsContext,
     pub(crate) log: DropIn,
     pub(crate) activity: PortActivity,
-    /// A signal that fires on every periodic check of the ports while this replica cannot sign. It makes the signer port close
-    /// its connections.
+    /// A signal on which the signer port closes its connections. It fires repeatedly for as long as this replica cannot sign.
     pub(crate) cannot_sign: Notify,
     /// The time at which a client other than a companion last used the database port. It determines how long shutdown waits.
     pub(crate) last_use: LastUse,
-    /// Cancelled when this replica stops.
     pub(crate) stop: CancellationToken,
     waits: PortTimeouts,
     chain: OnceLock<BoundRollup>,
@@ -79,10 +75,11 @@ pub(crate) struct SigningService {
     /// The grants obtained for recent `INSERT`s. The signer call that follows reuses the grant, so each signature needs only one
     /// quorum round trip.
     grants: ExpiringMap<Duty, Grant>,
-    /// The lock tokens of `INSERT`s that were rejected once because this replica is draining. Their retry is accepted.
+    /// The lock tokens of `INSERT`s that were rejected because this replica is draining. A retry with the same token is accepted,
+    /// so that the official node does not run out of attempts.
     rejected_while_draining: ExpiringMap<HolderToken, ()>,
-    /// The lock tokens of duty holders that other nodes are waiting for, each with the time at which this replica first saw such
-    /// a wait.
+    /// The lock tokens of duty holders that other official nodes are waiting for. The age of an entry shows for how long its
+    /// holder has kept them waiting, by this replica's clock.
     holders_seen: ExpiringMap<HolderToken, ()>,
     unrecorded: mpsc::Sender<UnrecordedSignature>,
 }
@@ -179,8 +176,8 @@ impl SigningService {
         Ok(*self.chain.get_or_init(|| BoundRollup { id: binding.chain_id, rollup: binding.rollup }))
     }
 
-    /// Returns the current Unix time in milliseconds, or 0 if it is unknown. It is used for the timestamps of duty holders, on
-    /// which no safety rule depends.
+    /// Returns the current Unix time in milliseconds, or 0 if it is unknown. It is used only to record when an official node
+    /// became a duty's holder, and no safety rule depends on it.
     pub(crate) fn now_ms(&self) -> u64 {
         (self.parts.current_time)().and_then(|present| present.as_millis().try_into().ok()).unwrap_or_default()
     }
@@ -212,8 +209,8 @@ impl SigningService {
         Ok(true)
     }
 
-    /// Gives up a node's hold on an unsigned duty, so that another node may sign the same root. Returns true if `token` held the
-    /// duty and no longer does.
+    /// Ends the role of the official node with lock token `token` as the holder of an unsigned duty, so that another node may
+    /// sign the same root. Returns true if that node was the holder and no longer is.
     pub(crate) async fn give_back(&self, duty: Duty, token: HolderToken) -> Result<bool, HoldError> {
         let deadline = Instant::now() + self.waits.request;
         let holds = |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == token);
@@ -225,8 +222,8 @@ impl SigningService {
         Ok(!self.log.record(&duty).as_ref().is_some_and(holds))
     }
 
-    /// Reports by how much a claim arrived too early, if this replica has refused such a claim as leader. The node may have sent
-    /// the claim to any replica.
+    /// Records a warning for the operator if this replica, as leader, has refused a claim because its slot was still beyond the
+    /// horizon. The leader does this because the official node may have sent the claim to any replica.
     pub(crate) fn report_early_claim(&self) {
         let (Some((slot, ago)), Some(family), Some(now)) =
             (self.log.take_early_claim(), self.log.family(), (self.parts.current_time)())
@@ -240,7 +237,7 @@ impl SigningService {
         }
     }
 
-    /// Refuses a duty whose slot is older than the previous slot (safety rule R26).
+    /// Refuses a duty whose slot is more than one slot before the current slot (safety rule R26).
     fn require_timely(&self, duty: &Duty) -> Result<(), FinalRefusal> {
         let current = (self.parts.current_time)().and_then(|now| self.parts.schedule.slot_at(now.as_secs()));
         current

@@ -27,9 +27,8 @@ pub enum Penalty {
 
 #[derive(Debug)]
 pub(super) struct PeerRecord {
-    /// The address at which to dial the peer, if known.
     pub(super) address: Option<SocketAddrV4>,
-    /// True if the operator configured this peer as trusted, private or preferred.
+    /// True if the operator's settings name this peer as a trusted, private or preferred peer.
     pub(super) is_listed: bool,
     pub(super) known_since: Instant,
     pub(super) link: ConnectionState,
@@ -55,7 +54,7 @@ pub(super) enum ConnectionState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PeerConnection {
     pub(super) since: Instant,
-    /// True if the status handshake has succeeded.
+    /// True if the peer has passed the handshake in which both nodes exchange their status.
     pub(super) has_passed: bool,
     /// True if the peer has delivered a gossip message on this connection.
     pub(super) has_delivered: bool,
@@ -86,7 +85,7 @@ impl PeerRecord {
         }
     }
 
-    /// Returns the peer's connection if it is open and not being closed.
+    /// Returns the peer's connection, or `None` if there is none or either side has decided to close it.
     pub(super) fn connection(&self) -> Option<PeerConnection> {
         let ConnectionState::Open(connection) = self.link else { return None };
         (!connection.is_leaving).then_some(connection)

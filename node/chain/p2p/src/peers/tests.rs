@@ -11,7 +11,8 @@ fn peer(number: u16) -> PeerId {
     PeerId::from_bytes(&[&[0, 2][..], &number.to_be_bytes()].concat()).unwrap()
 }
 
-/// A test wrapper around `PeerTable` with a clock of whole seconds. Peer 1 is configured, and the peer limit is three.
+/// A `PeerTable` under test, with a simulated clock that counts whole seconds. The table allows three peers, and starts with test
+/// peer number 1 as a peer that the operator has configured.
 struct Node {
     peers: PeerTable,
     start: Instant,
@@ -38,7 +39,8 @@ impl Node {
         (0..times).for_each(|_| drop(self.at(second, PeerEvent::Penalized(peer(number), Penalty::Severe))));
     }
 
-    /// Returns the seconds at which a peer is dialled, if every dial fails.
+    /// Advances the simulated clock through `seconds`, failing every dial to test peer `number`. Returns the seconds at which
+    /// that peer was dialled.
     fn failing_dials(&mut self, number: u16, seconds: std::ops::Range<u64>) -> Vec<u64> {
         let is_dialled = |second: &u64| {
             let is_dialled = self.at(*second, PeerEvent::Tick).contains(&PeerAction::Dial(peer(number), ADDRESS));

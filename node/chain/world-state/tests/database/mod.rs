@@ -1,5 +1,5 @@
-//! A test database that is set up like the archiver's. It has a record of its own, which is written in the same batch as the
-//! world state.
+//! A RocksDB database for tests, shared in the same way as the archiver's. The test writes a record of its own in the same batch
+//! as the world state, as the archiver does with a checkpoint.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -70,7 +70,6 @@ impl Database {
         self.db().write(batch).unwrap();
     }
 
-    /// Returns every row that the world state has stored.
     pub fn rows(&self) -> Vec<StoredRow> {
         let rows = FAMILIES.into_iter().flat_map(|name| {
             let family = self.db().cf_handle(name).unwrap();

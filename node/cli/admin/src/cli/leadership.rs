@@ -61,7 +61,6 @@ pub struct UpgradeArgs {
     pub(crate) admin: AdminAccess,
 }
 
-/// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected the number of a replica, such as 2")]
 pub(super) struct InvalidReplicaId;

@@ -108,7 +108,6 @@ pub struct DiscardArgs {
     pub(crate) json: bool,
 }
 
-/// The error for an argument that is not a valid replica id.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a whole number, at least 1")]
 struct InvalidMemberId;

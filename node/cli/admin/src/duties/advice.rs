@@ -8,11 +8,12 @@
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 
-/// The advice for a file that holds no interchange document.
+/// The advice that is shown when the file given for an import is not an interchange file.
 pub(super) const NO_FILE: &str = "Write an interchange file with `ollin duties export --out FILE`, or take the official nodes' table \
     over with `ollin duties import --from-postgres URL`. That command also says what to do if the table is empty";
 
-/// Returns the instructions for migrating when the official signers' table is empty.
+/// Returns instructions for moving attesters to this cluster when the official nodes' PostgreSQL table is empty, so that nothing
+/// can be imported.
 pub(super) fn empty_table(family: Family) -> String {
     format!(
         "the table validator_duties is empty, so there is nothing to import. Nodes of version 6 keep rows for only 24 hours.\n\
@@ -21,10 +22,11 @@ pub(super) fn empty_table(family: Family) -> String {
     )
 }
 
-/// Returns the instructions for migrating when the table has no rows of `rollup`, only rows of the rollups in `others`.
+/// Returns instructions for moving attesters to this cluster when the official nodes' PostgreSQL table has no rows of `rollup`,
+/// only rows of the rollups in `others`.
 ///
-/// Like an import, the suggested table lock stops the nodes of every rollup. Otherwise a mistyped `--rollup` would leave the real
-/// nodes signing.
+/// The instructions block all inserts into the table, not just those for `rollup`. Otherwise a mistyped `--rollup` would leave
+/// the nodes of the intended rollup signing.
 pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) -> String {
     format!(
         "the table validator_duties holds no duty of rollup {rollup}, only of {}. Nodes of version 6 keep rows for only 24 hours.\n\
@@ -34,7 +36,8 @@ pub(super) fn absent_rollup(rollup: Address, others: &[String], family: Family) 
     )
 }
 
-/// Returns the advice to pass `--rollup`, for a table that has rows of the several rollups in `found`.
+/// Returns the advice to pass `--rollup` when the official nodes' PostgreSQL table holds duties of several rollups. `found` lists
+/// their addresses.
 pub(super) fn choose_rollup(found: &[String]) -> String {
     format!(
         "the table holds duties of {}. Give the command again with `--rollup ADDRESS` for the cluster's rollup, even if it is not listed here",
@@ -42,7 +45,8 @@ pub(super) fn choose_rollup(found: &[String]) -> String {
     )
 }
 
-/// Returns the advice for when a replica has refused to import the duties of `found`, the only rollup in the table.
+/// Returns the advice that follows a refused import when the official nodes' PostgreSQL table holds duties of only one rollup,
+/// `found`. The cluster may be meant for another rollup.
 pub(super) fn only_rollup(found: Address) -> String {
     format!(
         "The table holds duties only of rollup {found}. If the cluster is for another one, give the command again with `--rollup ADDRESS` \
@@ -50,7 +54,8 @@ pub(super) fn only_rollup(found: Address) -> String {
     )
 }
 
-/// Returns the numbered steps for migrating without an import. `lock` is the part of `ALTER TABLE` that adds the constraints.
+/// Returns the numbered steps by which an operator moves attesters from official nodes to this cluster when there are no duties
+/// to import. `lock` is the end of the `ALTER TABLE` statement that blocks further inserts by those nodes.
 fn steps(lock: &str, family: Family) -> String {
     let options = format!("--family {family} --accept unheard");
     format!(

@@ -18,7 +18,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::refusal::CliError;
 
-/// The time limit for connecting, the TLS handshake and the login together.
+/// The total time allowed for connecting to PostgreSQL, including the TLS handshake and the login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The root certificates against which the server's certificate and host name are verified.
@@ -26,8 +26,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 enum TrustRoots {
     System,
     File(PathBuf),
-    /// The certificate is not verified, because the URL does not request it. Servers that offer optional TLS mostly have
-    /// self-signed certificates.
+    /// The server's certificate is not verified, because the connection URL does not request verification. PostgreSQL servers
+    /// that offer optional TLS mostly have self-signed certificates.
     Unverified,
 }
 

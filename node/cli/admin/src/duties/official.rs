@@ -32,17 +32,19 @@ pub(super) struct OfficialDutyRow {
     pub(super) signature: Option<String>,
 }
 
-/// The data that was read from `validator_duties` for one rollup.
+/// The duties and stop lines of one rollup, read from the official nodes' PostgreSQL table `validator_duties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OfficialDutyTable {
     pub(super) rollup: Address,
     /// The address of each attester and its highest slot in the table. That slot becomes the attester's stop line.
     pub(super) stop_lines: Vec<(String, i64)>,
-    /// The rows with the highest slots, at most `MAX_IMPORTED_DUTIES` of them.
+    /// The rows of `validator_duties` to import. If there are more than `MAX_IMPORTED_DUTIES`, those with the highest slots are
+    /// kept.
     pub(super) rows: Vec<OfficialDutyRow>,
 }
 
-/// An error for table contents that an official signer never writes. It suggests that this is not the official signers' table.
+/// An error for a value in `validator_duties` that an official node never writes. It suggests that the table belongs to some
+/// other program.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OfficialTableError {
     #[error("{column} is {found:?}, expected {expected}")]
@@ -52,8 +54,8 @@ pub(super) enum OfficialTableError {
 }
 
 impl OfficialDutyTable {
-    /// Converts the table into an interchange file. Also returns the number of rows that bind no signing root, which only the
-    /// stop line protects.
+    /// Converts the table into an interchange file. Also returns the number of rows whose signing root could not be established
+    /// from a signature. The file binds no duty for those rows, but its stop lines still prevent signing in their slots.
     pub(super) fn to_interchange(&self, chain_id: u64) -> Result<(Interchange, usize), OfficialTableError> {
         let mut lines = BTreeMap::new();
         for (attester, slot) in &self.stop_lines {

@@ -20,17 +20,18 @@ use crate::refusal::CliError;
 /// The families of official nodes whose tables can be imported. The columns that the import reads are the same in both.
 const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
 
-/// The SQL that starts each transaction by setting a lock timeout. The timeout is longer than any statement of an official
-/// signer, so writes in progress can finish. New writers queue behind our lock.
+/// The SQL that starts each of the import's transactions by setting a lock timeout. The timeout is longer than any statement of
+/// an official node, so writes in progress can finish. Later writes queue behind the import's lock on the table.
 const SET_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
 
-/// A query for the table's schema, its owner, the current role, and whether that role has the owner's privileges.
+/// A query for the schema and the owner of the table `validator_duties`, the current role, and whether that role has the owner's
+/// privileges.
 const OWNER_QUERY: &str = "
 SELECT n.nspname::text, o.rolname::text, current_user::text, pg_has_role(current_user, c.relowner, 'USAGE')
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_roles o ON o.oid = c.relowner
 WHERE c.oid = to_regclass('validator_duties')";
 
-/// A query for all roles that may write to the table, including the owner. A NULL name stands for `PUBLIC`.
+/// A query for all roles that may write to the table `validator_duties`, including its owner. A NULL name stands for `PUBLIC`.
 const WRITERS_QUERY: &str = "
 SELECT DISTINCT r.rolname::text
 FROM pg_class c
@@ -42,21 +43,22 @@ CROSS JOIN LATERAL (
 LEFT JOIN pg_roles r ON r.oid = granted.grantee
 WHERE c.oid = to_regclass('validator_duties') AND granted.privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE')";
 
-/// An insert like the one that an official signer makes before it signs. It must fail once the table is locked.
+/// An `INSERT` like the one that an official node runs before it signs. The import runs it after revoking the nodes' write
+/// privileges, to verify that it fails.
 const PROBE_INSERT: &str = "
 INSERT INTO validator_duties (rollup_address, validator_address, slot, block_number, block_index_within_checkpoint, duty_type, status,
     message_hash, node_id, lock_token)
 VALUES ('0x', '0x', 0, 0, -1, 'ATTESTATION', 'signing', '0x', 'ollin', 'ollin')";
 
-/// The result of taking over the official signers' table.
+/// The result of locking the official nodes out of their PostgreSQL table and reading their duties from it.
 pub(super) struct TableTakeover {
     pub(super) table: OfficialDutyTable,
     /// The names of the roles whose write privileges were revoked, for display to the operator.
     pub(super) writers: Vec<String>,
 }
 
-/// Reads the table and its schema version without locking out any writer. Fails if the connecting role could not take over the
-/// table. `rollup` selects the rollup if the table holds duties of several.
+/// Reads the table `validator_duties` and its schema version, without changing anything. Fails if the connecting role could not
+/// later revoke the write privileges on it. `rollup` selects the rollup if the table holds duties of several.
 pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(OfficialDutyTable, i32), CliError> {
     with_client(url, async |client| {
         // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
@@ -69,7 +71,8 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Offic
     .await
 }
 
-/// Locks all writers out of the table permanently, and reads the duties of `rollup`.
+/// Permanently blocks all writes to the table `validator_duties`, so that the official nodes can no longer sign, and reads the
+/// duties of `rollup` from it.
 ///
 /// # Errors
 /// A [`CliError`] with the code `postgres`. In that case nothing was changed.
@@ -147,7 +150,8 @@ async fn lock_out(transaction: &Transaction<'_>, schema: &str) -> Result<Vec<Str
     Ok(writers)
 }
 
-/// Verifies that the table now rejects an insert like an official signer's, even if the current role is a superuser.
+/// Verifies that `validator_duties` rejects the `INSERT` that an official node runs before it signs, even if the current role is
+/// a superuser.
 async fn verify_writes_fail(transaction: &mut Transaction<'_>) -> Result<(), CliError> {
     let attempt = transaction.savepoint("attempt").await.map_err(failed)?;
     let written = attempt.batch_execute(PROBE_INSERT).await;

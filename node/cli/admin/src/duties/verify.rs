@@ -13,7 +13,7 @@ use ollin_guard::interchange::Interchange;
 use serde::Serialize;
 use serde_json::json;
 
-/// The verification result for one path.
+/// The result of verifying one audit trail or interchange file that was named on the command line.
 #[derive(Debug, Serialize)]
 pub(super) struct PathReport {
     path: PathBuf,
@@ -48,10 +48,9 @@ enum PathFinding {
     },
 }
 
-/// The verification results for all paths.
+/// The output of `ollin duties verify`, which covers every audit trail and interchange file named on the command line.
 #[derive(Debug, Serialize)]
 pub(super) struct VerifyReport {
-    /// True if no problem was found.
     pub(super) valid: bool,
     reports: Vec<PathReport>,
     /// The problems that do not belong to a single file: audits that disagree, or that lack the hash given with `--head`.
@@ -212,7 +211,6 @@ impl PathFinding {
 }
 
 impl VerifyReport {
-    /// Formats the results as human-readable text.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for PathReport { path, finding } in &self.reports {

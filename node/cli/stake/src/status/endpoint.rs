@@ -9,13 +9,15 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The start of slot 0, in the year 2100. With a head block in the past, the client would reject the endpoint as still syncing.
+/// The start of slot 0 on the mock L1, as a Unix time in the year 2100. If the mock's newest block were in the past, the L1
+/// client would reject the endpoint as still syncing.
 const GENESIS_TIME: u64 = 4_102_444_800;
 const SLOT_DURATION_S: u64 = 12;
-/// The address that every getter of a contract address returns.
+/// The single address that the mock L1 returns for all of the rollup's contracts.
 const CONTRACT: Address = Address::with_last_byte(1);
 
-/// A transaction that proposed a checkpoint, with the hashes that the rollup logged.
+/// An L1 transaction that proposed a checkpoint, as the mock endpoint serves it. It includes the hashes in the rollup's
+/// `CheckpointProposed` event.
 #[derive(Clone, serde::Deserialize)]
 pub(super) struct MockProposal {
     pub(super) input: Bytes,
@@ -28,12 +30,12 @@ pub(super) struct MockProposal {
 pub(super) struct MockL1Endpoint {
     pub(super) committee: Vec<Address>,
     pub(super) proposals: Vec<MockProposal>,
-    /// The attester's `Status` in the staking contract.
+    /// The staking status that the mock reports for any attester, as a value of the staking contract's `Status` enum.
     pub(super) status: u8,
 }
 
 impl MockL1Endpoint {
-    /// Answers requests until the future is dropped.
+    /// Serves JSON-RPC requests until the future is dropped.
     pub(super) async fn serve(&self, listener: TcpListener) {
         loop {
             self.answer(listener.accept().await.unwrap().0).await.unwrap();

@@ -31,13 +31,13 @@ fn key(member: u8) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&B256::with_last_byte(member + 1)).unwrap()
 }
 
-/// Returns a mock endpoint whose rollup has the given proposals and a committee of the members 0 to 3.
+/// Returns a mock L1 endpoint whose rollup has the given checkpoint proposals and a committee of four test keys, numbered 0 to 3.
 fn rollup(proposals: Vec<MockProposal>) -> MockL1Endpoint {
     MockL1Endpoint { committee: (0..4).map(|member| key(member).address()).collect(), proposals, status: VALIDATING }
 }
 
-/// Returns a proposal in which member N has signed `roots[N]`. Its function selector and header layout match no real Aztec
-/// release.
+/// Returns a checkpoint proposal in which committee member N has signed `roots[N]`, or has not signed if that is `None`. The
+/// calldata's function selector and header layout match no real Aztec release.
 fn proposal(roots: [Option<B256>; 4]) -> MockProposal {
     let entry = |(member, root): (u8, Option<B256>)| match root {
         Some(root) => {
@@ -52,7 +52,7 @@ fn proposal(roots: [Option<B256>; 4]) -> MockProposal {
     MockProposal { input: [vec![1, 2, 3, 4], arguments].concat().into(), payload_digest: DIGEST, attestations_hash }
 }
 
-/// Returns a proposal in which all but member 3 have signed `root`.
+/// Returns a checkpoint proposal in which the first three of the four committee members have signed `root`.
 fn without_last_member(root: B256) -> MockProposal {
     proposal([Some(root), Some(root), Some(root), None])
 }
@@ -73,7 +73,6 @@ async fn status(endpoint: &MockL1Endpoint, attester: Address) -> StakeReport {
     }
 }
 
-/// Asserts that the printed text has a row of this name and value.
 #[track_caller]
 fn assert_row(status: &StakeReport, name: &str, value: &str) {
     assert!(status.to_string().lines().any(|line| line == format!("{name:<14}{value}")), "no {name} {value:?} in\n{status}");

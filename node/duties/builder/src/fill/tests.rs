@@ -17,8 +17,8 @@ use super::*;
 
 /// The id of a test contract that hashes until it runs out of gas.
 const HASHER: Fr = Fr::from_u64(100);
-/// The id of a test contract that hashes for a while and then exceeds the limit on storage writes by one, counting the fee's
-/// write.
+/// The id of a test contract whose transactions waste time and then fail without paying. It hashes for a while, and then writes
+/// to storage so often that the write that pays the fee exceeds the transaction's limit.
 const WRITER: Fr = Fr::from_u64(101);
 /// The id of a test contract that returns immediately.
 const QUICK: Fr = Fr::from_u64(102);
@@ -58,8 +58,9 @@ fn filled(offered: &[Tx], budget: &BlockBudget) -> (Vec<usize>, Vec<usize>) {
     filled_with(offered, budget, &mut Suspects::default())
 }
 
-/// Works like `filled`, but with `suspects` carried over from earlier blocks. The last transaction in `offered` has the lowest
-/// priority and is the oldest.
+/// Fills a block from `offered`, and returns the indices of the included and of the failed transactions. `suspects` carries the
+/// payers and transactions that wasted time from one block to the next. The last transaction in `offered` has the lowest priority
+/// and is the oldest.
 fn filled_with(offered: &[Tx], budget: &BlockBudget, suspects: &mut Suspects) -> (Vec<usize>, Vec<usize>) {
     let (database, mut contracts) = (Database::begin(&FundedAccounts::TestAccounts.genesis()), PublishedContracts::default());
     let hashing = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[0, 0]));
@@ -87,7 +88,7 @@ fn filled_with(offered: &[Tx], budget: &BlockBudget, suspects: &mut Suspects) ->
     (filled.included.iter().map(|tx| place(tx.hash)).collect(), filled.failed.iter().map(|(hash, _)| place(*hash)).collect())
 }
 
-/// Records in `suspects` that a block with the [`roomy`] budget rolled `tx` back after running it for `took`.
+/// Updates `suspects` as if `tx` had run for `took` and had then been rolled back, in a block with the generous [`roomy`] budget.
 fn note_taken_back(tx: &Tx, took: TimeSpent, suspects: &mut Suspects) {
     let database = Database::begin(&FundedAccounts::TestAccounts.genesis());
     let runtime = ExecutionRuntime::new(PublishedContracts::default(), AllowList::default());

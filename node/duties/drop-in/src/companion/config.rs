@@ -20,7 +20,8 @@ const MAX_SECRETS: usize = 2;
 /// A companion's settings: the replicas that it forwards to, and the ports that it offers to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompanionConfig {
-    /// The replicas' hosts (`OLLIN_REPLICA_HOSTS`). The first host is preferred until another replica has responded in its place.
+    /// The replicas' hosts (`OLLIN_REPLICA_HOSTS`). Requests go to the first host at startup, and later to the replica that
+    /// responded most recently.
     pub replica_hosts: Vec<ReplicaHost>,
     /// The database port of the replicas (`OLLIN_REPLICA_DATABASE_PORT`).
     pub replica_database_port: u16,
@@ -47,7 +48,6 @@ pub struct CompanionConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaHost(pub(super) ServerName<'static>);
 
-/// An error from parsing text that is neither a host name nor an IP address.
 #[derive(Debug, thiserror::Error)]
 #[error("expected a host name or an IP address, without a port")]
 pub struct InvalidReplicaHost;

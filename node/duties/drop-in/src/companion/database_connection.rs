@@ -23,9 +23,9 @@ pub(super) struct DatabaseConnection {
 /// A replica's response to an SQL statement.
 #[derive(Debug)]
 pub(super) struct StatementResponse {
-    /// The frames, exactly as the replica sent them.
+    /// The PostgreSQL messages of the response, exactly as the replica sent them.
     pub(super) frames: Bytes,
-    /// True if the frames end with a fatal error. The companion then closes the node's connection too.
+    /// True if the response ends with a fatal error. The companion then closes its connection to the official node too.
     pub(super) is_fatal: bool,
     /// The message of the first error in the response, if any.
     pub(super) error: Option<String>,

@@ -18,7 +18,7 @@ use crate::client_kind::ClientKind;
 use crate::database::{CloseReason, DatabaseClient, PgConnection, SqlError, admit, close, report};
 use crate::listener::AcceptedConnection;
 
-/// The maximum time between the first and the last byte of a node's request.
+/// The maximum time between the first and the last byte of an official node's request at the companion's database port.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves a connection until the node closes it.
@@ -73,8 +73,8 @@ async fn read_request(wire: &mut PgConnection) -> Result<Bytes, CloseReason> {
     }
 }
 
-/// Builds the error that the node gets when no replica gave a final response. This is the only result of a statement that the
-/// companion creates itself.
+/// Builds the PostgreSQL error that the official node gets when no replica could serve its statement. The companion creates no
+/// other statement result itself.
 fn error_frame(unanswered: &NoFinalResponse, peer: SocketAddr, shared: &CompanionState) -> Backend {
     if planted(Fault::UpdateMadeUp) {
         return Backend::CommandComplete(CommandComplete::new("UPDATE 0".to_owned()));

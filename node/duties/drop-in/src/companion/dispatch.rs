@@ -1,5 +1,5 @@
-//! Decides when the companion sends a copy of a request to which replica. This module does no IO, and takes the time as an
-//! argument.
+//! Decides when the companion sends an official node's request to which replica. The same request may go to several replicas, and
+//! each transmission is called a copy. This module does no IO, and takes the time as an argument.
 
 use std::time::Duration;
 
@@ -19,25 +19,26 @@ pub(super) struct Dispatch {
     /// The time to wait for a response before the request is also sent to the next replica.
     copy_delay: Duration,
     next_copy_at: Duration,
-    /// The index after that of the replica that got the latest copy. The round-robin search for the next replica starts here.
+    /// The index at which the round-robin search for the next replica starts. It is one more than the index of the replica to
+    /// which the request was last sent.
     next_in_turn: usize,
     is_answered: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CopyState {
-    /// The replica may be sent a copy of the request at or after the time `from`.
+    /// The request may be sent to this replica once `from` has passed since the request arrived.
     Free { from: Duration },
     /// The replica was sent a copy of the request, and has not responded yet.
     InFlight,
-    /// The replica rejects this companion's settings, so a retry would not help.
+    /// The replica does not match the companion's secret, certificate authority or database name, so a retry would not help.
     Misconfigured,
 }
 
 /// The result of sending a copy of the request to one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CopyOutcome {
-    /// The replica gave a final response, which may be a refusal.
+    /// The replica gave a response that is passed to the official node. It may be a refusal.
     Answered,
     /// The connection failed, or the replica responded that it is unavailable.
     Unavailable,
@@ -50,9 +51,10 @@ pub(super) enum CopyOutcome {
 pub(super) enum DispatchAction {
     /// The caller sends a copy of the request to the replica with this index.
     Send(usize),
-    /// The caller waits until this time, or until an outstanding copy succeeds or fails.
+    /// The caller waits until this time has passed since the request arrived, or until a replica that has the request responds or
+    /// fails.
     WaitUntil(Duration),
-    /// The caller sends no more copies. If no replica has given a final response, the node gets an error.
+    /// The caller sends the request to no more replicas. If none has served it, the official node gets an error.
     Stop,
 }
 
@@ -84,7 +86,7 @@ impl Dispatch {
         }
     }
 
-    /// Records the result of the copy that was sent to `replica`.
+    /// Records the result of sending the request to `replica`. `now` is the time since the request arrived.
     pub(super) fn report(&mut self, replica: usize, outcome: CopyOutcome, now: Duration) {
         self.next_copy_at = now;
         match outcome {
@@ -106,17 +108,17 @@ mod tests {
 
     const COPY_DELAY: Duration = Duration::from_millis(100);
 
-    /// The trace of one simulated request: the copies that were sent, and the time at which `Dispatch` stopped.
+    /// The record of one simulated request: when it was sent to which replica, and the time at which `Dispatch` stopped.
     #[derive(Debug, Default)]
     struct DispatchTrace {
-        /// The send time in milliseconds and the replica of each copy.
+        /// One entry for each time that the request was sent, with the time in milliseconds and the replica's index.
         copies: Vec<(u128, usize)>,
         answered_by: Vec<usize>,
         stopped_at: Duration,
     }
 
-    /// Simulates one request. The n-th entry of `script` gives the duration in milliseconds and the outcome of the n-th copy. The
-    /// script repeats.
+    /// Simulates forwarding one request to a cluster of `replicas` replicas. The n-th entry of `script` gives the response time
+    /// in milliseconds and the outcome for the n-th time that the request is sent. After its last entry, `script` starts over.
     fn simulate(replicas: usize, script: &[(u64, CopyOutcome)]) -> DispatchTrace {
         let (mut dispatch, mut script) = (Dispatch::new(replicas, COPY_DELAY), script.iter().cycle());
         let (mut run, mut now, mut pending) = (DispatchTrace::default(), Duration::ZERO, BTreeMap::new());

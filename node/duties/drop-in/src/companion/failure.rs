@@ -8,7 +8,8 @@ use crate::activity::one_line;
 /// The maximum number of characters kept of an error message from a replica or a library.
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// The reason why a request to one replica produced no final response. The message is a single line and contains no secret.
+/// The reason why one replica gave no response that can be passed to the official node. The message is a single line and contains
+/// no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ForwardFailure {
     /// The replica could not be reached, or the connection broke or timed out.

@@ -1,4 +1,5 @@
-//! Sends a node's request to the replicas until one of them gives a final response.
+//! Sends an official node's request to the replicas until one of them gives a final response, which is any response other than
+//! "unavailable".
 
 use std::convert::Infallible;
 use std::fmt;
@@ -23,16 +24,18 @@ use crate::secrets::{Login, Secrets};
 /// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
     pub(super) replicas: Vec<Arc<ReplicaClient>>,
-    /// The index of the replica whose response was used last, which is tried first.
+    /// The index of the replica that is tried first, which is the replica whose response was used last.
     ///
-    /// A node's signer call therefore reaches the replica that cached the grant of the preceding `INSERT`.
+    /// An official node's signer call therefore reaches the replica that cached the grant of the preceding `INSERT`.
     preferred: AtomicUsize,
     latency: Mutex<Latency>,
-    /// The tasks that read and discard the responses of slower replicas, so that their connections can be reused.
+    /// The tasks that read and discard responses that arrive after another replica has served the same request, so that their
+    /// connections can be reused.
     late_copies: Mutex<JoinSet<()>>,
 }
 
-/// The error for a request to which no replica gave a final response. Its message lists each replica's latest failure.
+/// The error for a request that no replica served or refused, because each was unreachable, unavailable or misconfigured. Its
+/// message lists each replica's latest failure.
 #[derive(Debug)]
 pub(super) struct NoFinalResponse {
     /// Each replica's host and latest failure. The failure is `None` if the replica did not respond.
@@ -45,7 +48,7 @@ impl Forwarder {
         Self { replicas, preferred: AtomicUsize::new(0), latency: Mutex::default(), late_copies: Mutex::default() }
     }
 
-    /// Returns the first final response that any replica gives to `request`.
+    /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
     pub(super) async fn forward<C: ReplicaConnection>(
         &self,
         login: &Login,

@@ -4,14 +4,14 @@ use crate::database::{MAX_FRAME_BYTES, SqlError};
 
 /// The size of a frame's header: one byte for the type and four for the length.
 const FRAME_HEADER_BYTES: usize = 5;
-/// The maximum size of a replica's response. Responses to a node are below 2 KiB. Only the operator's query for duties by node
-/// can return more.
+/// The maximum size of a replica's response to one SQL statement. Responses to an official node are below 2 KiB. Only the
+/// monitoring query that counts each node's duties can return more.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// The result of scanning the bytes received from a node for a complete request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RequestScan {
-    /// More bytes are needed.
+    /// The bytes do not yet contain a complete request.
     Partial,
     /// The given number of leading bytes form a complete request: all frames up to `Sync`, or one simple `Query`. A replica's
     /// response to it ends with one `ReadyForQuery`.
@@ -23,7 +23,6 @@ pub(super) enum RequestScan {
 /// A summary of a complete response found in the bytes received from a replica.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ResponseEnd {
-    /// The length of the response in bytes.
     pub(super) bytes: usize,
     /// The first error in the response, if any.
     pub(super) error: Option<ErrorFrame>,

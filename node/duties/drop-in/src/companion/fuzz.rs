@@ -7,8 +7,8 @@ use super::tests::{error, frame, ready};
 use crate::database::MAX_FRAME_BYTES;
 use crate::database::fuzz::{BIND_ALLOCATION_BYTES, answers_of_a_replica, statement_frames};
 
-/// Checks that a replica sends at most one response per request. A second response would stay on the connection and be taken for
-/// that of the next request.
+/// Checks that a replica sends at most one response per request. A second response would stay on the connection, and be mistaken
+/// for the response to the next request.
 #[test]
 fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
     Fuzz::new("companion-request").seeds(statement_frames()).base_memory_bytes(BIND_ALLOCATION_BYTES).run(|bytes| {

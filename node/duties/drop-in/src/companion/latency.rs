@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The number of recent response times whose median is taken as the typical time. A median ignores the few responses that waited
-/// for an election.
+/// The number of recent response times from which the replicas' typical response time is computed. The median is used, so that a
+/// few responses delayed by an election have no effect.
 const MAX_SAMPLES: usize = 31;
 const SHORTEST_COPY_DELAY: Duration = Duration::from_millis(100);
-/// The upper limit of the delay before the next replica is tried. It still allows several attempts within a request's overall
-/// timeout.
+/// The upper limit for how long the companion waits for one replica before it also sends the request to the next. It still allows
+/// several attempts within a request's overall timeout.
 const LONGEST_COPY_DELAY: Duration = Duration::from_millis(1500);
 
 /// The response times of the most recent requests.
@@ -22,9 +22,10 @@ pub(super) struct Latency {
 }
 
 impl Latency {
-    /// Records a response time, unless the request overlapped the previously recorded one.
+    /// Records a response time, unless the request was sent before the previously recorded request was answered.
     ///
-    /// Otherwise, a whole committee's attestations that waited for the same election would fill all samples.
+    /// Concurrent requests thus count once. Otherwise, a whole committee's attestations that waited for the same election would
+    /// displace all other samples.
     pub(super) fn record(&mut self, sent: Instant, answered: Instant) {
         if self.last_answered.is_some_and(|last| sent < last) {
             return;
@@ -50,8 +51,8 @@ impl Latency {
 mod tests {
     use super::*;
 
-    /// Returns the copy delay after a series of bursts. Each burst is a number of simultaneous requests and their response time
-    /// in milliseconds.
+    /// Records a series of request bursts, and returns the resulting `Latency::copy_delay` in milliseconds. Each burst is a
+    /// number of simultaneous requests and their response time in milliseconds.
     fn delay_ms(bursts: &[(usize, u64)]) -> u128 {
         let (mut latency, mut now) = (Latency::default(), Instant::now());
         for (requests, ms) in bursts {

@@ -8,13 +8,13 @@ use super::failure::ForwardFailure;
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::secrets::Login;
 
-/// The maximum number of connections in use at once, and also the maximum kept idle. A replica's port accepts 256 from all nodes
-/// together.
+/// The maximum number of connections to one port of one replica that are in use at once, and also the maximum kept idle. The
+/// replica's port accepts 256 connections from all clients together.
 const MAX_CONNECTIONS: usize = 48;
 
 /// A connection to a replica that carries one request at a time.
 pub(super) trait ReplicaConnection: Sized + Send + 'static {
-    /// The replica's final response, in the form in which it is passed to the node.
+    /// The replica's response, in the form in which it is passed to the official node.
     type Answer: Send + 'static;
 
     /// The name of the port in messages and metrics.

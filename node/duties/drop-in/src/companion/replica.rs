@@ -25,17 +25,16 @@ use crate::secrets::{Login, Secrets};
 /// its own timeouts are shorter.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The frame of the simple query `SELECT 1`.
+/// The PostgreSQL message for the simple query `SELECT 1`, which the companion sends as a health probe.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
 const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":[]}"#);
 
-/// A replica and the companion's connections to it.
 pub(super) struct ReplicaClient {
     pub(super) endpoint: ReplicaEndpoint,
     pub(super) database: ConnectionPool<DatabaseConnection>,
     pub(super) signer: ConnectionPool<SignerConnection>,
-    /// True if the replica accepted the database name at the latest use of its database port, which shows that it belongs to this
-    /// cluster.
+    /// True if the replica accepted the configured database name when its database port was last used. The name is derived from
+    /// the cluster id, so this shows that the replica belongs to the right cluster.
     is_name_accepted: AtomicBool,
     /// The replica's recent health. The lock is held for a single read or update.
     health: Mutex<ReplicaHealth>,
@@ -76,10 +75,10 @@ impl ReplicaClient {
         self.health.lock().clone()
     }
 
-    /// Sends one copy of a request to this replica.
+    /// Sends an official node's request to this replica, and returns the response.
     ///
-    /// Returns `None` if `answered` was cancelled before the copy was sent, which means that the request no longer needs a
-    /// response.
+    /// `answered` is cancelled once the request no longer needs a response. If that happens before the request is sent, the
+    /// result is `None`.
     pub(super) async fn send_copy<C: ReplicaConnection>(
         &self,
         login: &Login,
@@ -101,8 +100,8 @@ impl ReplicaClient {
         Some(outcome)
     }
 
-    /// Probes the replica with each secret once a second, so that a wrong port, certificate or secret is noticed before a duty
-    /// depends on it.
+    /// Probes the replica once a second, with each secret in the companion's secrets file. A wrong port, certificate or secret is
+    /// thus noticed before a duty depends on it.
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {
         let mut ticks = interval(PROBE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -20,7 +20,8 @@ use crate::signer::ASK_ELSEWHERE;
 /// The maximum size of a replica's response. It is large enough for a list of 20,000 accounts.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-/// An HTTP/1.1 connection whose requests carry the node's secret as their path.
+/// An HTTP/1.1 connection to a replica's signer port. Each request authenticates by using the official node's secret as its URL
+/// path.
 pub(super) struct SignerConnection {
     sender: SendRequest<Full<Bytes>>,
     host: String,

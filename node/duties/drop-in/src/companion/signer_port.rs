@@ -43,8 +43,8 @@ impl SignerBackend for CompanionState {
         !self.stop.is_cancelled()
     }
 
-    /// Never completes, so an idle connection is not closed. The node could send its next call just as the connection closes, and
-    /// would not retry it.
+    /// Never completes, so that the companion never closes an idle connection from the official node. The node could send its
+    /// next call just as the connection closes, and would not retry that call.
     async fn wants_closed(&self, _: ClientKind) {
         std::future::pending().await
     }

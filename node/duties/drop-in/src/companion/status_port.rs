@@ -17,7 +17,8 @@ use super::replica::ReplicaClient;
 use crate::listener::AcceptedConnection;
 use crate::signer::{JSON, MAX_HEADER_BYTES, TEXT, response};
 
-/// Serves one HTTP request. The login timeout of the other ports limits the whole exchange.
+/// Serves one HTTP request for `/status` or `/metrics`. The whole exchange must finish within the time that a client of the
+/// database port or the signer port gets for logging in.
 pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
     let AcceptedConnection { stream, peer, login_permit: mut guest } = arrival;
     let service = service_fn(|request| std::future::ready(Ok::<_, Infallible>(respond(&request, &shared))));

@@ -56,7 +56,8 @@ struct Received {
     answer: oneshot::Sender<Vec<u8>>,
 }
 
-/// The test fixture: a companion without health probes, its mock replicas, and a logged-in node.
+/// A test setup with a real companion, the mock replicas that it forwards to, and a logged-in client that acts as the official
+/// node. The companion's health probes do not run.
 struct CompanionFixture {
     shared: Arc<CompanionState>,
     node: DatabaseConnection,
@@ -99,8 +100,8 @@ impl CompanionFixture {
         timeout(TEST_TIMEOUT, self.received.recv()).await.unwrap().unwrap()
     }
 
-    /// Reads the next response that the node receives. Meanwhile, the closure `replicas` responds to each request that reaches a
-    /// mock replica.
+    /// Returns the next response that the companion sends to the test's client. While it waits, it calls `replicas` for each
+    /// request that reaches a mock replica, to get that replica's response (`None` for no response).
     async fn answer(&mut self, mut replicas: impl FnMut(&Received) -> Option<Vec<u8>>) -> Vec<u8> {
         let (wire, mut unanswered) = (&mut self.node.wire, Vec::new());
         loop {

@@ -17,7 +17,7 @@ pub(crate) const WRONG_PASSWORD: &str = "28P01";
 /// The SQLSTATE with which a companion rejects a request from another companion.
 pub(crate) const NOT_A_REPLICA: &str = "08004";
 
-/// An error for which the database port rejects a statement or a connection.
+/// An error with which the database port rejects a statement or a connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SqlError {
     #[error("Ollin answers the statements of official nodes of {family}, and this is not one of them: {beginning}")]
@@ -86,13 +86,15 @@ impl SqlError {
         PgWireBackendMessage::ErrorResponse(ErrorResponse::new(fields.map(|(code, text)| (code, text.to_owned())).collect()))
     }
 
-    /// Returns the SQLSTATE for the given kind of client.
+    /// Returns the SQLSTATE error code to send. If this replica is unavailable, a companion gets a distinct code so that it can
+    /// try another replica.
     fn code(&self, client: ClientKind) -> &'static str {
         let is_unavailable = matches!(self, Self::Unavailable(_)) || matches!(self, Self::Log(error) if is_unavailability(error));
         if is_unavailable && client == ClientKind::Companion { ASK_ELSEWHERE } else { self.class().0 }
     }
 
-    /// Returns the SQLSTATE for a client that is not a companion, and the reason code for the status and the metrics.
+    /// Returns this error's SQLSTATE for a client other than a companion, and the reason code under which the status and the
+    /// metrics count it.
     const fn class(&self) -> (&'static str, &'static str) {
         match self {
             Self::UnknownNodeStatement { .. } => ("0A000", "statement"),

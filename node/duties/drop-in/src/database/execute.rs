@@ -13,8 +13,8 @@ use super::session::{Portal, StatementResult};
 use super::statement::Statement;
 use crate::signing_service::{ReplicaUnavailable, SigningService};
 
-/// The maximum number of recent duties that the monitoring queries from Aztec's high-availability guide scan. A whole committee
-/// has about 3,000 duties per hour.
+/// The maximum number of recent duties that are scanned to answer a monitoring query from Aztec's high-availability guide. A
+/// whole committee has about 3,000 duties per hour.
 const MAX_LISTED_DUTIES: usize = 20_000;
 const NOTHING_DELETED: StatementResult = StatementResult::Done("DELETE 0");
 

@@ -19,8 +19,8 @@ use crate::client_kind::ClientKind;
 use crate::secrets::Login;
 use crate::signing_service::InsertOutcome;
 
-/// The extra memory, in bytes, that a fuzz case may allocate. pgwire briefly allocates 32 bytes for each parameter that a `Bind`
-/// announces, up to 65,535 of them.
+/// The extra memory, in bytes, that the fuzz tests allow for decoding one input. The `pgwire` crate briefly allocates 32 bytes
+/// for each parameter that a `Bind` message announces, up to 65,535 of them.
 pub(crate) const BIND_ALLOCATION_BYTES: usize = 3 << 20;
 
 fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
@@ -29,7 +29,7 @@ fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
     bytes.into()
 }
 
-/// Returns the frames of each statement that a node sends.
+/// Returns, for each SQL statement that an official node uses, the encoded PostgreSQL messages that send it.
 pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
     texts(Family::V5).iter().map(|(statement, text)| {
         encoded([

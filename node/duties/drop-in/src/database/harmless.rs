@@ -3,7 +3,8 @@
 
 use pgwire::api::Type;
 
-/// The server settings that are sent to a client at login. libpq reads the last two to evaluate `target_session_attrs`.
+/// The PostgreSQL server settings that are sent to a client at login. libpq needs `default_transaction_read_only` and
+/// `in_hot_standby` to evaluate `target_session_attrs`.
 pub(super) const REPORTED_SETTINGS: [(&str, &str); 9] = [
     ("server_version", "15.0 (Ollin)"),
     ("server_encoding", "UTF8"),
@@ -24,10 +25,9 @@ const OTHER_SETTINGS: [(&str, &str); 4] = [
 ];
 /// The tables that an official node's database migrations create.
 const TABLES: [&str; 3] = ["pgmigrations", "schema_version", "validator_duties"];
-/// The maximum number of values in one `SELECT`.
+/// The maximum number of values in a `SELECT` without a table, such as `SELECT 1, version()`.
 const MAX_SELECT_VALUES: usize = 16;
 
-/// The user name and the database name with which a client logged in.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoginNames {
     pub(super) user: String,
@@ -57,7 +57,8 @@ pub(super) struct SelectValue {
 }
 
 impl HarmlessStatement {
-    /// Parses a harmless statement, ignoring case, comments and white space. Returns `None` for any other statement.
+    /// Parses a statement that does not involve the signing log, such as `SELECT 1` or `SET`. Case, comments and white space are
+    /// ignored. Returns `None` for any other statement.
     pub(super) fn of(text: &str, names: &LoginNames) -> Option<Self> {
         let text = normalized(text);
         let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
@@ -78,7 +79,6 @@ impl HarmlessStatement {
         }
     }
 
-    /// Returns the names and types of the result's columns.
     pub(super) fn columns(&self) -> Vec<(&str, Type)> {
         match self {
             Self::Empty | Self::Command(_) => Vec::new(),
@@ -177,7 +177,8 @@ fn normalized(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Returns the first row as `column=value` pairs, or the variant's name.
+    /// Parses `text` as a `HarmlessStatement`, and returns its first result row as `column=value` pairs. A statement without rows
+    /// is returned in its `Debug` form, and an unrecognised statement as `None`.
     fn answer(text: &str) -> Option<String> {
         let harmless = HarmlessStatement::of(text, &LoginNames { user: "node-1".into(), database: "ollin-1".into() })?;
         let Some(row) = harmless.rows("NOW").into_iter().next() else { return Some(format!("{harmless:?}")) };

@@ -25,9 +25,8 @@ use crate::secrets::Login;
 /// The delay before the response to a wrong password.
 const WRONG_PASSWORD_DELAY: Duration = Duration::from_secs(1);
 
-/// A client whose login has succeeded.
 pub(super) struct LoggedIn {
-    /// The login with which the client authenticated, or `None` if no secrets file is configured.
+    /// The entry of the secrets file with which the client authenticated, or `None` if no secrets file is configured.
     pub(super) login: Option<Login>,
     pub(super) kind: ClientKind,
     pub(super) names: LoginNames,

@@ -25,8 +25,8 @@ pub(super) struct ParameterReader<'a>(std::slice::Iter<'a, Option<Bytes>>);
 pub(super) struct InsertParameters {
     pub(super) rollup: Address,
     pub(super) insert: InsertRequest,
-    /// The block number and, for nodes of 5 and 6, the checkpoint number. They are echoed in the result row, but do not identify
-    /// the duty.
+    /// The block number and, for official nodes of versions 5 and 6, the checkpoint number. They are echoed in the result row,
+    /// but do not identify the duty.
     pub(super) numbers: Vec<u64>,
 }
 

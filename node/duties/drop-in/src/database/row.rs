@@ -16,8 +16,8 @@ pub(super) type ResultRow = Vec<Option<String>>;
 
 /// Builds the result row for an official node's `INSERT`.
 ///
-/// A duty that the node must never sign is reported with the status `signed` rather than as an error. After an error, the node
-/// would discard the signatures of all its attesters for that attestation.
+/// A duty that the node must never sign is reported with the status `signed` rather than as an error. An error for one attester
+/// would make the node discard the attestations of all its other attesters too.
 pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_ms: u64) -> ResultRow {
     let InsertRequest { duty, hash, node, token } = &asked.insert;
     let (status, record) = match inserted {
@@ -47,7 +47,7 @@ pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_m
     row
 }
 
-/// Returns the rows of the ten duties that nodes started most recently.
+/// Returns one row for each of the ten duties that official nodes claimed most recently, newest first.
 pub(super) fn latest(duties: &[(Duty, DutyRecord)]) -> Vec<ResultRow> {
     let mut held: Vec<_> = duties.iter().filter_map(|(duty, record)| Some((duty, record, record.held_by()?))).collect();
     held.sort_by_key(|(_, _, holder)| Reverse(holder.since_ms));

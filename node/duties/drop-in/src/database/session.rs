@@ -30,7 +30,8 @@ pub(super) struct Session {
     client: ClientKind,
     names: LoginNames,
     prepared: BTreeMap<Option<String>, Statement>,
-    /// The most recently bound portal and its name. A portal can be executed only once.
+    /// The portal (a statement with its parameter values) from the latest `Bind` message, and the portal's name. It can be
+    /// executed only once.
     portal: Option<(Option<String>, Portal)>,
     mode: QueryMode,
 }
@@ -42,20 +43,18 @@ pub(super) struct Portal {
     pub(super) values: Vec<Option<Bytes>>,
 }
 
-/// The caller's next step after the session has processed a frame. After `Execute`, and after an error, the caller must call
-/// [`Session::conclude`].
+/// The caller's next step after the session has processed a PostgreSQL message. If that step is to execute a statement, or
+/// processing failed, the caller must afterwards call [`Session::conclude`].
 pub(super) enum SessionAction {
     Read,
     Execute(Portal),
     End,
 }
 
-/// The result of a successfully executed statement.
 pub(super) enum StatementResult {
     Rows(Vec<ResultRow>),
     /// The statement returned no rows. The value is its command tag, such as `DELETE 0`.
     Done(&'static str),
-    /// The statement was empty.
     Empty,
 }
 

@@ -31,7 +31,8 @@ pub(super) enum Statement {
     Harmless(Arc<HarmlessStatement>),
 }
 
-/// A column's name and PostgreSQL type. The type determines how the node's JavaScript driver converts the text.
+/// A result column's name and PostgreSQL type. Values are sent as text, and the type determines how the official node's
+/// JavaScript driver converts them.
 pub(super) type Column = (&'static str, Type);
 
 static LOCKED: Column = ("lockObtained", Type::BOOL);
@@ -188,7 +189,8 @@ fn insert(family: Family) -> String {
     )
 }
 
-/// Returns the SQL condition that selects one duty. The arguments are the numbers of the `$n` placeholders.
+/// Returns the SQL condition with which an official node selects one duty. Each argument is the number of the `$n` placeholder
+/// for that column.
 fn duty([rollup, attester, slot, kind, index]: [u8; 5]) -> String {
     format!(
         "rollup_address = ${rollup} AND validator_address = ${attester} AND slot = ${slot} AND duty_type = ${kind} \

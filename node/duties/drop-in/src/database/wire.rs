@@ -18,12 +18,12 @@ use crate::listener::ByteStream;
 pub(crate) const MAX_FRAME_BYTES: usize = 64 << 10;
 const MAX_LOGIN_FRAME_BYTES: usize = 8 << 10;
 const READ_BYTES: usize = 4 << 10;
-/// The number of queued outgoing frames at which they are written, even if more requests are waiting.
+/// The number of queued outgoing PostgreSQL messages at which the queue is flushed, even if more requests are waiting to be
+/// processed.
 const MAX_QUEUED_FRAMES: usize = 64;
 /// The timeout for a write, which expires if the client does not read its responses.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A connection that carries PostgreSQL's frames.
 pub(crate) struct PgConnection {
     stream: Box<dyn ByteStream>,
     /// The bytes that have been received but not yet consumed.

@@ -15,7 +15,6 @@ pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 
-/// A JSON-RPC call that the signer port supports.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
     Accounts,
@@ -83,7 +82,6 @@ pub(crate) fn call_id(body: &[u8]) -> Value {
     id(&serde_json::from_slice(body).unwrap_or_default())
 }
 
-/// Returns the body of a JSON-RPC error.
 pub(crate) fn error_body(id: &Value, code: i32, message: &str) -> Bytes {
     json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}}).to_string().into()
 }

@@ -24,7 +24,6 @@ use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
 use crate::secrets::Login;
 
-/// The timeout for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum combined size of the request line and the headers.
 pub(crate) const MAX_HEADER_BYTES: usize = 16 << 10;
@@ -36,7 +35,7 @@ pub(crate) trait SignerBackend: Sync {
     /// Handles the body of a JSON-RPC call, and returns the HTTP status and the response body.
     fn answer(&self, caller: &Caller, body: Bytes) -> impl Future<Output = (StatusCode, Bytes)> + Send;
 
-    /// Returns the tracker that counts and logs refusals.
+    /// Returns the tracker in which refused calls are counted and logged.
     fn activity(&self) -> &PortActivity;
 
     /// Returns true if the `/upcheck` health check should succeed.
@@ -53,12 +52,11 @@ pub(crate) trait SignerBackend: Sync {
 pub(crate) struct Caller {
     /// The caller's name in the secrets file, or its network address if no secrets file is configured.
     pub(crate) name: String,
-    /// The caller's login, or `None` if no secrets file is configured.
+    /// The entry of the secrets file with which the caller authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
 }
 
-/// One HTTP connection.
 struct HttpConnection<'a, B> {
     peer: SocketAddr,
     access: &'a AccessControl,

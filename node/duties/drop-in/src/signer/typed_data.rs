@@ -22,7 +22,7 @@ type StructMembers = &'static [(&'static str, &'static str)];
 const DOMAIN: StructMembers =
     &[("string", "name"), ("string", "version"), ("uint256", "chainId"), ("address", "verifyingContract")];
 
-/// The node family, chain and contracts that determine which EIP-712 domains this cluster signs for.
+/// The family of official nodes, the chain and the contracts that determine which EIP-712 domains this cluster signs for.
 #[derive(Clone, Copy)]
 pub(super) struct Domains {
     pub(super) family: Family,
@@ -110,7 +110,7 @@ impl Domains {
     }
 }
 
-/// Checks that the caller defines the type `name` exactly as expected.
+/// Checks that the EIP-712 data in `typed` defines the struct type `name` with exactly these `members`.
 ///
 /// The typed data may be forwarded to the operator's remote signer, which computes the hash from the caller's definitions.
 fn require_definition(typed: &Value, name: &'static str, members: StructMembers) -> Result<(), TypedDataError> {

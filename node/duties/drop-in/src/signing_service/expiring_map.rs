@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 /// cleared.
 const MAX_ENTRIES: usize = 4096;
 
-/// A bounded map whose values expire. Losing an entry costs at most one extra round trip.
+/// A size-limited cache whose values expire. Callers must tolerate a lost entry, which costs them at most one extra round trip.
 pub(super) struct ExpiringMap<K, V> {
     time_to_live: Duration,
     entries: Mutex<BTreeMap<K, (V, Instant)>>,

@@ -13,8 +13,8 @@ use super::refusal::FinalRefusal;
 /// The maximum time that an `INSERT` waits for its slot to come within the horizon, the newest slot that may be claimed.
 const EARLY_CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 const EARLY_CLAIM_BACKOFF: Duration = Duration::from_millis(25);
-/// The time after which a duty's holder that has reported no signature counts as silent, so that another node may take over. A
-/// waiting node gives up after 3 s.
+/// The time that a duty's holder gets to report its signature before another official node may take the duty over. It is shorter
+/// than the 3 s after which a waiting node gives up.
 const SILENT_HOLDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An official node's request to sign a message hash for a duty.
@@ -29,11 +29,11 @@ pub(crate) struct InsertRequest {
 /// The outcome of an official node's `INSERT`.
 #[derive(Debug)]
 pub(crate) enum InsertOutcome {
-    /// The node may sign.
+    /// The official node that sent the `INSERT` may sign the duty.
     Granted,
-    /// Another node is currently signing the same root.
+    /// Another official node holds the duty, and is signing the root that this node requested.
     Held(DutyRecord),
-    /// The same root has already been signed.
+    /// The duty has already been signed, with the root that the official node requested.
     Signed(DutyRecord),
     /// The duty is bound to a different root, which may or may not have been signed.
     OtherRoot(DutyRecord),
@@ -103,11 +103,11 @@ impl SigningService {
         }
     }
 
-    /// Returns the outcome of an `INSERT` if local state is enough to decide it, or `None` if the duty must be claimed in the
-    /// log.
+    /// Returns the outcome of an `INSERT` if this replica's own state is enough to decide it, or `None` if the duty must be
+    /// claimed in the signing log.
     ///
-    /// Only outcomes that do not permit signing are decided locally. Nodes that poll while they wait therefore add no log
-    /// entries.
+    /// Only outcomes that do not permit signing are decided here. This keeps an official node from adding log entries when it
+    /// repeats its `INSERT` while it waits for another node.
     fn decide_locally(&self, insert: &InsertRequest, root: SigningRoot, record: Option<DutyRecord>) -> Option<InsertOutcome> {
         if record.as_ref().is_some_and(|record| record.root != root) {
             return record.map(InsertOutcome::OtherRoot);
@@ -127,19 +127,21 @@ impl SigningService {
         }
     }
 
-    /// Returns a final refusal if safety rule R28 (one node builds a slot) excludes this node from the slot.
+    /// Returns a refusal if the official node in `hold` may not claim the duty because only one node may build a slot (safety
+    /// rule R28).
     ///
-    /// If the guard also refuses the duty, the guard's refusal is returned instead, because it names a fix.
+    /// If the guard also refuses the duty, the guard's refusal is returned instead, because its message names a fix.
     fn builder_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
         let of_builder = self.log.builder_refusal(hold)?;
         let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
         Some(of_guard.unwrap_or_else(|| FinalRefusal::of_builder(&of_builder)))
     }
 
-    /// Checks whether the node that holds a duty has been silent for longer than `SILENT_HOLDER_TIMEOUT`.
+    /// Checks whether the official node that holds a duty has gone longer than `SILENT_HOLDER_TIMEOUT` without reporting a
+    /// signature.
     ///
-    /// The holder's timestamp may come from a replica whose clock is ahead, so the waiting time measured on this replica counts
-    /// too.
+    /// The holder's start time may come from a replica whose clock is ahead. The timeout therefore also expires once this replica
+    /// has itself seen other nodes wait that long.
     fn is_silent(&self, holder: &Holder) -> bool {
         let waited = self.holders_seen.age(&holder.token);
         if waited.is_none() {
@@ -150,11 +152,11 @@ impl SigningService {
     }
 }
 
-/// Checks whether several nodes may sign the bound root of this kind of duty at the same time, which is true only for
+/// Checks whether several official nodes may sign the bound root of this kind of duty at the same time, which is true only for
 /// attestations.
 ///
-/// Peers ignore a duplicate attestation, and attesting does not make a node the slot's builder. With several signers, the
-/// attestation still reaches the proposer if the first node crashes before sending it, or has no peers.
+/// This is safe because peers ignore a duplicate attestation. It is useful because the attestation still reaches the proposer if
+/// the first node crashes before sending it, or has no peers.
 const fn allows_concurrent_signers(kind: DutyKind) -> bool {
     matches!(kind, DutyKind::Attestation)
 }

@@ -5,7 +5,8 @@ use ollin_fuzz::Fuzz;
 use super::tests::signed;
 use super::*;
 
-/// Parses each line of the fuzz input as the columns of one row. The stop lines are taken from the slots of those rows.
+/// Fuzzes the conversion of `validator_duties` rows, and checks that a duty is bound only to a root that the row's signature
+/// proves. Each line of the fuzz input holds the columns of one row.
 #[test]
 fn a_table_binds_what_a_signature_proves_and_nothing_else() {
     let hash = B256::repeat_byte(3);

@@ -10,8 +10,8 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use super::*;
 
-/// Writes an audit directory with one duty in each of three slots, and returns its head hash. The last duty's signing root is the
-/// byte `last`, repeated.
+/// Writes an audit trail into `directory`, with one duty in each of three slots, and returns the trail's final hash. The last
+/// duty's signing root consists of the byte `last`, so that a test can make two trails differ.
 fn audit(directory: &Path, last: u8) -> [u8; 32] {
     fs::create_dir_all(directory).unwrap();
     let mut head = AuditHead::default();
