@@ -23,14 +23,16 @@ pub struct ConsensusConfig {
     /// R6). It must be on a memory-backed file system, which survives a process restart but not a reboot. If it is `None`, the
     /// replica needs a response from all other voters after every start.
     pub anchor_directory: Option<PathBuf>,
-    /// True if the replica may start elections before [`crate::Leadership::set_campaigns`] is first called. The default is
-    /// `true`.
+    /// True if the replica may start elections from start-up, until [`crate::Leadership::set_campaigns`] overrides this. The
+    /// default is `true`.
     pub campaigns: bool,
     /// The interval between the leader's heartbeats. The default is that of [`RaftTimers::ONE_REGION`].
     pub heartbeat: Duration,
-    /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
+    /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
+    /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
-    /// The maximum time that a follower waits before it starts an election. It is also the length of the leader's lease.
+    /// The maximum time that a follower waits before it starts an election. openraft also uses it as the leader's lease, the
+    /// period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_max: Duration,
     /// The rules versions that this replica supports. The default is [`SupportedRules::RELEASED`].
     pub rules: SupportedRules,
@@ -41,11 +43,12 @@ pub struct ConsensusConfig {
 /// Raft's heartbeat interval and election timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimers {
-    /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// The minimum time that a follower waits before it starts an election, counted from the end of the leader's lease.
+    /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
+    /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
-    /// The maximum time that a follower waits before it starts an election. It is also the length of the leader's lease.
+    /// The maximum time that a follower waits before it starts an election. openraft also uses it as the leader's lease, the
+    /// period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_max: Duration,
 }
 
@@ -56,8 +59,8 @@ impl RaftTimers {
     /// The timers for replicas that are up to 160 ms apart.
     pub const MULTI_REGION: Self = Self::from_millis(240, 800, 1_300);
 
-    /// Returns the longest time from a leader's last heartbeat to a follower's campaign: the lease, and then the election
-    /// timeout.
+    /// Returns the longest time from a leader's last heartbeat until a follower starts an election. The follower first waits for
+    /// the leader's lease to end and then for its election timeout, and each lasts at most `election_timeout_max`.
     pub const fn longest_time_to_election(self) -> Duration {
         self.election_timeout_max.saturating_mul(2)
     }
@@ -79,7 +82,7 @@ pub enum ConsensusConfigError {
     Value {
         key: &'static str,
         value: String,
-        /// A description of the allowed values.
+        /// A description of the values that the setting allows, for the error message.
         rule: String,
     },
 }
@@ -103,7 +106,6 @@ impl ConsensusConfig {
         }
     }
 
-    /// Sets Raft's timers.
     pub const fn set_timers(&mut self, timers: RaftTimers) {
         let RaftTimers { heartbeat, election_timeout_min, election_timeout_max } = timers;
         (self.heartbeat, self.election_timeout_min, self.election_timeout_max) =

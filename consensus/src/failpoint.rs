@@ -73,7 +73,7 @@ mod armed {
         std::fs::read_to_string(directory.join(format!("{point}.arm"))).ok()?.trim().parse().ok()
     }
 
-    /// Returns the delay that the failpoint adds on every pass, if a scenario has set one.
+    /// Returns the delay that the failpoint adds each time it is reached, if a scenario has set one.
     pub(super) fn slow(point: &'static str) -> Option<Duration> {
         let directory = std::env::var_os("OLLIN_FAILPOINTS").map(PathBuf::from)?;
         let each = std::fs::read_to_string(directory.join(format!("{point}.slow"))).ok()?;

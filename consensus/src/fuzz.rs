@@ -58,7 +58,8 @@ fn attempt(fee: u128, content: AttemptContent) -> AttemptRequest {
     AttemptRequest { slot: SLOT, publisher: PUBLISHER, nonce: 0, content, gas_limit: 21_000, fees }
 }
 
-/// Returns sample commands of the various kinds, in an order in which most of them change the state.
+/// Returns sample log commands of various kinds, ordered so that most of them change the replicated state when they are applied
+/// in sequence.
 pub(crate) fn commands() -> Vec<Command> {
     let duty = Duty { slot: SLOT, kind: DutyKind::AttestationsAndSigners, attester: ATTESTER };
     let claim = Claim::native(vec![duty], ROOT, vec![1, 2, 3]);
@@ -93,7 +94,6 @@ pub(crate) fn commands() -> Vec<Command> {
     ]
 }
 
-/// The contents of one entry in a fuzzed log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum FuzzEntry {
     Command(Command),
@@ -125,7 +125,8 @@ fn body_of(index: u64, step: &FuzzEntry) -> EntryBody {
     }
 }
 
-/// Returns a sample log with one entry for each item of `steps()`.
+/// Returns a sample Raft log to seed the fuzz targets. It holds an initial membership, a blank entry, the sample commands and two
+/// membership changes.
 pub(crate) fn log() -> Vec<LogEntry> {
     (0..).zip(&steps()).map(|(index, step)| entry(index, body_of(index, step))).collect()
 }
@@ -138,7 +139,8 @@ pub(crate) fn state_after(entries: &[LogEntry]) -> ReplicatedState {
     state
 }
 
-/// Returns `body` prefixed with the version byte and a correct checksum.
+/// Prefixes `body` with the version byte and the correct checksum of a stored value, so that a fuzz input passes the checksum
+/// test and reaches the decoder.
 pub(crate) fn with_checksum(body: &[u8]) -> Vec<u8> {
     use sha2::{Digest, Sha256};
     let version = checksummed::encode(&())[0];
@@ -275,8 +277,8 @@ fn no_log_leads_to_a_state_that_is_refused() {
     });
 }
 
-/// Fuzzes the audit file check. Parsed records are also given correct hashes, so that the checks after the hash comparison are
-/// exercised.
+/// Fuzzes the verification of audit trail files. Each input that parses is also tried with corrected record hashes, because wrong
+/// hashes would otherwise stop it before the later checks.
 #[test]
 fn an_audit_file_is_read_as_far_as_its_chain_holds() {
     let state = state_after(&log());

@@ -34,7 +34,8 @@ use crate::store::{SharedState, StateMachine, SyncClock};
 use crate::transport::{FrameRequest, TransportClient, TransportState};
 use crate::view::MemberView;
 
-/// The number of recent fitness hand-overs whose times are kept.
+/// The number of recent hand-overs to a fitter replica whose times are kept. The leader policy uses those times to pause longer
+/// between repeated hand-overs.
 const MAX_RECORDED_HAND_OVERS: usize = 8;
 
 /// A handle for inspecting and handing over this replica's leadership, obtained from [`crate::SigningLog::leadership`].
@@ -62,16 +63,16 @@ pub(crate) struct LeadershipHandles {
     pub(crate) stalled: watch::Sender<bool>,
 }
 
-/// The signing log's inputs to this replica's fitness to lead.
+/// The facts about this replica's signing log from which its fitness to lead is computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFitness {
     /// True if the replica is neither halted nor recovering, and not all of its attesters are frozen.
     pub can_grant: bool,
     /// True if a write or sync of the log is hanging.
     pub disk_stalled: bool,
-    /// The median duration of recent log syncs.
+    /// The median duration of the log's recent syncs to disk, or `None` before the first sync.
     pub sync: Option<Duration>,
-    /// The time elapsed since each of this replica's recent fitness hand-overs, newest first.
+    /// The time elapsed since each recent occasion on which this replica handed leadership to a fitter replica, newest first.
     pub hand_overs: Vec<Duration>,
 }
 
@@ -99,7 +100,8 @@ impl Leadership {
         MemberView::all(&self.metrics(), &self.inner.shared)
     }
 
-    /// Returns the signing log's current inputs to this replica's fitness to lead.
+    /// Returns the current facts about the signing log from which this replica's fitness to lead is computed, such as whether its
+    /// disk is stalled.
     pub fn condition(&self) -> LogFitness {
         let LeadershipHandles { shared, sync_clock, stalled, .. } = &self.inner;
         let takes_part = !shared.halt.is_halted() && shared.recovery.status() != RecoveryStatus::Recovering;
@@ -120,8 +122,8 @@ impl Leadership {
         hand_overs.truncate(MAX_RECORDED_HAND_OVERS);
     }
 
-    /// Measures the round trip of one `Hello` request on the heartbeat connection. Returns `None` if the request fails or takes
-    /// longer than `wait`.
+    /// Measures the round-trip time to the member `to`, with one request on the heartbeat connection. Returns `None` if the
+    /// request fails or takes longer than `wait`.
     pub async fn round_trip(&self, to: &MemberView, wait: Duration) -> Option<Duration> {
         let started = runtime::now();
         self.inner.client.call(to.raft_id, Lane::Heartbeat, FrameRequest::Hello, wait).await.ok()?;

@@ -75,7 +75,6 @@ pub struct SigningLog {
     inner: Arc<Inner>,
 }
 
-/// The state that all clones of a `SigningLog` share.
 struct Inner {
     config: ConsensusConfig,
     cluster: ClusterFile,
@@ -89,7 +88,7 @@ struct Inner {
     writer: Arc<CommandWriter>,
     horizon: Arc<ClaimHorizon>,
     enlistment: Enlistment,
-    /// The queue of the task that handles membership changes and other requests for the leader, one at a time.
+    /// The queue of membership changes and other requests that only the leader executes. One task handles them, one at a time.
     leader_requests: mpsc::Sender<ForwardedRequest>,
     admitted: channel::Receiver<bool>,
     stop: CancellationToken,
@@ -102,22 +101,22 @@ struct Inner {
 pub struct BoundDuty {
     /// The only signing root that may be signed for the duty.
     pub root: SigningRoot,
-    /// The bound payload, or `None` if it was dropped or the duty was imported without a payload.
+    /// The payload that the duty is bound to, or `None` if the log has since deleted it or the duty was imported without a
+    /// payload.
     pub payload: Option<DutyPayload>,
 }
 
 impl SigningLog {
-    /// Returns the handle for inspecting and controlling this replica's leadership.
     pub fn leadership(&self) -> &Leadership {
         &self.inner.leadership
     }
 
-    /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). `latest` is the slot at the current time
-    /// plus one L1 slot, and may be lower than the previous value. Until the first call, every claim fails with
+    /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). `latest` is the slot of the next L1
+    /// block, and may be lower than the previous value. Until the first call, every claim fails with
     /// [`ClaimRejection::TooEarly`].
     ///
     /// Call this on every clock tick on every replica, leader or not, but only while the local clock agrees with L1. A leader
-    /// that must close the slots that have begun waits for this call.
+    /// that must close slots needs the horizon to know which slots have begun, and so waits for this call.
     pub fn set_slot_horizon(&self, latest: Slot) {
         self.inner.horizon.set(latest, crate::runtime::now());
         self.inner.shared.recovery.demands().record_begun_slot(latest);
@@ -130,8 +129,8 @@ impl SigningLog {
     }
 
     /// Returns the floor for an attester that is being added, released or unfrozen. `begun` is the last slot that Ollin's own
-    /// sequencer may have started on any replica. The look-ahead is added if official nodes sign, because they build further
-    /// ahead. `binding` is the usage of an attester that is about to be bound.
+    /// sequencer may have started on any replica. Official nodes build further ahead, so the look-ahead is added if the cluster
+    /// signs for them, or if `binding`, the mode of an attester that is being added, is drop-in.
     pub fn with_lookahead(&self, begun: Slot, binding: Usage) -> Slot {
         self.inner.state.read().with_lookahead(begun, binding)
     }
@@ -202,17 +201,20 @@ impl SigningLog {
         state.guard().duties().map(|(duty, root)| (*duty, *root)).collect()
     }
 
-    /// Returns the record count and hash of the audit trail in this replica's applied state.
+    /// Returns the head of the audit trail in this replica's applied state, which is the number of records and the hash that
+    /// covers them all.
     pub fn audit_head(&self) -> AuditHead {
         self.inner.state.read().audit().head()
     }
 
-    /// Returns the audit records after `head`, or `None` if `head` is not in the part of the audit trail that the state keeps.
+    /// Returns the audit records that follow `head`. The replicated state keeps only the newest part of the audit trail, and the
+    /// result is `None` if `head` is not in that part.
     pub fn audit_since(&self, head: &AuditHead) -> Option<AuditPage> {
         self.inner.state.read().audit().since(head)
     }
 
-    /// Returns the audit records from `number` onwards, except for those that the state no longer keeps.
+    /// Returns the audit records from record `number` onwards. The replicated state keeps only the newest part of the audit
+    /// trail, so older records are left out.
     pub fn audit_page(&self, number: u64) -> AuditPage {
         self.inner.state.read().audit().page(number)
     }
@@ -234,7 +236,8 @@ impl SigningLog {
         self.command(GuardCommand::RaiseFloor { slot }, deadline).await
     }
 
-    /// Drops the stored payloads at or below `slot`, as far as the guard's rules allow.
+    /// Deletes the payloads of duties at or below `slot` from the replicated state, as far as the guard's rules allow. The duties
+    /// stay bound to their roots.
     ///
     /// # Errors
     /// [`CommandError`].
@@ -256,8 +259,8 @@ impl SigningLog {
         self.inner.progress.applied.subscribe()
     }
 
-    /// Subscribes to a flag that becomes true when this replica, whose store has no Raft id, is added to the cluster. The log
-    /// must then be reopened to take the new id.
+    /// Subscribes to a flag that becomes true when the cluster has reserved a Raft id for this replica, whose store has none yet.
+    /// The signing log must then be reopened, so that the store takes that id.
     pub fn admitted(&self) -> channel::Receiver<bool> {
         self.inner.admitted.clone()
     }
@@ -298,7 +301,7 @@ impl SigningLog {
         &self.inner.cluster.cluster_id
     }
 
-    /// Returns this replica's name, which stays the same when its Raft id changes.
+    /// Returns this replica's number from `cluster.json`, which stays the same when its Raft id changes.
     pub fn replica(&self) -> ReplicaId {
         self.inner.config.replica
     }
@@ -334,15 +337,15 @@ impl SigningLog {
         }
     }
 
-    /// Returns a digest of the applied state, which tests use to compare replicas.
+    /// Returns a digest of the applied state, which tests use to compare replicas. Returns `None` if no entry has been applied.
     #[cfg(any(test, feature = "simulation"))]
     pub fn digest(&self) -> Option<crate::simulation::StateDigest> {
         crate::simulation::StateDigest::of(&self.inner.state.read())
     }
 
-    /// Returns the voters of the last applied membership and of the last membership in the log. A recently applied entry may have
-    /// been committed under either, because a membership takes effect as soon as it is in the log. Each membership has two sets
-    /// of voters during a joint change.
+    /// Returns the voters of two memberships, first the last applied and then the newest in the log. A recently applied entry may
+    /// have been committed under either, because a membership takes effect as soon as it is in the log. Each membership has two
+    /// sets of voters during a joint change, and otherwise one.
     #[cfg(any(test, feature = "simulation"))]
     pub fn voters(&self) -> [Vec<BTreeSet<RaftId>>; 2] {
         let applied = self.inner.state.read().membership().membership.configurations.clone();

@@ -27,11 +27,9 @@ pub enum LogError<R> {
     Refused(#[from] R),
 }
 
-/// An error from a guard command other than a claim.
+/// An error from a change to the guard other than a claim, such as adding an attester or raising the floor.
 pub type CommandError = LogError<CommandRejection>;
-/// An error from a membership change.
 pub type MemberError = LogError<MemberRefusal>;
-/// An error from raising the rules version.
 pub type UpgradeError = LogError<UpgradeRefusal>;
 
 impl<R> LogError<R> {

@@ -35,10 +35,9 @@ pub enum OfflineError {
     /// The directory is in use by a running replica, or cannot be read.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    /// The store is damaged.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The log does not continue from the snapshot, or uses an unsupported version.
+    /// The stored entries do not continue from the stored snapshot, or use a version that this binary does not support.
     #[error("the log cannot be applied")]
     Apply(#[from] EntryApplyError),
     /// The store has never been part of a cluster.
@@ -79,17 +78,15 @@ impl OfflineLog {
         Ok(Self { cluster: identity.cluster, replica: identity.name, raft_id: identity.id, state, highest_slot, uncommitted })
     }
 
-    /// Returns the cluster id as 32 hex digits.
+    /// Returns the id of the cluster that the store belongs to, as 32 hex digits.
     pub fn cluster_id(&self) -> String {
         hex::encode(self.cluster)
     }
 
-    /// Returns the replica that the store belongs to.
     pub const fn replica(&self) -> ReplicaId {
         self.replica
     }
 
-    /// Returns the Raft id that the store uses.
     pub const fn raft_id(&self) -> RaftId {
         self.raft_id
     }
@@ -99,8 +96,8 @@ impl OfflineLog {
         &self.state
     }
 
-    /// Returns the number of entries that this replica did not know to be committed. The duties that they bind are neither shown
-    /// nor exported.
+    /// Returns the number of stored entries that this replica did not know to be committed. Duties bound by those entries are
+    /// missing from `state` and from `export`.
     pub const fn uncommitted(&self) -> u64 {
         self.uncommitted
     }

@@ -92,8 +92,8 @@ fn length(inputs: &[Fr]) -> u64 {
     u64::try_from(inputs.len()).unwrap_or(u64::MAX)
 }
 
-/// A Poseidon2 duplex sponge. A full group of three inputs is permuted only when another input arrives or the hash is read, so n
-/// inputs cost max(1, ceil(n / 3)) permutations.
+/// The state of a running Poseidon2 hash, which absorbs three inputs per permutation. The permutation is delayed until a fourth
+/// input arrives or the hash is read, so n inputs cost max(1, ceil(n / 3)) permutations.
 #[derive(Clone, Debug)]
 struct Sponge {
     state: Poseidon2State,
@@ -121,8 +121,8 @@ impl Sponge {
     }
 }
 
-/// A running Poseidon2 hash over the blob fields of one checkpoint. The sponge is always initialized with the maximum number of
-/// fields, however many it actually absorbs.
+/// A running Poseidon2 hash over the blob fields of one checkpoint. Poseidon2 mixes the input length into its initial state, and
+/// this hash always uses a checkpoint's maximum number of fields for that length.
 ///
 /// Source: npm @aztec/blob-lib 4.1.2, `src/sponge_blob.ts`.
 #[derive(Clone, Debug)]
@@ -142,7 +142,6 @@ pub struct SpongeFull {
 }
 
 impl SpongeBlob {
-    /// Creates an empty sponge.
     pub fn new() -> Self {
         Self { sponge: Sponge::new(u64::from(MAX_CHECKPOINT_FIELDS)), absorbed: 0 }
     }

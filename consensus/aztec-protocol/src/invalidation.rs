@@ -26,14 +26,13 @@ mod abi {
 /// Source: npm @aztec/l1-artifacts 4.1.2, `InvalidateLib`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invalidation {
-    /// The number of the checkpoint to invalidate.
     pub checkpoint: CheckpointNumber,
     /// The checkpoint's attestations, exactly as they were published on L1.
     pub attestations: CommitteeAttestations,
     /// The committee of the checkpoint's epoch.
     pub committee: Vec<Address>,
-    /// The committee index of an attestation that was not signed by the member at that index. `None` means that the checkpoint
-    /// has too few attestations instead.
+    /// The position in the committee of a member whose attestation has a wrong signature. `None` means that the checkpoint is
+    /// invalid because it has too few attestations.
     pub wrong_attestation: Option<u64>,
 }
 
@@ -81,8 +80,9 @@ mod tests {
     use super::*;
     use crate::attestations::AttestationsError;
 
-    /// Checks the selectors against `RollupAbi` in npm @aztec/l1-artifacts 4.1.2. The publisher's tests show that the real
-    /// contract accepts the calls.
+    /// Checks that a wrong attestation and too few attestations each lead to the right invalidation function. The expected
+    /// selectors come from `RollupAbi` in npm @aztec/l1-artifacts 4.1.2, and the publisher's tests show that the real contract
+    /// accepts the calls.
     #[test]
     fn each_fault_is_answered_by_its_own_call() {
         let of = |fault: &AttestationFault| {

@@ -12,19 +12,16 @@ use crate::hash::sha256_to_field;
 /// `Hash.sha256ToField(L1ToL2Msg)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboxMessage {
-    /// Sender on L1.
+    /// The L1 address that sent the message.
     pub sender: Address,
-    /// L1 chain id.
     pub chain_id: u64,
-    /// Recipient on L2.
+    /// The L2 address to which the message is sent.
     pub recipient: Fr,
-    /// The rollup's version.
     pub version: u64,
-    /// The message's content, which is one field element.
     pub content: Fr,
     /// The hash of the secret that is needed to consume the message on L2.
     pub secret_hash: Fr,
-    /// The message's index among all L1-to-L2 messages. Each checkpoint has a range of 1024 indices.
+    /// The message's leaf index in the L1-to-L2 message tree, in which each checkpoint takes 1024 consecutive leaves.
     pub index: u64,
 }
 
@@ -33,15 +30,13 @@ pub struct InboxMessage {
 /// Source: npm @aztec/stdlib 4.1.2, `src/hash/hash.ts`; npm @aztec/l1-artifacts 4.1.2, `Hash.sha256ToField(L2ToL1Msg)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutboxMessage {
-    /// Sender on L2.
+    /// The address of the L2 contract that sent the message.
     pub sender: Fr,
     /// The rollup's version.
     pub version: u64,
-    /// Recipient on L1.
+    /// The L1 address to which the message is sent.
     pub recipient: Address,
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The message's content, which is one field element.
     pub content: Fr,
 }
 

@@ -18,14 +18,12 @@ mod abi {
     }
 }
 
-/// The selector of `aggregate3`.
 pub const AGGREGATE3_SELECTOR: [u8; 4] = abi::aggregate3Call::SELECTOR;
 
-/// One contract call inside an `aggregate3` bundle. All calls are sent with `allowFailure`, so that a vote takes effect even if
-/// the proposal reverts.
+/// One contract call inside a Multicall3 `aggregate3` call. Ollin sends every call with `allowFailure`, so that one call's revert
+/// does not undo the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundledCall {
-    /// The address of the contract to call.
     pub target: Address,
     /// True if the remaining calls still run when this call reverts.
     pub allow_failure: bool,

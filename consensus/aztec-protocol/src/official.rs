@@ -18,10 +18,10 @@ use crate::units::SigningRoot;
 /// format. Append new variants, and never reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Family {
-    /// The family consists of 4.1.2 and later releases of version 4.
+    /// Official releases 4.1.2 and later within major version 4.
     #[serde(rename = "4.x")]
     V4,
-    /// The family consists of versions 5 and 6.
+    /// Official releases of major versions 5 and 6.
     #[serde(rename = "5/6")]
     V5,
 }
@@ -45,15 +45,12 @@ pub enum HashForm {
 /// `bytes32 payloadHash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RollupEip712Type {
-    /// The signed data is a block proposal.
     BlockProposal,
-    /// The signed data is a checkpoint proposal.
     CheckpointProposal,
-    /// The signed data is an attestation to a checkpoint.
     CheckpointAttestation,
-    /// The signed data is the collected attestations and the list of their signers.
+    /// The type of a bundle, which holds a checkpoint's collected attestations and the list of their signers.
     AttestationsAndSigners,
-    /// The signed data is the transactions attached to a proposal. Signing them is not a duty.
+    /// The type of the full transactions that a proposer attaches to a proposal. Signing them is not a duty.
     SignedTxs,
 }
 
@@ -121,8 +118,8 @@ impl HashForm {
 impl RollupEip712Type {
     /// The name of the rollup contract's EIP-712 domain.
     pub const DOMAIN: &str = "Aztec Rollup";
-    /// All types that an official node requests signatures for. `AttesterExit` uses the same domain but is left out, because it
-    /// withdraws the stake.
+    /// All EIP-712 types for which an official node requests signatures. The rollup's `AttesterExit` type has the same domain but
+    /// is left out on purpose, because its signature withdraws the stake.
     pub const ALL: [Self; 5] = [
         Self::BlockProposal,
         Self::CheckpointProposal,
@@ -169,7 +166,8 @@ mod tests {
 
     use super::*;
 
-    /// Compares the digests with values that the viem library computed for the version 6 rollup on mainnet.
+    /// Checks the EIP-712 digest of each type against the value that the JavaScript library viem computed for the version 6
+    /// rollup on mainnet.
     #[test]
     fn the_digests_of_version_6_are_those_of_its_own_library() {
         let rollup = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");

@@ -28,20 +28,17 @@ pub use codec::{MAX_PAYLOAD_BYTES, MAX_SIGNERS, MAX_TX_HASHES, MAX_VOTE_BYTES, P
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "a few per slot, and shared behind an Arc")]
 pub enum DutyPayload {
-    /// The payload is a block proposal.
     Block(BlockPayload),
-    /// The payload is a checkpoint proposal.
     Checkpoint(CheckpointPayload),
-    /// The payload is an attestation to a checkpoint.
     Attestation(AttestationPayload),
-    /// The payload is the collected attestations and their signers. It includes all arguments of the L1 `propose` call, except
-    /// the proposer's signature over this payload.
+    /// The attestations collected for a checkpoint, with all other arguments of the L1 `propose` call except the proposer's
+    /// signature over this payload.
     Bundle(BundlePayload),
-    /// The payload is the EIP-712 typed data of a signal (a vote) in a governance round.
+    /// The EIP-712 typed data of a proposer's signal in support of a governance payload.
     GovernanceVote(GovernanceSignal),
-    /// The payload is the EIP-712 typed data of a vote in a slashing round.
+    /// The EIP-712 typed data of a proposer's vote to slash validators.
     SlashingVote(SlashingVote),
-    /// The payload is a message built by an official node, of which only the hash is known.
+    /// A message built by an official node, of which the log knows only the hash.
     Opaque(OpaquePayload),
 }
 
@@ -49,35 +46,32 @@ pub enum DutyPayload {
 /// cannot be verified from the hash (safety rule R26).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpaquePayload {
-    /// The slot of the duty.
     pub slot: Slot,
-    /// The kind of duty.
     pub kind: DutyKind,
-    /// The message hash that the official node computed.
     pub hash: B256,
-    /// The rule that turns `hash` into the signing root.
+    /// The rule that turns the official node's message hash into the signing root, either by adding the EIP-191 prefix or by
+    /// using the hash unchanged.
     pub form: HashForm,
 }
 
 /// The payload that a claim stores for one block proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockPayload {
-    /// The block's header.
     pub header: BlockHeader,
     /// The block's position in its checkpoint, from 0.
     pub index: BlockIndex,
     /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
-    /// Archive root after the block.
+    /// The root of the archive tree once this block's hash has been added.
     pub archive: Fr,
     /// The hashes of the block's transactions, in order.
     pub tx_hashes: Vec<Fr>,
     /// True if the block is claimed together with its checkpoint, and is sent inside the checkpoint proposal. If the last
     /// sub-slot produces no block, no block of the checkpoint has this flag.
     pub is_last: bool,
-    /// The number of the checkpoint that contains the block.
     pub checkpoint: CheckpointNumber,
-    /// The inputs with which the checkpoint was started. They are present for block index 0, and for no other block.
+    /// The parent state and the L1 inputs from which the checkpoint is built. Only the checkpoint's first block (index 0) has
+    /// them.
     pub start: Option<CheckpointStart>,
 }
 
@@ -88,11 +82,10 @@ pub struct CheckpointStart {
     pub parent_archive: Fr,
     /// The number of the L1 block at which the checkpoint's inputs were read.
     pub l1_block: L1BlockNumber,
-    /// The hash of the L1 block `l1_block`.
     pub l1_block_hash: B256,
-    /// L1 recipient of rewards.
+    /// The L1 address that receives the rewards for the checkpoint.
     pub coinbase: Address,
-    /// L2 recipient of fees.
+    /// The L2 address that the proposer names as the recipient of fees.
     pub fee_recipient: Fr,
     /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,
@@ -103,17 +96,14 @@ pub struct CheckpointStart {
 /// The payload that a claim stores for a checkpoint proposal, including the checkpoint's last block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointPayload {
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// The archive root after the checkpoint.
     pub archive: Fr,
     /// The proposed change to the fee asset's price, in basis points.
     pub fee_asset_price_modifier: i64,
-    /// The number of blocks in the checkpoint.
     pub block_count: u32,
     /// The checkpoint's last block. The signature of the checkpoint proposal does not cover it.
     pub last_block: BlockPayload,
-    /// The checkpoint's number.
     pub checkpoint: CheckpointNumber,
 }
 
@@ -121,7 +111,6 @@ pub struct CheckpointPayload {
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttestationPayload {
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// The archive root after the checkpoint.
     pub archive: Fr,
@@ -142,7 +131,6 @@ pub struct BundlePayload {
     pub propose: ProposeArgs,
     /// The `blobInput` argument of `propose`, which is the number of blobs followed by their commitments.
     pub blob_input: Vec<u8>,
-    /// The checkpoint's number.
     pub checkpoint: CheckpointNumber,
     /// An optional call that removes an earlier checkpoint with bad attestations, sent before `propose` in the same L1
     /// transaction. No signature covers it, because the rollup contract accepts it from anyone.
@@ -150,7 +138,8 @@ pub struct BundlePayload {
 }
 
 impl DutyPayload {
-    /// Returns the bytes whose keccak-256 hash is the official message hash, or `None` for an opaque payload.
+    /// Returns the bytes whose keccak-256 hash is the duty's message hash. Returns `None` for an official node's payload, of
+    /// which only the hash is known.
     pub fn message(&self) -> Option<Vec<u8>> {
         Some(match self {
             Self::Block(block) => block.message(),
@@ -163,7 +152,8 @@ impl DutyPayload {
         })
     }
 
-    /// Returns the message hash, which is the value that the official high-availability signer stores for a duty.
+    /// Returns the duty's message hash, which is the value that official nodes store in their high-availability database when
+    /// they claim the duty.
     pub fn message_hash(&self) -> B256 {
         if let Self::Opaque(opaque) = self {
             return opaque.hash;
@@ -184,7 +174,6 @@ impl DutyPayload {
         }
     }
 
-    /// Returns the kind of duty that this payload is for.
     pub const fn kind(&self) -> DutyKind {
         match self {
             Self::Block(block) => DutyKind::BlockProposal { index: block.index },
@@ -197,7 +186,6 @@ impl DutyPayload {
         }
     }
 
-    /// Returns the slot of the duty that this payload is for.
     pub const fn slot(&self) -> Slot {
         match self {
             Self::Block(block) => block.header.global_variables.slot,

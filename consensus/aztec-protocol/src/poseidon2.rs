@@ -11,7 +11,6 @@ use alloy_primitives::U256;
 /// The four field elements that the permutation transforms. Each must be below the modulus.
 pub type Poseidon2State = [U256; 4];
 
-/// Applies the Poseidon2 permutation to one state.
 pub fn permute(state: Poseidon2State) -> Poseidon2State {
     scalar::permute(state)
 }

@@ -17,7 +17,6 @@ use crate::units::{SigningRoot, Slot};
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/fee_asset_price_oracle.ts`; npm @aztec/l1-artifacts 4.1.2, `FeeLib`.
 pub const MAX_FEE_ASSET_PRICE_MODIFIER: i64 = 100;
 
-/// The selector of `propose`.
 pub const PROPOSE_SELECTOR: [u8; 4] = abi::proposeCall::SELECTOR;
 
 mod abi {
@@ -42,11 +41,10 @@ mod abi {
 /// The proposed checkpoint, as the first argument of the rollup contract's `propose` function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposeArgs {
-    /// Archive root after the checkpoint.
+    /// The root of the archive tree once all blocks of the checkpoint have been added.
     pub archive: Fr,
     /// The proposed change to the fee asset's price, in basis points from -100 to 100.
     pub fee_asset_price_modifier: i64,
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
 }
 
@@ -55,7 +53,6 @@ pub struct ProposeArgs {
 /// Source: npm @aztec/l1-artifacts 4.1.2, `IRollupCore.propose`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposeCall {
-    /// The proposed checkpoint.
     pub args: ProposeArgs,
     /// The committee's attestations, in the rollup contract's packed format.
     pub attestations: CommitteeAttestations,
@@ -67,20 +64,21 @@ pub struct ProposeCall {
     pub blob_input: Vec<u8>,
 }
 
-/// A decoded `propose` call whose checkpoint may be malformed. The rollup contract does not check that the archive root and the
-/// header's values are field elements, so callers must verify the attestations before they rely on the arguments.
+/// A decoded `propose` call whose checkpoint may be malformed, because the rollup contract does not check that the archive root
+/// and the header's values are field elements. Callers must verify the attestations before they rely on the arguments.
 #[derive(Debug)]
 pub struct RawProposeCall {
     /// The slot in the checkpoint header, which the rollup contract requires to be the current slot.
     pub slot: Slot,
-    /// The digest that attesters sign, computed from the unvalidated ABI words.
+    /// The digest that attesters sign. It is computed from the raw calldata, so it is available even if the checkpoint is
+    /// malformed.
     pub payload_digest: B256,
-    /// The parsed checkpoint, or the error that makes it unusable for any node.
+    /// The parsed checkpoint, or the error that shows it to be malformed. No node can use a malformed checkpoint.
     pub args: Result<ProposeArgs, ProposeError>,
     /// The committee's attestations, in the rollup contract's packed format.
     pub attestations: CommitteeAttestations,
-    /// The committee members that the caller listed as signers. No hash stored on L1 covers `signers`, `signature` or
-    /// `blob_input`.
+    /// The committee members that the L1 caller listed as signers. No hash stored on L1 covers this list, the proposer's
+    /// signature or the blob input.
     pub signers: Vec<Address>,
     /// The proposer's signature over attestations and signers.
     pub signature: RawSignature,
@@ -180,7 +178,7 @@ impl RawProposeCall {
         })
     }
 
-    /// Returns the signing root of the attestations.
+    /// Returns the signing root that the committee's attestations to this checkpoint must have signed.
     pub fn attestation_root(&self) -> SigningRoot {
         eip191(self.payload_digest)
     }

@@ -16,20 +16,17 @@ const MAX_BLOCK_HASH_BYTES: usize = 128;
 /// The status message that two peers exchange as a handshake after they connect. Official nodes compare only the version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StatusMessage {
-    /// The network's version string.
+    /// The version string that identifies the node's network. It encodes the L1 chain, the rollup and the protocol's circuits.
     pub version: String,
-    /// Number of the node's newest block.
     pub latest_block: BlockNumber,
     /// The hash of the node's newest block, as text.
     pub latest_block_hash: String,
-    /// Number of the node's newest finalized block.
     pub finalized_block: BlockNumber,
 }
 
 /// The handshake request from a node that accepts only validators as peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthRequest {
-    /// The status of the node that sends the request.
     pub status: StatusMessage,
     /// The challenge that the peer must sign with an attester key. See [`crate::gossip::challenge_hash`].
     pub challenge: Fr,
@@ -38,9 +35,8 @@ pub struct AuthRequest {
 /// The response to an [`AuthRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthResponse {
-    /// The status of the responding node.
     pub status: StatusMessage,
-    /// An attester's signature of the challenge.
+    /// An attester's signature over the challenge in the peer's `AuthRequest`.
     pub signature: Signature,
 }
 
@@ -49,7 +45,8 @@ pub struct AuthResponse {
 pub struct BlockTxsRequest {
     /// The archive root after the block, which identifies the block.
     pub archive: Fr,
-    /// Hashes of the wanted transactions, for a peer that does not know the block. The list may be empty.
+    /// The hashes of the wanted transactions, so that a peer that does not know the block can still find them. The list may be
+    /// empty.
     pub tx_hashes: Vec<Fr>,
     /// One bit for each transaction of the block, set if it is wanted.
     pub wanted: BitVector,
@@ -66,19 +63,17 @@ pub struct BlockTxsResponse {
     pub available: BitVector,
 }
 
-/// A list of bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BitVector(Vec<bool>);
 
 impl StatusMessage {
-    /// Writes the status.
     pub fn encode(&self) -> Vec<u8> {
         let text = |text: &str| [&wire_count(text.len())[..], text.as_bytes()].concat();
         let number = |block: BlockNumber| wire_u32(block.get()).to_vec();
         [text(&self.version), number(self.latest_block), text(&self.latest_block_hash), number(self.finalized_block)].concat()
     }
 
-    /// Reads a status.
+    /// Decodes a peer's status message from the official wire format.
     ///
     /// # Errors
     /// [`PeerMessageError`].
@@ -97,7 +92,7 @@ impl StatusMessage {
 }
 
 impl AuthRequest {
-    /// Reads the request.
+    /// Decodes a peer's authentication request from the official wire format.
     ///
     /// # Errors
     /// [`PeerMessageError`].
@@ -108,12 +103,11 @@ impl AuthRequest {
 }
 
 impl AuthResponse {
-    /// Writes the response.
     pub fn encode(&self) -> Vec<u8> {
         [&self.status.encode()[..], &self.signature.to_wire68()].concat()
     }
 
-    /// Reads the response.
+    /// Decodes a peer's authentication response from the official wire format.
     ///
     /// # Errors
     /// [`PeerMessageError`].
@@ -124,7 +118,6 @@ impl AuthResponse {
 }
 
 impl BlockTxsRequest {
-    /// Writes the request.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = self.archive.to_be_bytes().to_vec();
         write_hashes(&self.tx_hashes, &mut bytes);
@@ -132,7 +125,7 @@ impl BlockTxsRequest {
         bytes
     }
 
-    /// Reads the request.
+    /// Decodes a peer's request for a block's transactions from the official wire format.
     ///
     /// # Errors
     /// [`PeerMessageError`].
@@ -150,7 +143,8 @@ impl BlockTxsResponse {
         bytes
     }
 
-    /// Reads the response.
+    /// Decodes a peer's response with a block's transactions. Like official nodes, it accepts non-canonical encodings of the
+    /// transactions.
     ///
     /// # Errors
     /// [`PeerMessageError`].
@@ -174,7 +168,6 @@ pub fn encode_tx_response(bodies: &[Vec<u8>]) -> Vec<u8> {
 }
 
 impl BitVector {
-    /// Returns the bits in order.
     pub fn bits(&self) -> &[bool] {
         &self.0
     }

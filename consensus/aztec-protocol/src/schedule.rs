@@ -57,7 +57,6 @@ impl Schedule {
         Epoch::new(slot.get() / self.epoch_duration.max(1))
     }
 
-    /// Returns the first slot of `epoch`.
     pub const fn epoch_start(&self, epoch: Epoch) -> Slot {
         Slot::new(epoch.get().saturating_mul(self.epoch_duration))
     }

@@ -30,11 +30,9 @@ pub struct Signature {
 /// An unvalidated ECDSA signature, as it appears in calldata. All zeros means that the signature is absent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RawSignature {
-    /// Recovery byte.
+    /// The ECDSA recovery byte, which is 27 or 28 in a valid signature.
     pub v: u8,
-    /// The `r` component of the signature.
     pub r: B256,
-    /// The `s` component of the signature.
     pub s: B256,
 }
 
@@ -50,7 +48,6 @@ pub enum SignatureError {
     /// The input has the wrong length for the signature format.
     #[error("a signature of this form has {expected} bytes, got {found}")]
     Length { expected: usize, found: usize },
-    /// The text is not valid hexadecimal.
     #[error("signature is not hexadecimal: {0}")]
     Hex(#[from] hex::FromHexError),
     /// No public key can be recovered from the signature.
@@ -70,7 +67,6 @@ impl Signature {
         if s > HALF_ORDER { Err(SignatureError::HighS) } else { Ok(Self { r, s, v }) }
     }
 
-    /// Returns the `r` component.
     pub const fn r(&self) -> B256 {
         self.r
     }
@@ -140,10 +136,10 @@ impl Signature {
 }
 
 impl RawSignature {
-    /// Validates `v` and `s`, and returns the checked signature.
+    /// Checks that `v` is 27 or 28 and that `s` is in the lower half of the curve order, and returns the validated signature.
     ///
     /// # Errors
-    /// The same as for [`Signature::new`].
+    /// `SignatureError::RecoveryByte` or `SignatureError::HighS`, as from [`Signature::new`].
     pub fn parse(&self) -> Result<Signature, SignatureError> {
         Signature::new(self.r, self.s, self.v)
     }

@@ -1,5 +1,6 @@
-//! Implements Aztec's Merkle trees. These are the append-only Poseidon2 trees, stored as their right edge only, and the trees
-//! over lists of messages and block hashes.
+//! Implements Aztec's Merkle trees. The append-only Poseidon2 trees keep only the nodes on their right edge, which suffice to
+//! append leaves and compute the root. The smaller trees over lists of messages and block hashes are computed from all their
+//! leaves.
 
 mod frontier;
 mod indexed;
@@ -12,20 +13,16 @@ pub use message::{
     blocks_root, checkpoint_out_hash, epoch_out_hash, in_hash, tx_out_hash,
 };
 
-/// Height of the tree of note hashes.
 pub const NOTE_HASH_TREE_HEIGHT: u8 = 42;
 
-/// Height of the tree of nullifiers.
 pub const NULLIFIER_TREE_HEIGHT: u8 = 42;
 
-/// Height of the tree of public data.
 pub const PUBLIC_DATA_TREE_HEIGHT: u8 = 40;
 
 /// The height of the archive tree, which has one leaf per block, including genesis.
 pub const ARCHIVE_HEIGHT: u8 = 30;
 
-/// Height of the tree of L1-to-L2 messages.
 pub const MESSAGE_TREE_HEIGHT: u8 = 36;
 
-/// Height of the subtree of messages that each checkpoint appends.
+/// The height of the subtree that each checkpoint appends to the L1-to-L2 message tree.
 pub const MESSAGE_SUBTREE_HEIGHT: u8 = 10;

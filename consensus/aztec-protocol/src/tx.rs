@@ -75,11 +75,13 @@ pub struct Tx {
     /// The transaction hash that the sender declared. It is always correct for a transaction received over JSON-RPC, because the
     /// JSON decoder computes it.
     pub hash: TxHash,
-    /// Public inputs of the proof.
+    /// The public inputs of the transaction's proof, which describe the result of its private execution. The transaction hash
+    /// covers exactly this data.
     pub data: KernelOutput,
     /// The zero-knowledge proof of the transaction's private execution.
     pub proof: Proof,
-    /// Fields of the contract class logs, in the order of their hashes in `data`.
+    /// The contents of the transaction's contract class logs. They are in the same order as their hashes in the proof's public
+    /// inputs.
     pub contract_class_logs: Vec<ContractClassLogFields>,
     /// The calldata of the public calls. Each call refers to its calldata by hash.
     pub calldata: Vec<Calldata>,
@@ -92,7 +94,6 @@ pub struct Expiry(u64);
 /// An error from decoding a transaction from bytes or JSON.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TxError {
-    /// The serialized transaction is malformed.
     #[error(transparent)]
     Read(#[from] ByteReadError),
     /// The transaction's anchor, the header of the block that it was built against, is malformed.
@@ -161,7 +162,6 @@ impl Tx {
         bytes
     }
 
-    /// Returns the size of the serialized transaction in bytes.
     pub fn size(&self) -> usize {
         let logs = self.contract_class_logs.len() * CONTRACT_CLASS_LOG_FIELDS * FIELD_BYTES;
         let calldata: usize = self.calldata.iter().map(Calldata::size).sum();
@@ -187,7 +187,6 @@ impl ContractClassLogFields {
 }
 
 impl Expiry {
-    /// Creates an expiry from a Unix time in seconds.
     pub const fn new(timestamp: u64) -> Self {
         Self(timestamp)
     }
@@ -213,8 +212,8 @@ fn write_proof(proof: &Proof, bytes: &mut Vec<u8>) {
     proof.write(bytes);
 }
 
-/// Converts a list length to one byte. Decoded transactions always fit. A longer list constructed by hand is written with the
-/// length 255, which gives an encoding that is rejected when read.
+/// Converts a list's length to the one-byte count that precedes it in a serialized transaction. The lists of a decoded
+/// transaction always fit. A longer list, constructed in code, gets the count 255, and decoding then rejects the bytes.
 fn count_byte(count: usize) -> u8 {
     u8::try_from(count).unwrap_or(u8::MAX)
 }

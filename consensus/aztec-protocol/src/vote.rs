@@ -27,15 +27,14 @@ mod abi {
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/empire_base.ts`; npm @aztec/l1-artifacts 4.1.2, `EmpireBase`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GovernanceSignal {
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The governance proposer contract.
+    /// The L1 contract that collects governance signals. Its address is part of the EIP-712 domain.
     pub verifying_contract: Address,
     /// The address of the governance payload contract that the signal supports.
     pub payload: Address,
     /// The slot in which the signal must be included on L1.
     pub slot: Slot,
-    /// The address of the rollup contract.
+    /// The address of the rollup contract whose proposer sends the signal.
     pub instance: Address,
 }
 
@@ -45,9 +44,8 @@ pub struct GovernanceSignal {
 /// `TallySlashingProposer`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlashingVote {
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The slashing proposer contract.
+    /// The L1 contract that collects slashing votes. Its address is part of the EIP-712 domain.
     pub verifying_contract: Address,
     /// The slash level for each validator, packed by [`pack_votes`].
     pub votes: Vec<u8>,
@@ -58,18 +56,16 @@ pub struct SlashingVote {
 /// The penalty that a slashing vote proposes for one validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlashLevel {
-    /// The validator is not slashed.
     None,
-    /// The validator is slashed by the small amount.
+    /// The validator loses the smallest of the three penalties that the slashing contract defines.
     Small,
-    /// The validator is slashed by the medium amount.
+    /// The validator loses the middle one of the three penalties that the slashing contract defines.
     Medium,
-    /// The validator is slashed by the large amount.
+    /// The validator loses the largest of the three penalties that the slashing contract defines.
     Large,
 }
 
 impl GovernanceSignal {
-    /// The EIP-712 domain name for governance signals.
     pub const DOMAIN: &str = "EmpireBase";
 
     /// Returns the signing root, which is the signal's EIP-712 digest.
@@ -137,8 +133,8 @@ impl From<abi::Signature> for RawSignature {
     }
 }
 
-/// Packs slash levels into two bits each, filling each byte from its low bits. `levels` must be ordered by epoch, and then by
-/// position in the committee.
+/// Packs the slash levels of a slashing vote into two bits each, filling each byte from its low bits. `levels` has one entry for
+/// each committee member of each epoch that the vote covers, ordered by epoch and then by position in the committee.
 ///
 /// Source: npm @aztec/stdlib 4.1.2, `src/slashing/tally.ts`.
 pub fn pack_votes(levels: &[SlashLevel]) -> Vec<u8> {

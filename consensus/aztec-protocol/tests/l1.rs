@@ -364,7 +364,8 @@ fn proposal(entry: &Value, rollup: Address) {
     assert!(ProposeCall::decode(&wild).is_err(), "an archive above the modulus was accepted");
 }
 
-/// Checks the invalidation calls for both kinds of attestation fault against calls that the real contract accepted.
+/// Checks the calls that invalidate a checkpoint, for too few attestations and for a wrong attestation, against recorded calls
+/// that the real rollup contract accepted.
 fn invalidations(vectors: &mut Fixture) {
     let section = vectors.at("invalidations");
     let (few, bad) = (section["insufficient"].clone(), section["badAttestation"].clone());

@@ -87,8 +87,8 @@ fn signature_rule(entry: &Value) {
     }
 }
 
-/// Checks a payload's message, message hash, signing root and signer against a vector. Also checks that its stored form decodes,
-/// and that truncated or extended copies do not.
+/// Checks a payload's message, message hash, signing root and signer against the golden vector `entry`. Also checks that the
+/// payload's encoding for the signing log decodes, and that truncated or extended copies do not.
 fn signed(entry: &Value, payload: &DutyPayload) {
     assert_eq!(payload.message().unwrap(), bytes(&entry["payloadToSign"]));
     assert_eq!(payload.message_hash(), word(&entry["payloadHash"]));
@@ -209,8 +209,8 @@ fn attestations_and_signers(entry: &Value) {
     signed(entry, &payload);
 }
 
-/// Checks a vote's digest, message and signer against a vector. Also checks that its stored form decodes, and that truncated or
-/// extended copies do not.
+/// Checks the digest, message and signer of a governance or slashing vote against the golden vector `entry`. Also checks that the
+/// vote's encoding for the signing log decodes, and that truncated or extended copies do not.
 fn voted(entry: &Value, kind: DutyKind, payload: &DutyPayload) {
     let root = payload.signing_root();
     assert_eq!((payload.kind(), payload.slot().get()), (kind, number(&entry["slot"])));

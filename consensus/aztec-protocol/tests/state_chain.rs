@@ -1,5 +1,5 @@
-//! Rebuilds whole chains that the official builder and an official node produced, and compares the results. See
-//! `fixtures/README.md`.
+//! Rebuilds whole chains that the official checkpoint builder and an official node produced, and compares the results with the
+//! recorded values. See `fixtures/README.md`.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
@@ -129,8 +129,8 @@ impl Replay {
     }
 }
 
-/// Reads the content of a block that the official software executed. The trees are copied from the recorded header, because this
-/// crate does not compute them.
+/// Reads a block's content from a golden vector of the official software. The roots of the trees that transactions write are
+/// copied from the recorded header, because this crate does not compute them.
 fn content(block: &Value) -> BlockContent {
     let header = block_header(&block["header"]);
     let effect = |tx: &Value| {

@@ -26,7 +26,6 @@ pub enum CertificatesError {
     /// The file or directory already exists. Nothing is ever overwritten.
     #[error("{path} exists already")]
     Exists { path: PathBuf },
-    /// A file or directory cannot be written.
     #[error("cannot write {path}")]
     Write {
         path: PathBuf,
@@ -46,7 +45,6 @@ pub enum CertificatesError {
     /// The cluster file is unreadable or invalid, for example because two replicas share an address.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
-    /// Generating a key or signing a certificate failed.
     #[error("a certificate cannot be made")]
     Certificate(#[from] rcgen::Error),
 }
@@ -56,14 +54,12 @@ pub enum CertificatesError {
 pub struct NewReplica {
     /// The replica's number, which identifies it in `cluster.json`.
     pub replica: ReplicaId,
-    /// The address at which the other replicas reach it, as `host:port`.
+    /// The address at which the other replicas reach this replica, as `host:port`.
     pub address: String,
-    /// The replica's kind, either full or witness.
     pub kind: MemberKind,
 }
 
 impl NewReplica {
-    /// Describes a full replica, which holds keys.
     pub const fn full(replica: ReplicaId, address: String) -> Self {
         Self { replica, address, kind: MemberKind::Full }
     }
@@ -114,9 +110,9 @@ pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     Ok(cluster)
 }
 
-/// Writes `ports-cert.pem` and `ports-key.pem` into a replica's directory under `out`, for the ports that official nodes connect
-/// to. The certificate is valid for the replica's host and for `names`. It is a server certificate only, and cannot be used to
-/// act as a member, because replicas identify each other by fingerprint.
+/// Writes `ports-cert.pem` and `ports-key.pem` into a replica's directory under `out`, for its database port and signer port. The
+/// certificate is valid for the replica's host and for the additional host names in `names`. It is a server certificate only, and
+/// its holder cannot act as a member, because replicas identify each other by the fingerprints of their own certificates.
 ///
 /// # Errors
 /// [`CertificatesError`].

@@ -25,7 +25,7 @@ pub struct ClusterFile {
 pub struct ReplicaAddress {
     /// The replica's permanent number. A founding member also uses it as its first Raft id.
     pub id: ReplicaId,
-    /// The address at which the other replicas reach it, as `host:port`.
+    /// The address at which the other replicas reach this replica, as `host:port`.
     pub address: String,
     /// The SHA-256 hash of the replica's DER-encoded certificate, as 64 hex digits.
     pub fingerprint: String,
@@ -37,7 +37,6 @@ pub struct ReplicaAddress {
 /// An error from reading or validating `cluster.json`.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterFileError {
-    /// The file cannot be read.
     #[error("cannot read {path}")]
     Read {
         path: String,
@@ -57,17 +56,16 @@ pub enum ClusterFileError {
     /// A fingerprint is not 64 hexadecimal digits.
     #[error("fingerprint of replica {replica} is {found:?}, expected 64 hexadecimal digits")]
     Fingerprint { replica: ReplicaId, found: String },
-    /// The file lists no replicas.
     #[error("it names no replica, expected at least one")]
     Empty,
     /// Two replicas have the same id, address or fingerprint.
     #[error("replica {replica} has the same {what} as replica {other}, which was listed before: give it one of its own")]
     Shared {
-        /// The replica that is listed later.
+        /// Of the two conflicting entries in `cluster.json`, the replica that is listed later.
         replica: ReplicaId,
-        /// The replica that is listed earlier.
+        /// Of the two conflicting entries in `cluster.json`, the replica that is listed earlier.
         other: ReplicaId,
-        /// The name of the field that has the same value for both.
+        /// The property that the two replicas share, which is their id, address or fingerprint.
         what: &'static str,
     },
 }
@@ -91,7 +89,6 @@ impl ClusterFile {
         Ok(file)
     }
 
-    /// Returns the entry for replica `id`, if the file lists it.
     pub fn replica(&self, id: ReplicaId) -> Option<&ReplicaAddress> {
         self.replicas.iter().find(|replica| replica.id == id)
     }

@@ -8,14 +8,12 @@ pub struct ServiceEnvelope {
     /// The sender's cluster id. The certificate alone does not identify the cluster, because a certificate can outlive the
     /// cluster that it was made for.
     pub cluster: [u8; 16],
-    /// The number of the service that should receive the message.
     pub service: u8,
     /// The message, as encoded by [`crate::Service::encode`].
     pub message: Bytes,
 }
 
 impl ServiceEnvelope {
-    /// Encodes the envelope for sending.
     pub fn encode(&self) -> Bytes {
         [&self.cluster[..], &[self.service], &self.message].concat().into()
     }

@@ -29,11 +29,10 @@ impl std::fmt::Display for MemberKind {
 pub struct Member {
     /// The replica's permanent number, which stays the same when its Raft id changes.
     pub name: ReplicaId,
-    /// The address at which the other replicas reach it, as `host:port`.
+    /// The address at which the other replicas reach this member, as `host:port`.
     pub address: String,
     /// The SHA-256 hash of the member's DER-encoded certificate.
     pub fingerprint: [u8; 32],
-    /// The member's kind, either full or witness.
     pub kind: MemberKind,
 }
 

@@ -22,7 +22,7 @@ pub struct Service {
     pub version: u8,
     /// The members that may send requests to this service.
     pub audience: Audience,
-    /// The maximum number of queued requests. Further requests are refused.
+    /// The maximum number of incoming requests that may wait for the service to handle them. Further requests are refused.
     pub queue: usize,
 }
 
@@ -40,7 +40,7 @@ pub enum Audience {
 pub struct ServiceRequest {
     /// The sending replica, as identified by its certificate.
     pub from: ReplicaId,
-    /// The encoded request.
+    /// The request as written by `Service::encode`, which is a version byte followed by postcard data.
     pub bytes: Bytes,
     /// The channel for the response. It closes if the sender stops waiting.
     pub reply: oneshot::Sender<Bytes>,
@@ -79,8 +79,8 @@ impl Services {
         opened
     }
 
-    /// Passes a member's request to a service and waits for the response. Returns `None` if the member is not permitted, the
-    /// service is not open, its queue is full, or it drops the request.
+    /// Passes a member's request to a service and waits for the response. Returns `None` if the service is not registered, is
+    /// closed to witnesses and the member is one, has a full queue, or drops the request.
     pub async fn deliver(&self, from: &Member, service: u8, bytes: Bytes) -> Option<Bytes> {
         let (reply, answer) = oneshot::channel();
         let may_ask = |inbox: &&Inbox| inbox.audience == Audience::Members || from.kind == MemberKind::Full;

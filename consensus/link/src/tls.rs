@@ -25,7 +25,7 @@ pub enum TlsError {
     #[error("{file} holds no usable {what}")]
     Pem {
         file: &'static str,
-        /// The expected content, either "certificate" or "private key".
+        /// The content that the PEM file should hold, either "certificate" or "private key".
         what: &'static str,
         #[source]
         source: rustls::pki_types::pem::Error,
@@ -74,7 +74,6 @@ impl TlsIdentity {
         Ok(Self { roots: Arc::new(roots), certificate: certificate("cert.pem")?, key, provider })
     }
 
-    /// Returns the fingerprint of this replica's own certificate.
     pub fn fingerprint(&self) -> Fingerprint {
         fingerprint(&self.certificate)
     }

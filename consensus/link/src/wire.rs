@@ -11,22 +11,23 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tls::Fingerprint;
 
-/// The maximum size in bytes of a frame other than a snapshot. The largest command is a little over 4 MiB, and an append takes no
-/// more entries once it holds 4 MiB.
+/// The maximum size in bytes of a frame other than a snapshot. It leaves room for the largest Raft append, whose batch stops
+/// growing at 4 MiB and whose last entry may be a little over 4 MiB.
 pub(crate) const MAX_FRAME_BYTES: usize = 16 << 20;
 /// The maximum size in bytes of a frame that carries a snapshot.
 pub(crate) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
-/// The maximum size in bytes of an envelope that carries a request. The response may be as large as a frame.
+/// The maximum size in bytes of an envelope that carries a service's request. The response has the higher limit of
+/// `MAX_FRAME_BYTES`.
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;
 /// The lowest network throughput that the timeouts allow for, in bytes per second.
 const MIN_BYTES_PER_SECOND: usize = 128 << 10;
-/// The minimum timeout for a transfer. openraft gives an append only one heartbeat interval, which is too short for a slow sync
-/// at the receiver or for several MiB over a slow network. Heartbeats use a separate connection, so the longer timeout does not
-/// delay them.
+/// The minimum timeout for sending data to another replica. openraft's own timeout for an append is one heartbeat interval, which
+/// is too short for a slow disk sync at the receiver or for several MiB over a slow network. Heartbeats use a separate
+/// connection, so the longer timeout does not delay them.
 const MIN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the timeout for transferring `bytes` bytes to another replica. A shorter timeout would only cause the same data to be
-/// sent again.
+/// Returns the timeout for sending `bytes` bytes to another replica. It grows with the size, because a transfer that times out on
+/// a slow network would only be started again.
 pub fn transfer_timeout(bytes: usize) -> Duration {
     let carried = u64::try_from(bytes / MIN_BYTES_PER_SECOND).unwrap_or(u64::MAX);
     MIN_TRANSFER_TIMEOUT.saturating_add(Duration::from_secs(carried))
@@ -54,7 +55,7 @@ pub enum WireRoute {
     Frame,
     /// The body is an encoded frame that carries a snapshot, which has a higher size limit.
     Snapshot,
-    /// The body is empty, and the sender requests the membership status of its own certificate. [`Handler::testify`] serves this
+    /// The request has no body, and asks whether the sender's certificate belongs to a member. [`Handler::testify`] answers it
     /// even for non-members.
     Admission,
     /// The body is a [`crate::ServiceEnvelope`], which [`Handler::deliver`] serves.
@@ -64,18 +65,17 @@ pub enum WireRoute {
 /// An encoded request with the member that it is addressed to.
 #[derive(Clone, Debug)]
 pub struct WireRequest {
-    /// The member's replica number, which must match the name in its certificate.
+    /// The replica number of the receiving member, which must match the name in its certificate.
     pub name: ReplicaId,
-    /// The member's address, as `host:port`.
+    /// The address of the receiving member, as `host:port`.
     pub address: String,
     /// The SHA-256 hash of the member's DER-encoded certificate. The request is sent only to a server that presents this
     /// certificate.
     pub fingerprint: [u8; 32],
     /// The lane whose pooled connection is used, or `None` to open a connection for this request alone.
     pub lane: Option<Lane>,
-    /// The kind of body in `frame`.
+    /// The kind of the request's body, which selects its size limit and the receiver's handler method.
     pub route: WireRoute,
-    /// The encoded request body.
     pub frame: Bytes,
 }
 
@@ -99,7 +99,6 @@ pub trait Wire: Send + Sync + 'static {
     /// Returns the SHA-256 fingerprint of this replica's own certificate.
     fn fingerprint(&self) -> Fingerprint;
 
-    /// Sends a request to a member and returns the response.
     fn carry(&self, outgoing: WireRequest) -> BoxFuture<'_, Result<Bytes, WireError>>;
 
     /// Binds this replica's listening address and returns a future that serves it until `stop` is cancelled. Each request is
@@ -116,14 +115,16 @@ pub trait Handler: Send + Sync + 'static {
     /// Checks whether the body of a request from `sender` should be read. Only members are admitted.
     fn admits(&self, sender: &Fingerprint) -> bool;
 
-    /// Reports that a connection from `sender` has closed, from either side. A leader keeps its connections open, so this may
-    /// mean that its process has exited.
+    /// Notifies the handler that a connection from `sender` was closed by either end. A leader keeps its connections open, so if
+    /// `sender` is the leader, its process may have exited.
     fn connection_ended(&self, sender: &Fingerprint);
 
-    /// Returns the refusal to send to a former member that was not admitted, or `None` if `sender` was never a member.
+    /// Returns the encoded refusal for a request from a former member, whose body is not read. Returns `None` if `sender` was
+    /// never a member.
     fn turn_away(&self, sender: &Fingerprint) -> Option<Bytes>;
 
-    /// Returns this replica's encoded report on the membership status of the `sender` certificate.
+    /// Returns this replica's encoded answer to the question whether the certificate `sender` belongs to a member. Non-members
+    /// may ask too.
     fn testify(&self, sender: &Fingerprint) -> Bytes;
 
     /// Serves a frame of the signing log and returns the response, or `None` if the bytes are not a valid frame.

@@ -23,7 +23,6 @@ const REELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The result of a successful hand-over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandedOver {
-    /// The new leader.
     pub to: ReplicaId,
     /// The time from the start of the hand-over until this replica saw the new leader.
     pub took: Duration,
@@ -44,21 +43,21 @@ pub enum HandOverRefusal {
     /// The successor did not take over in time. This replica has stepped down to force an election, which it may win itself.
     #[error("replica {to} did not take over within {waited_ms} ms; an election was held, and {}", describe_leader(*leader))]
     NotTaken {
-        /// The intended successor.
+        /// The replica that should have taken over leadership.
         to: ReplicaId,
         waited_ms: u64,
-        /// The leader after the election, if known.
+        /// The leader after the election that followed the failed hand-over, if this replica knows it.
         leader: Option<ReplicaId>,
     },
 }
 
 impl Leadership {
-    /// Hands leadership over because of fitness, and records the time so that the pause before the next such hand-over doubles.
-    /// Hand-overs that an operator requests are not recorded, because the longer pause could keep leadership on a replica that
-    /// fails right afterwards.
+    /// Hands leadership over to a fitter replica, and records the time. Each recorded hand-over doubles the pause before fitness
+    /// can cause the next. An operator's hand-overs are not recorded, because the longer pause could keep leadership on a replica
+    /// that fails right afterwards.
     ///
     /// # Errors
-    /// As for [`Self::hand_over`].
+    /// `HandOverError`, as from [`Self::hand_over`].
     pub async fn hand_over_by_fitness(&self, to: ReplicaId) -> Result<HandedOver, HandOverError> {
         self.note_hand_over();
         self.hand_over(to).await
@@ -109,8 +108,8 @@ impl Leadership {
         Err(HandOverRefusal::NotTaken { to, waited_ms: runtime::elapsed_ms(started), leader }.into())
     }
 
-    /// Returns the best other full voter to hand over to, or `None` if there is none. Candidates are compared by whether they
-    /// respond, then by the configured ranking, then by how far their log lags.
+    /// Returns the best successor among the other full replicas that vote, or `None` if there is none. Replicas that respond come
+    /// first. Ties are broken by the ranking from `set_ranking`, and then by the smallest replication lag.
     pub fn best_successor(&self) -> Option<ReplicaId> {
         let own = self.inner.shared.me.raft_id;
         let others =

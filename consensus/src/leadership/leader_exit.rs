@@ -25,12 +25,14 @@ use crate::transport::TransportCallError;
 
 /// The timeout for the probe that checks whether a process still listens at the leader's address.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
-/// The number of quick pre-vote rounds after the leader is found to have exited.
+/// The number of Raft pre-vote rounds that a follower starts in quick succession after it finds that the leader's process has
+/// exited.
 const QUICK_ROUNDS: u32 = 8;
-/// The minimum interval between quick pre-vote rounds. It also sets the delay between the campaigns of different voters.
+/// The minimum interval between a follower's first Raft pre-vote rounds after the leader's process has exited. The voters'
+/// campaigns are also staggered by multiples of it, so that they do not split the vote.
 const QUICK_ROUND_INTERVAL: Duration = Duration::from_millis(25);
-/// The base interval between the slow pre-vote rounds, which follow the quick rounds for as long as the leader's lease would have
-/// lasted.
+/// The base interval between further Raft pre-vote rounds, if the first quick rounds after the leader's exit have elected nobody.
+/// These rounds continue for as long as the old leader's lease would have lasted.
 const SLOW_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A task that campaigns early when it detects that the leader's process has exited.
@@ -40,8 +42,8 @@ pub(crate) struct LeaderExitDetector {
 }
 
 impl LeaderExitDetector {
-    /// Checks each member that `broken` reports as disconnected, and campaigns if it was the leader and has exited. Runs until
-    /// `stop` is cancelled.
+    /// Receives from `broken` each member whose connection has closed, and campaigns if that member was the leader and its
+    /// process has exited. Runs until `stop` is cancelled.
     pub(crate) async fn run(self, mut broken: mpsc::Receiver<RaftId>) {
         loop {
             tokio::select! {
@@ -106,11 +108,11 @@ impl LeaderExitDetector {
         self.stop.run_until_cancelled(self.keep_campaigning(seen, SLOW_ROUND_INTERVAL + round * QUICK_ROUNDS * before)).await;
     }
 
-    /// Keeps campaigning every `pause` until a new leader is elected or the old lease would have expired.
+    /// Campaigns again after every `pause`, until a new leader is elected or the old leader's lease would have expired.
     ///
-    /// The quick rounds can fail on a busy host, where a round starts before the previous responses arrive, or when two
-    /// candidates split the vote. Short election timeouts recover from that quickly, but long timeouts would leave the cluster
-    /// without a leader.
+    /// This follows the first quick pre-vote rounds after the leader's exit. Those rounds can fail on a busy host, where a round
+    /// starts before the previous responses arrive, or when two candidates split the vote. With long election timeouts, the
+    /// cluster would then stay without a leader for a long time.
     async fn keep_campaigning(&self, seen: &RaftMetrics<Raft>, pause: Duration) {
         let LeadershipHandles { raft, stalled, lease, .. } = &self.leadership.inner;
         let started = runtime::now();

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::Leadership;
 use crate::runtime;
 
-/// The delay before retrying the hand-over while the disk is still stalled.
+/// The delay before a leader with a stalled disk tries again to hand leadership over.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Hands over whenever the watchdog reports a stalled disk while this replica leads. Runs until `stop` is cancelled.

@@ -13,16 +13,16 @@ use crate::store::{FatalHandler, SyncClock};
 
 /// The duration after which an unfinished write or sync makes this replica stop granting and give up leadership.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The duration after which an unfinished write or sync aborts the process. The supervisor then restarts it, and the new process
-/// learns the disk's real state from the kernel.
+/// The duration after which an unfinished write or sync of the log aborts the process. The service manager then restarts the
+/// replica, which learns from the kernel what the disk really holds.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The most time between two polls that counts as waiting for the disk. A longer gap means that the process or its machine was
-/// suspended, which is not the disk's fault.
+/// The longest gap between two of the watchdog's polls that counts in full as time spent waiting for the disk. A longer gap means
+/// that the process or its machine was suspended, which must not count as a disk stall.
 const MAX_COUNTED_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The health of the disk, judged by the age of the oldest unfinished write or sync and by how long the running process has
-/// waited for it.
+/// The watchdog's verdict on the disk. The disk is stalled if the oldest unfinished write or sync is older than `STALL_TIMEOUT`.
+/// It is lost once the process has waited for longer than `ABORT_TIMEOUT`, not counting time in which the process was suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DiskHealth {
     Well,
@@ -40,8 +40,9 @@ fn verdict(age: Duration, waited: Duration) -> DiskHealth {
     }
 }
 
-/// Returns the total time spent waiting for the disk, given the total `before` at the previous poll and the `gap` since then. The
-/// gap is capped so that a suspension does not count, and the total never exceeds the operation's `age`.
+/// Returns how long the process has waited for an unfinished disk operation. `before` is the result at the watchdog's previous
+/// poll, and `gap` is the time since that poll. The gap is capped so that a suspension of the process does not count, and the
+/// result never exceeds the operation's `age`.
 fn waited(before: Duration, gap: Duration, age: Duration) -> Duration {
     age.min(before + gap.min(MAX_COUNTED_POLL_INTERVAL))
 }

@@ -13,8 +13,8 @@ use crate::runtime;
 /// The interval at which a witness that leads checks whether its successor has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Hands over whenever this replica leads and is a witness, according to either the membership or its cluster file (`listed`).
-/// Runs until `stop` is cancelled.
+/// Hands leadership over to a full replica whenever this replica leads and is a witness. It counts as a witness if either the
+/// Raft membership or `listed`, its kind in `cluster.json`, says so. Runs until `stop` is cancelled.
 pub(crate) async fn hand_over_as_witness(leadership: Arc<Leadership>, listed: MemberKind, stop: CancellationToken) {
     // Watch the server metrics, which change only with the leader or the membership. The full metrics change with every
     // heartbeat.

@@ -38,10 +38,11 @@ pub enum Unaccounted {
     /// R18).
     #[error("the log has recorded another signature of the duty")]
     OtherSignature,
-    /// The duty would not be granted again, because another root may have been signed for it.
+    /// The guard would no longer grant the duty, for example because its slot is closed or its attester is frozen. Another root
+    /// may have been signed for the duty.
     #[error(transparent)]
     Withdrawn(Box<Refusal>),
-    /// The cluster may have forgotten a claim, and has not closed the slots that had begun yet (safety rule R7).
+    /// The cluster may have lost a claim, and the leader has not yet closed the slots that have begun (safety rule R7).
     #[error("the slots that have begun are about to be closed")]
     Closing,
 }
@@ -73,7 +74,8 @@ impl SigningLog {
         Ok(AccountedSignature { duty, root, signature, payload })
     }
 
-    /// Does the same as [`Self::check_for_gossip`], but waits up to `patience` for this replica to apply the duty's claim.
+    /// Checks that a signature of `duty` may be gossiped, using [`Self::check_for_gossip`]. If this replica has not applied the
+    /// duty's claim yet, it waits for that for up to `patience`.
     ///
     /// # Errors
     /// [`Unaccounted`].
@@ -110,7 +112,6 @@ impl SigningLog {
 }
 
 impl AccountedSignature {
-    /// Returns the duty.
     pub const fn duty(&self) -> &Duty {
         &self.duty
     }

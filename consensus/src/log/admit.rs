@@ -22,19 +22,19 @@ use crate::store::{Database, StoreIdentity};
 use crate::transport::admission::{self, AdmissionDecision, AdmissionRefusal, CertificateReport, Enlistment};
 use crate::transport::{FrameRequest, FrameResponse, TransportClient, request_certificate_report};
 
-/// The timeout for one request to another replica during admission, such as asking what it knows about our certificate.
+/// The timeout for one request to another replica while a starting process determines its Raft id.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The total time allowed for a new store to take its reserved Raft id.
 const ENLIST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The pause between two rounds of admission requests to the other replicas.
+/// The pause between two rounds of requests to the other replicas while this store is waiting for a Raft id.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The identity of this process, and the members that it starts with until its own log provides a membership.
 pub(super) struct StartupIdentity {
     pub(super) identity: StoreIdentity,
-    /// The members by Raft id.
     pub(super) members: BTreeMap<RaftId, Member>,
-    /// The log entry that set `members`, if another replica reported them. This replica's log has yet to reach that entry.
+    /// The term and index of the log entry that set the start-up membership, if another replica reported that membership. This
+    /// replica's log has yet to reach that entry.
     pub(super) set_by: Option<TermIndex>,
     /// True if the store has a Raft id. The process does not participate in Raft without one.
     pub(super) has_id: bool,

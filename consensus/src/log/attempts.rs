@@ -17,8 +17,8 @@ use crate::state::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, Nonc
 use crate::state::submission;
 
 impl SigningLog {
-    /// Records an L1 transaction attempt and returns the grant to send it. Repeating the request of the newest attempt at a nonce
-    /// grants the same attempt again.
+    /// Records an L1 transaction attempt in the log and returns the grant to send it. A request that equals the newest attempt at
+    /// its nonce records nothing new, and gets a grant for that attempt again.
     ///
     /// # Errors
     /// [`AttemptError`]. After [`LogError::Unknown`] the attempt may still be recorded. Send nothing, and retry the same request.
@@ -61,12 +61,12 @@ impl SigningLog {
         Ok(self.inner.writer.submit(submission::outcome(outcome), deadline).await??)
     }
 
-    /// Returns the nonces and attempts of `publisher` in this replica's applied state.
+    /// Returns the nonces and recorded L1 transaction attempts of the `publisher` account, from this replica's applied state.
     pub fn publisher_state(&self, publisher: Address) -> PublisherState {
         self.inner.state.read().attempts().publisher(publisher)
     }
 
-    /// Returns every publisher that has a record in this replica's applied state.
+    /// Returns every publisher account that appears in the attempt ledger of this replica's applied state.
     pub fn publishers(&self) -> Vec<Address> {
         self.inner.state.read().attempts().publishers().collect()
     }

@@ -80,8 +80,8 @@ impl SigningLog {
         Ok(self.inner.writer.submit(submission::claims(claims), deadline).await?.map_err(ClaimRejection::Guard)?)
     }
 
-    /// Returns the grant or refusal for an official node's claim that this replica has applied. Returns `None` if slots must be
-    /// closed first, or if the applied state does not bind the duty to the payload's root.
+    /// Returns the grant or refusal for an official node's claim that this replica has applied. Returns `None` if a demand to
+    /// close slots is pending, or if the applied state does not bind the duty to the payload's root.
     pub(super) fn grant_drop_in(&self, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
         let asked =
             ValidatedClaim { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
@@ -99,7 +99,7 @@ impl SigningLog {
 /// Converts the guard's verdicts into grants and refusals. A positive verdict alone is not enough: this replica's applied state
 /// must bind the duty to the requested root, and no entry applied since may forbid signing it.
 ///
-/// Returns `None` if the verdicts do not match the requests or the state, or if slots must be closed first.
+/// Returns `None` if the verdicts do not match the requests or the state, or if a demand to close slots is pending.
 fn grants(
     state: &ReplicatedState,
     closing_is_demanded: bool,
@@ -196,12 +196,14 @@ mod tests {
         validate_request(ClaimRequest { duties: vec![duty], payload: DutyPayload::Attestation(payload) }).unwrap()
     }
 
-    /// Returns a state in which the duty of `asked(1)` is bound to that request's root.
+    /// Returns a replicated state in which the test attester's attestation duty in slot 9 is bound to the root of the sample
+    /// claim `asked(1)`.
     fn bound() -> ReplicatedState {
         bound_and([])
     }
 
-    /// Returns a state in which the claim of `asked(1)` was applied, followed by the commands in `later`.
+    /// Returns a replicated state that has applied the sample attestation claim `asked(1)` for slot 9, and then the commands in
+    /// `later`.
     fn bound_and(later: impl IntoIterator<Item = GuardCommand>) -> ReplicatedState {
         let asked = asked(1);
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
@@ -229,8 +231,8 @@ mod tests {
         }
     }
 
-    /// Checks that a closing or a freeze prevents a grant even if it is applied between the claim's entry and its response. In
-    /// both cases another payload may have been signed for the duty.
+    /// Checks that no grant is made if the slot is closed or the attester is frozen after the claim is applied, but before its
+    /// verdict is turned into a grant. In both cases another payload may have been signed for the duty.
     #[test]
     fn nothing_is_granted_that_was_closed_or_frozen_after_the_claim() {
         let refused = |later| grants(&bound_and([later]), false, &[asked(1)], vec![GRANTED]).unwrap().remove(0).err();

@@ -23,29 +23,31 @@ use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::store::{SharedState, StateMachine};
 use crate::transport::TransportState;
 
-/// The time to wait for a `Close` command to be applied before it is proposed again.
+/// The time to wait for a log entry that closes slots to be applied, before it is proposed again.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The pause before a `Close` command is retried.
+/// The pause before the leader proposes again to close slots.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl SigningLog {
-    /// Checks whether some process may have lost claims and has demanded that slots are closed, and no applied `Close` command
-    /// has satisfied the demand yet.
+    /// Checks whether a demand to close slots is still pending. A process makes such a demand if it may have lost claims, and an
+    /// applied `Close` command settles it.
     pub(super) fn closing_is_demanded(&self, state: &ReplicatedState) -> bool {
         !self.inner.shared.recovery.demands().open(state.settled()).is_empty()
     }
 }
 
-/// The component that proposes `Close` commands, one at a time, when a replica may have lost claims.
+/// The part of the leader that closes slots when a replica may have lost claims. It proposes one `Close` command at a time.
 pub(super) struct SlotCloser {
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
     pub(super) state: SharedState,
     pub(super) shared: TransportState,
     pub(super) horizon: Arc<ClaimHorizon>,
-    /// The counter that assigns sequence numbers to this process's proposals.
+    /// The counter that numbers this process's Raft proposals, so that the process can recognize its own entries when they are
+    /// applied.
     pub(super) sequence: Arc<AtomicU64>,
-    /// True once the warning that the current slot is unknown has been logged. It keeps the warning from repeating.
+    /// True once this replica has logged that it cannot close slots because its clock, L1 and the other replicas disagree on the
+    /// current slot. The flag keeps that warning from repeating.
     pub(super) has_warned: AtomicBool,
 }
 
@@ -56,8 +58,9 @@ impl SlotCloser {
         self.shared.recovery.demands().open(self.state.read().settled())
     }
 
-    /// Proposes a `Close` command for `demands` in `term`, and waits until it is applied, fails or times out. The caller must
-    /// check the demands again afterwards. Nothing is proposed while the current slot is unknown.
+    /// Proposes to close the slots that have begun, on behalf of the processes in `demands`, and waits until the entry is
+    /// applied, fails or times out. The caller must then check whether demands remain. Nothing is proposed while the current slot
+    /// is unknown.
     pub(super) async fn close(&self, term: Term, demands: Vec<Incarnation>) {
         self.propose(term, demands).await;
         // Demands that remain in the state make the caller retry, so pause to avoid a busy loop.
@@ -97,7 +100,7 @@ impl SlotCloser {
     }
 }
 
-/// Lists the Raft ids of the processes that demand a closing.
+/// Formats the Raft ids of the processes that demand a closing of slots, as a comma-separated list for log messages.
 fn demanders(demands: &[Incarnation]) -> String {
     comma_separated(demands.iter().map(|process| process.raft_id))
 }

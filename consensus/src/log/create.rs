@@ -23,7 +23,8 @@ use crate::transport::{FrameRequest, FrameResponse};
 pub(super) const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for one request to another replica during cluster creation.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The interval between retries during cluster creation, both of a failed step and of a request that another leader hand over.
+/// The pause during cluster creation before a failed step is retried, or before this replica asks again for leadership if another
+/// replica was elected.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl SigningLog {
@@ -42,9 +43,9 @@ impl SigningLog {
         Ok(())
     }
 
-    /// Imports the duties that a previous cluster has signed. First makes the replicas of `cluster.json` the members, and binds
-    /// the chain, rollup and attesters. The log stays sealed until [`SigningLog::create_cluster`] opens it, with a floor no lower
-    /// than the file's stop line.
+    /// Imports from an interchange file the duties that a previous cluster has signed. Before that, it makes the replicas of
+    /// `cluster.json` the members, and binds the chain, rollup and attesters. The log stays sealed until
+    /// [`SigningLog::create_cluster`] opens it, with a floor no lower than the file's stop line.
     ///
     /// # Errors
     /// [`CreateError`]. If it is [`CreateError::Import`], nothing was written.
@@ -107,9 +108,9 @@ impl SigningLog {
         }
     }
 
-    /// Submits one step of cluster creation and retries until it is applied. If the term ends during the request, compares the
-    /// guard with the expected result to see whether the step was applied. The result is predictable because nothing else changes
-    /// a log that is not open yet.
+    /// Submits one guard command of the cluster creation and retries until it is applied. If the Raft term ends during the
+    /// request, the outcome is unknown, so the guard's state is compared with the state that the command should produce. That
+    /// state is predictable, because nothing else changes a sealed log.
     async fn apply_creation_step(&self, command: GuardCommand, deadline: Instant) -> Result<(), CreateError> {
         let started = runtime::now();
         let mut made = self.inner.state.read().guard().clone();
@@ -129,8 +130,8 @@ impl SigningLog {
         }
     }
 
-    /// Returns the result of a creation step by comparing the guard with `made`, the state that the step should produce. Returns
-    /// `None` if the step was not applied.
+    /// Determines whether a guard command of the cluster creation took effect, by comparing the guard with `made`, the state that
+    /// the command should produce. Returns `None` if the command was not applied.
     fn creation_step_result(&self, made: &Guard) -> Option<Result<(), CreateError>> {
         let state = self.inner.state.read();
         let guard = state.guard();

@@ -23,7 +23,8 @@ use crate::state::relayed::RelayedRequest;
 use crate::state::submission;
 use crate::view::MemberView;
 
-/// The delay before a claim is retried that could not be granted yet, for example because slots must be closed first.
+/// The delay before an official node's claim is retried when it could not be granted yet, for example because a closing of slots
+/// is pending.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// An error from a request that was made on behalf of an official node.
@@ -41,8 +42,8 @@ pub struct DropIn {
 pub struct DutyRecord {
     /// The only root that may be signed.
     pub root: SigningRoot,
-    /// The message hash that the official node claimed. `None` if no official node has claimed the duty at this cluster, and then
-    /// `holder` is `None` too.
+    /// The message hash with which an official node claimed the duty, or `None` if no official node has claimed it at this
+    /// cluster.
     pub hash: Option<B256>,
     /// The official node that most recently held the duty.
     pub holder: Option<Holder>,
@@ -67,7 +68,7 @@ pub enum NotReadyReason {
 }
 
 impl DropIn {
-    /// Returns the family of official nodes that the cluster signs for, or `None` if none was declared.
+    /// Returns the family of official nodes that the cluster signs for, or `None` if the log has not recorded one yet.
     pub fn family(&self) -> Option<Family> {
         self.log.inner.state.read().family()
     }
@@ -101,7 +102,8 @@ impl DropIn {
     /// Adds an attester that signs for official nodes. None of its duties at or below the slot `floor` can be claimed.
     ///
     /// # Errors
-    /// [`CreateError::DropIn`] if no family was declared. Otherwise the same as [`SigningLog::add_attester`].
+    /// [`CreateError::DropIn`] if the log has not recorded a family of official nodes. As in [`SigningLog::add_attester`], the
+    /// guard also rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CreateError> {
         self.require_family()?;
         Ok(self.log.command(GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor }, deadline).await?)
@@ -198,10 +200,11 @@ impl DropIn {
         self.log.inner.state.read().allows_take_over(kind)
     }
 
-    /// Returns the reason why the node that sent `hold` may not build the slot, if there is one (safety rule R28).
+    /// Returns the reason why the official node that sent `hold` may not build the slot, if there is one. Only the node that
+    /// holds a slot's first block may build the rest (safety rule R28).
     ///
     /// Call this only after [`Self::hold`] has returned [`HoldRefusal::Held`]. Before that, this replica may not have applied the
-    /// claim of block 0 yet.
+    /// claim of the first block yet.
     pub fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
         self.log.inner.state.read().builder_refusal(hold)
     }
@@ -232,8 +235,9 @@ impl DropIn {
         shown.ok().filter(|_| self.may_return_signature(&duty, &root))
     }
 
-    /// Returns a permission to sign a message that is not a duty. Returns `None` if this replica is not ready, if the cluster's
-    /// family is 4.x, or if the attester does not sign for official nodes.
+    /// Returns a permission to sign a message that is not a duty, for an official node. Returns `None` if this replica cannot
+    /// serve official nodes yet or has halted, or if the attester is not in drop-in mode. It is also `None` for the 4.x family,
+    /// where such a message cannot be told apart from a duty.
     pub fn grant_non_duty(&self, attester: Address, message: NonDutyMessage) -> Option<NonDutyGrant> {
         self.ready().ok()?;
         NonDutyGrant::of(&self.log.inner.state.read(), attester, message)
@@ -256,7 +260,8 @@ impl DropIn {
     }
 
     /// Returns the first claim since the last call that this replica, as leader, refused for being one slot beyond its horizon.
-    /// The result is the claimed slot and the time since the refusal. Such a claim suggests that the clocks differ.
+    /// The result is the claimed slot and the time since the refusal. Such a claim suggests that the official node's clock is
+    /// ahead of this replica's.
     pub fn take_early_claim(&self) -> Option<(Slot, Duration)> {
         self.log.inner.horizon.take_early().map(|(slot, at)| (slot, runtime::elapsed(at)))
     }

@@ -22,20 +22,18 @@ use crate::store::directory::DirectoryError;
 /// An error from opening a replica of the signing log.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// One or more settings are invalid.
     #[error("{}", faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Config { faults: Vec<ConsensusConfigError> },
     /// `cluster.json` could not be read or is invalid.
     #[error(transparent)]
     ClusterFile(#[from] ClusterFileError),
-    /// This replica is not in `cluster.json`.
     #[error("replica {replica} is not in cluster.json")]
     NotInCluster { replica: ReplicaId },
     /// `cert.pem` is not the certificate that `cluster.json` names for this replica.
     #[error("cert.pem of replica {replica} has fingerprint {found}, cluster.json says {expected}")]
     OtherCertificate {
         replica: ReplicaId,
-        /// The SHA-256 fingerprint of `cert.pem`.
+        /// The SHA-256 fingerprint of the certificate in `cert.pem`, which differs from the fingerprint in `cluster.json`.
         found: String,
         expected: String,
     },
@@ -45,7 +43,7 @@ pub enum OpenError {
     /// The store belongs to another replica or cannot be opened.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The store is damaged.
+    /// The replica's store is damaged, so an operator must discard it and heal the replica.
     #[error(
         "the store of replica {replica} is damaged. Discard it (`ollin cluster discard --data-directory DIRECTORY --confirm \
          {replica}`), start the replica, and bring it back as a new member (`ollin cluster heal {replica}`)"
@@ -61,7 +59,6 @@ pub enum OpenError {
     /// The store is not the one that this replica last used, for example because it was rolled back or copied.
     #[error(transparent)]
     Start(#[from] StartRefusal),
-    /// The directory for the local anchor cannot be used.
     #[error("cannot use the anchor directory {directory}")]
     Anchor {
         directory: PathBuf,
@@ -92,7 +89,6 @@ pub enum OpenError {
     /// A committed entry in this replica's log cannot be applied.
     #[error("the log cannot be applied: {reason}")]
     Apply { reason: String },
-    /// The listening address cannot be bound.
     #[error("cannot listen on {address}")]
     Listen {
         address: SocketAddr,
@@ -113,7 +109,7 @@ impl OpenError {
     }
 }
 
-/// An error from a claim that returned no verdicts.
+/// An error that fails a whole claim, so that none of its duties gets a grant or a refusal.
 pub type ClaimError = LogError<ClaimRejection>;
 
 /// The reason why a claim was rejected as a whole, without a verdict for any of its duties.
@@ -180,15 +176,16 @@ pub enum ProceedError {
     /// This replica has finished recovery and is not waiting for any replica.
     #[error("replica {replica} has finished recovery: it waits for nobody")]
     NotRecovering {
-        /// The replica that received the request.
+        /// The replica that was asked to stop waiting.
         replica: ReplicaId,
     },
-    /// This replica is not waiting for the named replica, which has already responded or is not a voter.
+    /// The replica that the operator declared down is not holding up recovery, because it has already answered the roll call or
+    /// is not a voter.
     #[error("this replica does not wait for replica {replica}; it waits for {}", names(missing))]
     NotMissing {
         /// The replica that the operator declared down.
         replica: ReplicaId,
-        /// The replicas that this replica is still waiting for.
+        /// The replicas for which this replica's recovery is still waiting.
         missing: Vec<ReplicaId>,
     },
 }
@@ -213,7 +210,7 @@ pub enum CreateError {
     /// This replica is still recovering, so it does not know yet whether its store has lost data.
     #[error("this replica is recovering: it waits for the answer of {}", names(missing))]
     Recovering {
-        /// The replicas that have not responded since this process started.
+        /// The replicas that have not answered this process's roll call yet.
         missing: Vec<ReplicaId>,
     },
     /// This replica was not elected leader in time. The creation can be repeated on this replica.
@@ -226,10 +223,11 @@ pub enum CreateError {
     /// The interchange file with a previous cluster's duties was refused. Nothing was written.
     #[error(transparent)]
     Import(#[from] ImportRefusal),
-    /// The log is not ready for official nodes. Nothing was bound.
+    /// Attesters cannot be bound in drop-in mode yet, for example because the log has not recorded a family of official nodes.
+    /// Nothing was bound.
     #[error(transparent)]
     DropIn(#[from] DropInRefusal),
-    /// A set-up command (bind, import or open) failed.
+    /// The guard command that binds the attesters, imports duties or opens the cluster has failed.
     #[error(transparent)]
     Command(#[from] CommandError),
     /// Raft could not be initialized with the members, or failed during the creation.

@@ -16,18 +16,19 @@ use crate::transport::{FrameRequest, FrameResponse};
 
 /// The timeout for committing and applying a report of a foreign signature.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout for the leader's response to a forwarded report.
+/// The timeout for the leader's response when a follower forwards a report of a foreign signature.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl SigningLog {
-    /// Returns the reason why a signature is not evidence that the key is used elsewhere, according to this replica's applied
-    /// state. For example, the signature is ours or is older than the log's records. Returns `None` if the signature is foreign,
-    /// or only appears so because this replica lags.
+    /// Returns the reason why a signature is not evidence that the key is used elsewhere, for example because the log has a claim
+    /// for it or has already deleted the records of its slot. Returns `None` if the signature looks foreign. The check reads this
+    /// replica's applied state, so our own signature can look foreign on a lagging replica.
     pub fn evidence_rejection(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
         self.inner.state.read().guard().no_evidence(evidence)
     }
 
-    /// Verifies a signature that was received by gossip and turns it into a report for [`Self::report_signature`].
+    /// Verifies that a gossiped signature is the signature of `duty`'s attester over `root`, and prepares it to be reported as a
+    /// foreign signature with [`Self::report_signature`].
     ///
     /// # Errors
     /// [`NotReportable`].

@@ -72,7 +72,6 @@ impl Grant {
         self.recorded.or_else(|| self.writer.upgrade()?.recorded(&self.duty, &self.root))
     }
 
-    /// Returns the duty that may be signed.
     pub fn duty(&self) -> &Duty {
         &self.duty
     }
@@ -115,7 +114,6 @@ impl AttemptGrant {
         Self { attempt, bundle }
     }
 
-    /// Returns the attempt as recorded in the log.
     pub fn attempt(&self) -> &RecordedAttempt {
         &self.attempt
     }

@@ -8,8 +8,9 @@ use parking_lot::{Mutex, RwLock};
 
 /// The maximum age of a horizon that may be used to close slots. An older horizon may no longer reflect the current slot.
 const MAX_HORIZON_AGE: Duration = Duration::from_secs(5);
-/// The maximum number of slots by which another replica's latest slot may exceed this replica's horizon. Beyond that, this
-/// replica does not close slots.
+/// The maximum number of slots by which the latest begun slot that another replica reports may exceed this replica's horizon. A
+/// larger gap means that one of the two has the wrong time. This replica then closes no slots, because a closing cannot be
+/// undone.
 const MAX_SLOT_DISAGREEMENT: u64 = 2;
 
 /// The latest slot for which claims are accepted. The clock task sets it on every tick, and it is read to accept claims and to
@@ -17,8 +18,8 @@ const MAX_SLOT_DISAGREEMENT: u64 = 2;
 #[derive(Debug, Default)]
 pub(super) struct ClaimHorizon {
     set: RwLock<Option<(Slot, Instant)>>,
-    /// The slot and arrival time of the first unreported claim that was one slot beyond the horizon. Such a claim suggests that
-    /// clocks disagree.
+    /// The slot and arrival time of a claim that was refused for being one slot beyond the horizon, which suggests that clocks
+    /// disagree. Only the first such claim is kept, until `take_early` removes it.
     early: Mutex<Option<(Slot, Instant)>>,
 }
 

@@ -11,8 +11,8 @@ use crate::runtime;
 use crate::transport::{ForwardedRequest, ForwardedResponder, FrameRefusal, FrameRequest, FrameResponse, TransportCallError};
 
 impl SigningLog {
-    /// Queues a request on this replica, behind any forwarded requests, and waits for the result. Returns the refusal `busy` if
-    /// the queue is full.
+    /// Queues a request that only the leader can execute, and waits for the result. Requests that other replicas have forwarded
+    /// share the queue. Returns the refusal `busy` if the queue is full.
     pub(super) async fn queue<T, R>(
         &self,
         order: impl FnOnce(ForwardedResponder<T, R>) -> ForwardedRequest,

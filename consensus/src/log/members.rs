@@ -105,8 +105,8 @@ impl SigningLog {
         }
     }
 
-    /// Lets a new store take its reserved Raft id, if its binary supports the current rules version. A replica without that
-    /// support would halt immediately, yet might count as a voter until somebody notices (safety rule R13).
+    /// Lets a new store take its reserved Raft id, provided that its replica's binary supports the cluster's rules version. A
+    /// replica without that support would halt immediately, yet might count as a voter until somebody notices (safety rule R13).
     async fn enlist(&self, (id, token): (RaftId, EnlistToken), rules: SupportedRules) -> Result<(), LogError<EnlistRefusal>> {
         let started = runtime::now();
         if self.inner.role.borrow().active_term().is_none() {
@@ -267,9 +267,9 @@ impl SigningLog {
         (situation, set_by)
     }
 
-    /// Probes the members that matter for a membership request, and returns the status of each member that responds. A change of
-    /// voters probes all other members. A `Renew` request probes the replica to be healed, because its silence alone does not
-    /// show whether a process is running at its address.
+    /// Probes the members on which a membership request depends, and returns the status of each that responds. If the voters
+    /// change, all other members are probed. For a `Renew` (heal) request, the replica to be healed is probed, because a lack of
+    /// recent messages does not prove that no process runs at its address.
     pub(super) async fn probe_members(&self, order: &MemberRequest) -> BTreeMap<RaftId, MemberProbeStatus> {
         let is_to_return = |member: &Member| matches!(order, MemberRequest::Renew { replica } if member.name == *replica);
         let is_asked = |member: &Member| order.changes_voters() || is_to_return(member);
@@ -292,8 +292,8 @@ impl SigningLog {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Probes the old and the new address of a member that is being moved. Returns the boot nonce of the process that responds at
-    /// each address.
+    /// Probes the old and the new address of a member whose address is being changed. Returns the boot nonce of the process that
+    /// responds at each address, which shows whether two different processes are running.
     async fn probe_move_addresses(&self, order: &MemberRequest) -> BTreeMap<String, u64> {
         let MemberRequest::Move { replica, address } = order else { return BTreeMap::new() };
         let newest = self.inner.shared.members().into_iter().rfind(|(_, member)| member.name == *replica);

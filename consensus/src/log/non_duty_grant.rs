@@ -14,9 +14,10 @@ use crate::state::ReplicatedState;
 
 /// A permission to sign a message that is not a duty, and therefore needs no claim.
 ///
-/// An official node sends only a hash, so it gets this permission only in a cluster for versions 5 and 6. There, every duty is
-/// typed data of a different type. In 4.x, the hash could belong to a second block. Ollin's own node gets the permission for a
-/// peer's challenge, which this module hashes itself.
+/// An official node sends only a hash, so it gets this permission only in a cluster for versions 5 and 6. In those versions,
+/// every duty is signed under its own EIP-712 type, which such a message cannot imitate. In 4.x, the hash could be that of a
+/// conflicting block. Ollin's own node gets the permission for a peer's authentication challenge, which this module hashes
+/// itself.
 #[derive(Debug)]
 pub struct NonDutyGrant {
     attester: Address,
@@ -28,7 +29,7 @@ pub struct NonDutyGrant {
 pub enum NonDutyMessage {
     /// The hash of a peer's authentication challenge, which is signed according to EIP-191.
     Authentication(B256),
-    /// The payload hash of a `SignedTxs` message.
+    /// The hash of the full transactions that a proposer attaches to a proposal. It is signed under the EIP-712 type `SignedTxs`.
     Transactions(B256),
 }
 
@@ -43,12 +44,10 @@ impl NonDutyGrant {
             .then(|| Self { attester, message: NonDutyMessage::Authentication(challenge_hash(challenge)) })
     }
 
-    /// Returns the attester whose key may sign the message.
     pub const fn attester(&self) -> Address {
         self.attester
     }
 
-    /// Returns the message that may be signed.
     pub const fn message(&self) -> NonDutyMessage {
         self.message
     }
@@ -64,7 +63,8 @@ impl NonDutyMessage {
     }
 }
 
-/// Checks whether the log is open and `attester` is bound with this `usage`, and is neither released nor frozen.
+/// Checks whether `attester` may currently sign. The cluster must be open, and the attester must be bound in the mode `usage` and
+/// be neither released nor frozen.
 fn is_in_service(state: &ReplicatedState, attester: &Address, usage: Usage) -> bool {
     let standing = state.guard().attester(attester).filter(|_| state.guard().phase() == SetupPhase::Open);
     standing.is_some_and(|standing| standing.usage == usage && standing.released.is_none() && standing.frozen.is_none())

@@ -17,13 +17,12 @@ use crate::store::{Database, Disk, FatalHandler, RocksDisk, abort_process};
 /// The disk, network and other resources that a replica runs on. [`SigningLog::open`] builds them from directories and an
 /// address, and a simulation builds them from a seed.
 pub struct SigningLogParts {
-    /// The contents of `cluster.json`, which lists the replicas.
     pub cluster: ClusterFile,
-    /// The storage backend of the replica's store.
     pub disk: Box<dyn Disk>,
     /// The transport that carries messages between replicas.
     pub wire: Arc<dyn Wire>,
-    /// The local anchor (safety rule R6), if there is one.
+    /// The replica's anchor, which proves that the store was not rolled back since the previous process (safety rule R6). Without
+    /// it, every start needs a roll call.
     pub anchor: Option<Box<dyn Anchor>>,
     /// The function that ends the process when a disk sync fails.
     pub fatal: FatalHandler,
@@ -53,7 +52,6 @@ impl SigningLogParts {
     }
 }
 
-/// A replica's opened store and anchor.
 pub(crate) struct OpenedFiles {
     pub(crate) disk: RocksDisk,
     pub(crate) anchor: Option<Box<dyn Anchor>>,

@@ -31,7 +31,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between log messages that list the replicas that recovery is waiting for.
 const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The task that takes a newly started process through recovery, with the handles that it needs.
+/// The task that takes a newly started process through recovery. It runs the roll call, joins Raft and catches up with the other
+/// replicas' logs.
 pub(super) struct RecoveryTask {
     pub(super) recovery: Recovery,
     pub(super) raft: openraft::Raft<Raft, StateMachine>,
@@ -39,11 +40,11 @@ pub(super) struct RecoveryTask {
     pub(super) shared: TransportState,
     pub(super) state: SharedState,
     pub(super) progress: ApplyProgress,
-    /// The membership that the store holds.
+    /// The latest membership in this replica's own store. The roll call queries these members, and any others that their
+    /// responses list.
     pub(super) membership: StoredMembership,
     /// The boot nonces of the processes that have used this store.
     pub(super) descent: StoreBootHistory,
-    /// The handle that tracks whether this store has taken its Raft id.
     pub(super) enlistment: Enlistment,
     /// The store, and the queue used to wait for its next sync to disk.
     pub(super) store: (Arc<Database>, SyncQueue),
@@ -51,8 +52,8 @@ pub(super) struct RecoveryTask {
 }
 
 impl RecoveryTask {
-    /// Runs the roll call and joins Raft under the conditions that follow from it. If this replica demands that slots are closed,
-    /// waits until they are. Returns early on shutdown.
+    /// Runs the roll call and then joins Raft, subject to what the responses showed, such as entries to receive first. If this
+    /// replica may have lost claims, it demands that slots are closed and waits until they are. Returns early on shutdown.
     pub(super) async fn recover(mut self) {
         let stop = self.stop.clone();
         tokio::select! {
@@ -86,8 +87,9 @@ impl RecoveryTask {
         }
     }
 
-    /// Runs the roll call, and then announces to the replicas that responded that this process is joining. They then refuse any
-    /// paused process with the same Raft id, which cannot form a quorum without them (safety rule R8).
+    /// Runs the roll call, and then announces to the replicas that responded that this process is joining. From then on, they
+    /// refuse any earlier process with the same Raft id. If such a process was only paused and resumes, it cannot form a quorum
+    /// without them (safety rule R8).
     async fn call_and_announce(&mut self) -> Result<RejoinConditions, String> {
         let terms = self.run_roll_call(|| FrameRequest::RollCall).await.map_err(|refusal| refusal.to_string())?;
         self.record_boot_in_store().await?;
@@ -106,8 +108,9 @@ impl RecoveryTask {
         sync.barrier().await.map_err(|error| error.to_string())
     }
 
-    /// Sends `request` to the other members repeatedly until enough of them have responded. If some have still not responded,
-    /// continues for `IN_FLIGHT_TIMEOUT`, because messages to them may still be in flight.
+    /// Sends `request` to the other members repeatedly until enough of them have responded for this replica to rejoin. If some
+    /// are still silent, continues for `IN_FLIGHT_TIMEOUT`, because a vote or acknowledgement from this replica's previous
+    /// process may still be on its way to them.
     async fn run_roll_call(&self, request: fn() -> FrameRequest) -> Result<RejoinConditions, StartRefusal> {
         let mut answers = BTreeMap::new();
         let mut excused = self.recovery.excused().subscribe();
@@ -156,8 +159,9 @@ impl RecoveryTask {
         }
     }
 
-    /// Sends `request` to every other known member and adds the responses to `answers`. Returns the errors of the failed requests
-    /// for logging, because some are permanent, as when another process has replaced this one.
+    /// Sends `request` to every other known member and adds the responses to `answers`. Returns the errors of the failed
+    /// requests, so that the caller can log them. Retrying does not fix every error, for example when another process has taken
+    /// over this Raft id.
     async fn query_members(
         &self,
         request: fn() -> FrameRequest,
@@ -224,9 +228,9 @@ impl RecoveryTask {
         Ok(())
     }
 
-    /// Waits until this replica's log has caught up with the logs that the other replicas reported in the roll call. Returns true
-    /// if it gave up on some entries because an operator declared their replica down. In that case it also demands that the slots
-    /// that have begun are closed.
+    /// Waits until this replica's log has caught up with the logs that the other replicas reported in the roll call. If an
+    /// operator declares such a replica down, stops waiting for its entries and returns true. Those entries may hold claims, so
+    /// it then also demands that the slots that have begun are closed.
     async fn catch_up(&self, terms: &RejoinConditions) -> bool {
         let recovery = &self.recovery;
         let (mut own, mut excused) = (recovery.watch_durable_state(), recovery.excused().subscribe());

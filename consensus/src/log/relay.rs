@@ -14,7 +14,8 @@ use crate::state::holder::{HoldRefusal, HoldRequest};
 use crate::state::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest};
 use crate::state::submission;
 
-/// The timeout for one relayed request. No official node waits longer than this.
+/// The time that the leader may spend on one request that was relayed for an official node. No official node waits longer than
+/// this.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl SigningLog {
@@ -81,9 +82,10 @@ impl SigningLog {
         if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(self.inner.writer.not_leader()) }
     }
 
-    /// Refuses a claim that would let a second node build the slot (safety rule R28).
+    /// Refuses a claim that would let a second official node build the slot (safety rule R28).
     ///
-    /// The refusal is [`HoldRefusal::Held`], which replicas of every release understand.
+    /// The refusal is reported as [`HoldRefusal::Held`] (another node holds the duty), because relaying replicas of every release
+    /// can decode that variant.
     async fn require_one_builder(&self, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
         let is_allowed = || self.inner.state.read().keeps_one_builder(hold);
         if is_allowed() {

@@ -29,8 +29,8 @@ pub(super) struct RoleLoop {
     pub(super) lease: Duration,
     /// The kind of this replica (full or witness) according to `cluster.json`.
     pub(super) kind: MemberKind,
-    /// True while a disk write or sync is stalled. The replica must not grant then, because its copy of the claim might exist
-    /// only in memory.
+    /// True while a write or sync of the log is stalled. The replica must not grant then, because its own copy of a claim might
+    /// exist only in memory.
     pub(super) stalled: watch::Receiver<bool>,
     pub(super) role: watch::Sender<Role>,
     pub(super) term: watch::Sender<Term>,
@@ -85,9 +85,10 @@ impl RoleLoop {
     }
 
     /// Updates the members, term and role from Raft's metrics. If this replica is the leader but must close slots before it
-    /// becomes active, returns the term and the demands to satisfy.
+    /// becomes active, returns the term and the processes that demand the closing.
     ///
-    /// `known` identifies the membership that was copied last. It avoids copying the same members on every heartbeat.
+    /// `known` identifies the membership that was last copied from the metrics, so that it is not copied again on every
+    /// heartbeat.
     fn observe(&self, metrics: &RaftMetrics<Raft>, known: &mut Option<SetBy>) -> Option<(Term, Vec<Incarnation>)> {
         if let Err(fatal) = &metrics.running_state
             && !self.stop.is_cancelled()
@@ -129,8 +130,8 @@ impl RoleLoop {
         (!demands.is_empty()).then_some((term, demands))
     }
 
-    /// Returns `Witness` if either the Raft membership or the local `cluster.json` lists this replica as a witness. In the first
-    /// case it must not sign, and in the second case it has no keys.
+    /// Returns `Witness` if either the Raft membership or the local `cluster.json` lists this replica as a witness. A witness in
+    /// the membership must not sign, and a witness in the file has no keys.
     fn kind(&self, metrics: &RaftMetrics<Raft>) -> MemberKind {
         let membership = metrics.membership_config.membership();
         let listed = membership.get_node(&self.shared.me.raft_id).map_or(MemberKind::Full, |member| member.kind);

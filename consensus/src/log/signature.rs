@@ -29,15 +29,14 @@ pub enum SignerError {
     /// The signature was made with another key or over another root.
     #[error("the signature recovers to {recovered}, not to {expected}")]
     Other {
-        /// The address of the duty's attester.
         expected: Address,
-        /// The address recovered from the signature and the granted root.
+        /// The address recovered from the signature and the granted root, which is not the attester's address.
         recovered: Address,
     },
 }
 
-/// An attester's signature over a granted root that must be recorded in the log before it is released. The only way to read it is
-/// [`Self::record`]:
+/// An attester's signature over a granted root, which must be recorded in the log before it may leave the process. The only way
+/// to read the signature is [`Self::record`]:
 ///
 /// ```
 /// # use ollin_consensus::UnrecordedSignature;
@@ -132,7 +131,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::log::tests::cluster::attestation;
 
-    /// The address of the second account of anvil's default mnemonic.
+    /// The test attester, which is the second account of anvil's default mnemonic.
     pub(crate) const ATTESTER: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8");
     const SECRET: &str = "59c6995e998f97a5a0044966f0945389dc9e86dae88c7a8412f4603b6b78690d";
 

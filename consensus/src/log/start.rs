@@ -51,15 +51,16 @@ use crate::transport::{
     ForwardedRequest, FrameServer, FrameServerParts, LocalProcess, RaftClientFactory, TransportClient, TransportState, greet,
 };
 
-/// The capacity of the queue for requests that other replicas forward to this one. It is small because membership changes come
-/// one at a time.
+/// The capacity of the queue of requests that only the leader executes, such as membership changes. It is small because those
+/// changes are made one at a time.
 const REQUEST_QUEUE: usize = 4;
-/// The capacity of the queue of broken connections. Each is examined to find out whether the leader has exited.
+/// The capacity of the queue that reports members whose connections have broken. Each report is examined to find out whether the
+/// leader's process has exited.
 const BROKEN_CONNECTION_QUEUE: usize = 16;
 /// The time allowed for sending a snapshot to another replica and storing it on that replica's disk, in milliseconds.
 const SNAPSHOT_TIMEOUT_MS: u64 = 30_000;
 
-/// A replica's [`super::SigningLogParts`] after its store was opened and found to hold an unbroken log.
+/// A replica's resources ([`super::SigningLogParts`]) after its store was opened and its log's hash chain was verified.
 pub(super) struct VerifiedParts {
     pub(super) cluster: ClusterFile,
     pub(super) database: Database,
@@ -74,9 +75,9 @@ pub(super) struct VerifiedParts {
 struct IdentifiedProcess {
     config: ConsensusConfig,
     cluster: ClusterFile,
-    /// The members that the cluster file lists.
+    /// The members that `cluster.json` lists, which may differ from the current membership in the log.
     listed: BTreeMap<RaftId, Member>,
-    /// The latest membership in the store.
+    /// The latest membership in the store's log or snapshot, or the start-up members if the store has none yet.
     membership: StoredMembership,
     database: Arc<Database>,
     wire: Arc<dyn Wire>,
@@ -93,7 +94,7 @@ struct StartedRaft {
     state: SharedState,
     progress: ApplyProgress,
     sync: SyncQueue,
-    /// The listener's task, which is not spawned yet.
+    /// The future that serves requests from other replicas. It has not been spawned yet.
     serving: ServeFuture,
     orders: (mpsc::Sender<ForwardedRequest>, mpsc::Receiver<ForwardedRequest>),
     errands: (mpsc::Sender<PendingRelay>, mpsc::Receiver<PendingRelay>),

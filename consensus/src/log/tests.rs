@@ -131,8 +131,8 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
     new.shutdown().await;
 }
 
-/// Checks that a resumed creation waits for the roll call. The creation stops halfway, the machines reboot, and the creation is
-/// requested again. Without the roll call, the replica would vote for itself in a term in which it may already have voted.
+/// Checks that a cluster creation that was interrupted by a reboot of the machines continues only after the roll call. Without
+/// the roll call, the creating replica would vote for itself in a term in which it may already have voted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
     let mut cluster = Cluster::started().await;

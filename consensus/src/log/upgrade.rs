@@ -12,7 +12,7 @@ use crate::runtime;
 use crate::state::submission;
 use crate::transport::{ForwardedRequest, FrameRequest, FrameResponse};
 
-/// The timeout for committing the `Upgrade` command.
+/// The timeout for committing the log entry that raises the rules version.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the leader's response to a forwarded upgrade request.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
@@ -20,7 +20,6 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl SigningLog {
-    /// Returns the rules version in this replica's applied state.
     pub fn rules(&self) -> RulesVersion {
         self.inner.state.read().rules()
     }

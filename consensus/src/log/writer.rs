@@ -32,8 +32,8 @@ use crate::transport::{TransportClient, TransportState};
 
 /// The maximum size of one encoded command, in bytes. It allows for the guard's payload limit plus the list of duties.
 pub(crate) const MAX_COMMAND_BYTES: usize = 8 << 20;
-/// The pause before a write that Raft did not accept is retried. A new leader accepts no writes until a quorum has first
-/// responded to it.
+/// The pause before a proposal that Raft did not accept is retried. A newly elected leader accepts no proposals until a quorum
+/// has responded to it.
 const RETRY_BACKOFF: Duration = Duration::from_millis(5);
 
 /// The component that proposes this process's commands to Raft and waits for their replies.
@@ -43,13 +43,14 @@ pub(crate) struct CommandWriter {
     pub(crate) progress: ApplyProgress,
     pub(crate) shared: TransportState,
     pub(crate) client: TransportClient,
-    /// The queue of relayed requests that this process handles when it is the leader.
+    /// The queue of official nodes' requests that were relayed to this process. It handles them while it is the leader.
     pub(crate) relay_queue: mpsc::Sender<PendingRelay>,
     pub(crate) role: watch::Receiver<Role>,
     pub(crate) term: watch::Receiver<Term>,
     /// True while a write or sync of the log is stalled.
     pub(crate) stalled: watch::Receiver<bool>,
-    /// The counter that assigns sequence numbers to this process's proposals.
+    /// The counter that numbers this process's Raft proposals, so that the process can recognize its own entries when they are
+    /// applied.
     pub(crate) sequence: Arc<AtomicU64>,
 }
 
@@ -180,8 +181,8 @@ impl CommandWriter {
     }
 }
 
-/// Converts the reply at a proposal's log index into the proposal's outcome. The outcome is `Lost` if the entry at that index
-/// belongs to another proposal.
+/// Returns a proposal's outcome, given the command that was applied at the log index assigned to the proposal. The outcome is
+/// unknown (`Lost`) if that entry came from another proposal.
 fn proposal_outcome(applied: Option<&AppliedCommand>, origin: ProposalId) -> ProposalOutcome {
     match applied {
         Some(answer) if answer.origin == origin || planted(Fault::WaiterByIndex) => {

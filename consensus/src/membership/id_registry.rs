@@ -13,8 +13,8 @@ use crate::primitives::rules::{RulesVersion, SupportedRules};
 /// The maximum number of Raft id reservations kept. If a reservation is dropped before a store takes the id, the replica must be
 /// added again.
 const MAX_RESERVED_IDS: usize = 64;
-/// The maximum number of retired Raft ids kept with their replica names. Messages from older retired ids are refused like those
-/// from any non-member.
+/// The maximum number of Raft ids that are remembered, with their replica numbers, after their removal from the membership.
+/// Messages under a forgotten id are refused like those from any non-member.
 const MAX_RETIRED_IDS: usize = 256;
 
 /// A random token that identifies one store when it takes a reserved Raft id. It is generated when the store is created, and
@@ -29,7 +29,7 @@ impl EnlistToken {
     }
 }
 
-/// The registry of the Raft ids that have been reserved or retired.
+/// The registry of the Raft ids that are reserved for new stores, or retired because they were removed from the membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RaftIdRegistry {
     /// The highest Raft id that was ever reserved or used by a member.
@@ -48,9 +48,8 @@ struct Reservation {
 /// The record of a Raft id that was removed from the membership. The id is never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retirement {
-    /// The replica that had the Raft id.
     pub replica: ReplicaId,
-    /// The SHA-256 hash of the replica's certificate.
+    /// The SHA-256 hash of the certificate that the member had when its Raft id was removed.
     pub fingerprint: [u8; 32],
     /// The log index of the membership change that removed the Raft id.
     pub index: u64,
@@ -59,7 +58,7 @@ pub struct Retirement {
 /// The reason why a store may not take a reserved Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum EnlistRefusal {
-    /// Another store has already taken the Raft id. The requesting store is a new store or a copy.
+    /// Another store has already taken the Raft id, so the requesting store must be a later replacement or a copy.
     #[error("{id} was taken by another store of replica {replica}")]
     Taken { id: RaftId, replica: ReplicaId },
     /// The requesting replica's binary does not support the current rules version.
@@ -71,8 +70,9 @@ pub enum EnlistRefusal {
 }
 
 impl RaftIdRegistry {
-    /// Reserves a new Raft id for the replica `name`. The id is the reservation's log index, or the next number above the highest
-    /// id so far if that is greater. Snapshots include the highest id, so no id is ever issued twice.
+    /// Reserves a new Raft id for the replica `name`. The id is `index`, the log index of the reservation, or one above the
+    /// highest id so far if that is greater. The highest id is part of every snapshot, so no id is issued twice even after the
+    /// log is purged.
     pub(crate) fn reserve(&mut self, name: ReplicaId, index: u64) -> RaftId {
         let id = RaftId::new(index.max(self.highest.get().saturating_add(u64::from(!planted(Fault::IdGivenTwice)))));
         self.highest = id;
@@ -101,8 +101,8 @@ impl RaftIdRegistry {
         }
     }
 
-    /// Updates the registry for a committed membership change. The ids in `after` count as used, and the ids that appear only in
-    /// `before` are retired.
+    /// Updates the registry for a membership change committed at log `index`. The Raft ids in `after` are never issued again, and
+    /// those that appear only in `before` are recorded as removed.
     pub(crate) fn apply_membership(&mut self, before: &MembershipRecord, after: &MembershipRecord, index: u64) {
         if let Some(greatest) = after.members.keys().max() {
             self.highest = self.highest.max(*greatest);
@@ -116,7 +116,6 @@ impl RaftIdRegistry {
         }
     }
 
-    /// Returns the highest Raft id that was ever issued.
     pub(crate) const fn highest(&self) -> RaftId {
         self.highest
     }
@@ -126,17 +125,18 @@ impl RaftIdRegistry {
         self.reserved.get(&id).is_some_and(|reservation| reservation.taken_by.is_none())
     }
 
-    /// Returns the record of a retired Raft id, if it is still kept.
+    /// Returns the record of a Raft id that was removed from the membership. Only a limited number of such records is kept.
     pub(crate) fn retirement(&self, id: RaftId) -> Option<&Retirement> {
         self.retired.get(&id)
     }
 
-    /// Returns the most recent retired Raft id of each replica that has one.
+    /// Returns the replicas that have had a Raft id removed from the membership, each with the newest such id.
     pub(crate) fn retired_replicas(&self) -> BTreeMap<ReplicaId, RaftId> {
         self.retired.iter().map(|(id, retired)| (retired.replica, *id)).collect()
     }
 
-    /// Returns the most recent retired Raft id that used the certificate with this fingerprint.
+    /// Returns the newest Raft id that used the certificate with this fingerprint and has been removed from the membership, with
+    /// the record of its removal.
     pub(crate) fn retired_certificate(&self, fingerprint: &[u8; 32]) -> Option<(RaftId, &Retirement)> {
         let mut of_certificate = self.retired.iter().filter(|(_, retired)| retired.fingerprint == *fingerprint);
         of_certificate.next_back().map(|(id, retired)| (*id, retired))

@@ -6,51 +6,38 @@ use serde::{Deserialize, Serialize};
 use super::MemberKind;
 use crate::primitives::incarnation::RaftId;
 
-/// A request for one change to the cluster's membership. It identifies replicas by name, not by Raft id.
+/// A request for one change to the cluster's membership. It identifies replicas by their numbers from `cluster.json`, and not by
+/// Raft id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberRequest {
     /// A new replica becomes a learner, under a new Raft id.
     Add {
-        /// The new replica's name, which no current member may have.
+        /// The new replica's number, which no current member may have.
         replica: ReplicaId,
         /// The address at which the other replicas reach the new replica, as `host:port`.
         address: String,
         /// The SHA-256 hash of the new replica's DER-encoded certificate.
         fingerprint: [u8; 32],
-        /// The kind of the new member, full replica or witness.
         kind: MemberKind,
     },
     /// A member that lost its store is added again as a learner under a new Raft id. Its old Raft id stays a member until the
     /// learner is promoted.
-    Renew {
-        /// The replica that lost its store.
-        replica: ReplicaId,
-    },
+    Renew { replica: ReplicaId },
     /// A learner becomes a voter. The same joint change removes any older Raft id of that replica.
-    Promote {
-        /// The learner to promote.
-        replica: ReplicaId,
-    },
+    Promote { replica: ReplicaId },
     /// A voter becomes a learner.
-    Demote {
-        /// The voter to demote.
-        replica: ReplicaId,
-    },
+    Demote { replica: ReplicaId },
     /// A member is removed, with all of its Raft ids.
-    Remove {
-        /// The member to remove.
-        replica: ReplicaId,
-    },
+    Remove { replica: ReplicaId },
     /// A learner replaces a voter in one joint change, and the voter is removed from the cluster.
     Replace {
-        /// The voter to remove.
+        /// The voter that leaves the cluster when the learner takes its place.
         old: ReplicaId,
-        /// The learner that becomes a voter.
+        /// The learner that takes the old voter's place.
         new: ReplicaId,
     },
     /// A member gets a new address. It keeps its Raft id, its store and its vote.
     Move {
-        /// The member to move.
         replica: ReplicaId,
         /// The new address, as `host:port`. The member must already be reachable there.
         address: String,
@@ -90,7 +77,7 @@ impl MemberRequest {
         }
     }
 
-    /// Returns the replica that the request is about. For `Replace`, this is the incoming replica.
+    /// Returns the replica that the request adds, changes or removes. For `Replace`, this is the learner that becomes a voter.
     pub const fn subject(&self) -> ReplicaId {
         match self {
             Self::Add { replica, .. }
@@ -107,13 +94,13 @@ impl MemberRequest {
 /// The result of a committed membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberChanged {
-    /// The replica that was changed. For a replacement, this is the incoming replica.
+    /// The replica that was added, changed or removed. For a replacement, this is the learner that became a voter.
     pub replica: ReplicaId,
     /// The Raft id of the changed replica. For a removed replica, this is its last id.
     pub raft_id: RaftId,
     /// The log index of the membership that is now in force.
     pub index: u64,
-    /// The names of all voters after the change.
+    /// The replica numbers of all voters after the change.
     pub voters: Vec<ReplicaId>,
     /// True if the membership was already as requested, so nothing was written to the log. This makes it safe to repeat a request
     /// whose outcome is unknown.
@@ -132,30 +119,30 @@ pub enum MemberRefusal {
     /// Another membership change is in progress or not committed yet.
     #[error("another change of the members is under way: ask again when it is done (`ollin status` shows the members)")]
     UnderWay,
-    /// No member has the requested name.
+    /// No member has the replica number given in the request.
     #[error("there is no replica {replica}: the members are {}", list(.members))]
     Unknown { replica: ReplicaId, members: Vec<ReplicaId> },
-    /// A member already has the requested name.
+    /// The replica to add has the number of an existing member.
     #[error(
         "replica {replica} is a member already, at {address}: take another name, or `ollin cluster heal {replica}` if its store is lost"
     )]
     Exists {
         replica: ReplicaId,
-        /// The address of the existing member.
+        /// The address of the existing member that already has the requested replica number.
         address: String,
     },
     /// Another member already uses the requested address or certificate.
     #[error("replica {other} has the {what} {value} already: each member needs its own")]
     Shared {
         other: ReplicaId,
-        /// The name of the duplicated property, `address` or `certificate`.
+        /// The property that another member already uses, either `address` or `certificate`.
         what: String,
         value: String,
     },
     /// The address is not of the form `host:port`.
     #[error("the address is {found:?}, expected host:port")]
     Address { found: String },
-    /// The replica is already a voter.
+    /// The request needs a learner, but the replica is already a voter.
     #[error("replica {replica} is a voter already")]
     Voter { replica: ReplicaId },
     /// The request needs a voter, but the replica is a learner.
@@ -167,7 +154,7 @@ pub enum MemberRefusal {
     )]
     Renewed {
         replica: ReplicaId,
-        /// The replica's new Raft id.
+        /// The new Raft id that an earlier heal request has already given the replica.
         raft_id: RaftId,
     },
     /// The replica is running normally under its Raft id, so it does not need healing.
@@ -176,12 +163,12 @@ pub enum MemberRefusal {
          stop it and discard the store (`ollin cluster discard`) first"
     )]
     Alive { replica: ReplicaId, raft_id: RaftId },
-    /// The replica does not respond now, but was in contact too recently to be considered lost.
+    /// The replica to be healed does not respond now, but was in contact too recently to be considered lost.
     #[error(
         "replica {replica} was in contact a moment ago, under {raft_id}: it can be healed once it has been silent for a few seconds"
     )]
     Recent { replica: ReplicaId, raft_id: RaftId },
-    /// The replica is running and still recovering, so it does not know yet whether its store has lost data.
+    /// The replica to be healed is running and still in its roll call, so it does not know yet whether its store has lost data.
     #[error(
         "replica {replica} runs, under {raft_id}, and is recovering: it waits for the answers of other replicas (`ollin status` \
          there names them). Start those; or, if they are down for good, `ollin cluster proceed-without` there. Nothing is to be healed"
@@ -194,11 +181,7 @@ pub enum MemberRefusal {
          its host stop it, discard the store (`ollin cluster discard --data-directory DIRECTORY --confirm {replica}`) and start it; \
          then heal it again. Its reason: {reason}"
     )]
-    InDoubt {
-        replica: ReplicaId,
-        /// The reason why the replica halted.
-        reason: String,
-    },
+    InDoubt { replica: ReplicaId, reason: String },
     /// The replica is too far behind the leader's log, or has not responded recently.
     #[error("replica {replica} {}: make sure that it is running, and retry when it is at most {limit} entries behind", lag(*.behind))]
     Lags {
@@ -210,11 +193,11 @@ pub enum MemberRefusal {
     /// Fewer than a majority of the voters, before or after the change, are running and up to date.
     #[error("of the voters {} only {} are up to date, and {needed} are needed: start or heal those that are missing first", list(.voters), list(.present))]
     QuorumLost {
-        /// The set of voters that lacks a majority.
+        /// The voters, either before or after the change, of which too few are running and up to date.
         voters: Vec<ReplicaId>,
         /// The voters that are running and up to date.
         present: Vec<ReplicaId>,
-        /// The number of voters that make a majority.
+        /// The number of running, up-to-date voters that the change needs, which is a majority.
         needed: usize,
     },
     /// The change would leave no full replica among the voters.
@@ -232,7 +215,7 @@ pub enum MemberRefusal {
     /// request.
     #[error("replica {replica} leads: hand over first (`ollin cluster transfer`), then ask again")]
     Leads { replica: ReplicaId },
-    /// A replica cannot replace itself. To give it a new store, renew it and then promote it.
+    /// A `Replace` request names the same replica twice. To give a replica a new store, send `Renew` and then `Promote`.
     #[error("replica {replica} cannot take its own place: `ollin cluster heal {replica}` gives it a new Raft id")]
     Itself { replica: ReplicaId },
     /// No process with the member's certificate responds at the new address.
@@ -246,13 +229,14 @@ pub enum MemberRefusal {
     )]
     RunsTwice {
         replica: ReplicaId,
-        /// The replica's old address.
+        /// The replica's old address, at which another of its processes still responds.
         address: String,
     },
-    /// The leader runs an older release that cannot decode a `Move` request.
+    /// The leader runs an older release that cannot decode a request to change a member's address.
     #[error("the leader runs a release that cannot move a member: `ollin cluster transfer --to {here}`, and ask again")]
     EarlyLeader {
-        /// The replica that received the request. Its release supports moving a member.
+        /// The replica that received the operator's request. Its release can change a member's address, so the error message
+        /// suggests it as the new leader.
         here: ReplicaId,
     },
 }

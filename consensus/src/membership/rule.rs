@@ -35,20 +35,19 @@ pub(crate) struct MembershipContext {
     pub(crate) configurations: Vec<BTreeSet<RaftId>>,
     /// All members, both voters and learners, by Raft id.
     pub(crate) members: BTreeMap<RaftId, Member>,
-    /// True if the log entry with this membership is committed.
+    /// True if the log entry that set the current membership is committed.
     pub(crate) committed: bool,
     /// The Raft id of the leader, which is the replica that plans the change.
     pub(crate) leader: RaftId,
-    /// The replication lag and last contact of each member.
     pub(crate) health: BTreeMap<RaftId, ReplicationHealth>,
-    /// The status of each member that has just responded to a probe, by Raft id.
+    /// The status of each member that responded to the probe that the leader sent for this request.
     pub(crate) answers: BTreeMap<RaftId, MemberProbeStatus>,
-    /// The boot nonce of the process that responds with the member's certificate, at its old and at its new address. It is filled
-    /// only for a `Move` request.
+    /// The boot nonce of the process that responds at the old and at the new address of a member, keyed by address. It is filled
+    /// only for a request to change that member's address (`Move`).
     pub(crate) occupants: BTreeMap<String, u64>,
     /// The reserved Raft ids that no store has taken yet.
     pub(crate) untaken: BTreeSet<RaftId>,
-    /// The replicas that have a retired Raft id, each with its most recent retired id.
+    /// The replicas that have had a Raft id removed from the membership, each with the newest such id.
     pub(crate) retired: BTreeMap<ReplicaId, RaftId>,
 }
 
@@ -57,7 +56,8 @@ pub(crate) struct MembershipContext {
 pub(crate) struct ReplicationHealth {
     /// The number of entries that the member is behind, or `None` if no entry is known to be replicated to it.
     pub(crate) behind: Option<u64>,
-    /// The milliseconds since the last authenticated message from the member.
+    /// The milliseconds since the last authenticated message from the member. `None` if there was none, or if the member failed
+    /// the leader's probe.
     pub(crate) silent_ms: Option<u64>,
 }
 
@@ -83,7 +83,7 @@ pub(crate) enum MembershipPlan {
     Voters { added: BTreeSet<RaftId>, removed: BTreeSet<RaftId>, dropped: BTreeSet<RaftId>, keep: bool },
     /// A member gets another address, under each of its Raft ids.
     Moved(BTreeMap<RaftId, Member>),
-    /// The given learners are removed.
+    /// The learners with these Raft ids are removed from the cluster.
     Dropped(BTreeSet<RaftId>),
     /// The membership is already as requested. The value is the Raft id of the replica named in the request.
     Already(RaftId),
@@ -138,8 +138,9 @@ impl MembershipPlan {
 }
 
 impl MembershipContext {
-    /// Marks as unavailable every member that did not respond to the probe as a working member, however recent its last message
-    /// was. A halted replica still responds to messages, and a change that relied on it could be neither committed nor undone.
+    /// Marks as unavailable every member that did not report itself as working in the leader's probe, however recent its last
+    /// message was. Recent messages are not enough, because a halted replica still responds, and a change that relied on its vote
+    /// could be neither committed nor undone.
     pub(crate) fn mark_unresponsive_absent(&mut self) {
         for (id, health) in &mut self.health {
             if self.answers.get(id) != Some(&MemberProbeStatus::Serves) {
@@ -244,9 +245,9 @@ impl MembershipContext {
         Ok(MembershipPlan::Learner { member, dropped: BTreeSet::new() })
     }
 
-    /// Plans a member's move to a new address, and refuses it if different processes respond at the old and the new address.
-    /// Replicas trust the process at a member's address (safety rule R8) and learn the new address at different times. They must
-    /// not end up trusting different processes.
+    /// Plans a member's move to a new address, and refuses it if different processes respond at the old and the new address. Each
+    /// replica trusts whichever process responds at a member's address (safety rule R8). Replicas learn the new address at
+    /// different times, so with two processes they would trust different ones.
     fn relocate(&self, replica: ReplicaId, address: &str) -> Result<MembershipPlan, MemberRefusal> {
         let (ids, address) = (self.ids_of(replica)?, address.to_owned());
         if !is_address(&address) {

@@ -11,7 +11,6 @@ use crate::store::{Database, RocksDisk};
 /// An error from discarding a store.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscardError {
-    /// The store's directory does not exist.
     #[error("there is no store in {path}")]
     Missing { path: PathBuf },
     /// The directory is in use by another process, or cannot be locked.
@@ -24,12 +23,10 @@ pub enum DiscardError {
     )]
     OtherReplica {
         path: PathBuf,
-        /// The replica that the store belongs to.
         found: ReplicaId,
         /// The replica that the operator named with `--confirm`.
         confirmed: ReplicaId,
     },
-    /// The directory cannot be renamed.
     #[error("cannot move {path} aside")]
     Move {
         path: PathBuf,
@@ -38,8 +35,8 @@ pub enum DiscardError {
     },
 }
 
-/// Renames the store's directory and returns the new path. `confirmed` must be the replica that the store belongs to. If the
-/// store is too damaged to identify its replica, `confirmed` is trusted.
+/// Discards a store by renaming its directory, and returns the new path. `confirmed` is the replica that the operator named, and
+/// must be the store's owner. That check is skipped if the store is too damaged to identify its owner.
 ///
 /// # Errors
 /// [`DiscardError`]; nothing was changed.

@@ -56,15 +56,14 @@ const CLUSTER_FILE: &str = "cluster.json";
 pub struct OperatorConfirmation {
     /// The replicas that will never run again with their old data directories.
     pub lost: BTreeSet<ReplicaId>,
-    /// True if the operator confirms that the store was not restored from a backup, although it lacks the last records of the
-    /// audit files.
+    /// True if the operator accepts that the audit files have later records than the store, and confirms that the store was not
+    /// restored from a backup. A killed process can also leave this difference.
     pub audit_ahead: bool,
 }
 
 /// A summary of the new cluster that was created from a survivor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveredCluster {
-    /// The surviving replica.
     pub replica: ReplicaId,
     /// The survivor's new Raft id.
     pub raft_id: RaftId,
@@ -76,16 +75,17 @@ pub struct RecoveredCluster {
     pub lost: Vec<ReplicaId>,
     /// The index of the last entry in the survivor's log.
     pub last_log: LogIndex,
-    /// The number of entries that the survivor did not know to be committed. They now count as committed.
+    /// The number of entries that the survivor did not know to be committed. The new cluster treats them as committed.
     pub uncommitted: u64,
-    /// The attesters' states according to the survivor's log. Any release or evidence that only the lost replicas held is
-    /// missing.
+    /// The attesters' states according to the survivor's log. If only the lost replicas knew that an attester was released or
+    /// frozen, that is missing here.
     pub attesters: BTreeMap<Address, AttesterState>,
-    /// The highest slot with a bound duty.
+    /// The highest slot in which the survivor's log binds a duty, or `None` if it binds none.
     pub highest_slot: Option<Slot>,
-    /// The head of the audit chain, from which the new cluster continues.
+    /// The record count and hash of the survivor's audit trail, which the new cluster continues.
     pub audit: AuditHead,
-    /// True if an earlier run had already converted the store, and was interrupted before it replaced `cluster.json`.
+    /// True if an earlier run had already assigned the store to the new cluster, and was interrupted before it replaced
+    /// `cluster.json`.
     pub already: bool,
 }
 
@@ -109,7 +109,8 @@ pub async fn recover_from_survivor(
     recover_with(config, SigningLogParts::of(config)?, confirmed, audit).await
 }
 
-/// Does the work of `recover_from_survivor` with the disk, network and anchor given in `parts`.
+/// Makes a stopped replica the only member of a new cluster, for `recover_from_survivor`. The caller supplies the disk, network
+/// and anchor in `parts`.
 pub(crate) async fn recover_with(
     config: &ConsensusConfig,
     parts: SigningLogParts,
@@ -157,8 +158,8 @@ struct Survivor<'a> {
 }
 
 impl Survivor<'_> {
-    /// Completes an earlier recovery that converted the store but was interrupted before it replaced `cluster.json`. Returns
-    /// `None` if there is no such recovery.
+    /// Completes an earlier recovery that assigned the store to a new cluster, but was interrupted before it replaced
+    /// `cluster.json`. Returns `None` if there is no such recovery.
     fn finish_interrupted(&self, database: &Database) -> Result<Option<RecoveredCluster>, RecoverError> {
         let Some(identity) = database.stored_identity()?.filter(|found| found.name == self.replica) else { return Ok(None) };
         if identity.cluster == self.listed {
@@ -224,8 +225,8 @@ impl Survivor<'_> {
         Ok(self.recovered(&begun.identity, &begun.held, others.into_iter().collect(), false))
     }
 
-    /// Checks that this replica can be the survivor, and returns its member record. It must be a full voter, and not the only
-    /// voter, of a cluster that was opened.
+    /// Checks that this replica can be the survivor, and returns its member record. The cluster must have been opened, and this
+    /// replica must be a full replica and one of at least two voters.
     fn require_voter(&self, held: &SurvivorState, id: RaftId) -> Result<Member, RecoverError> {
         let replica = self.replica;
         if held.state.guard().phase() != SetupPhase::Open {
@@ -290,8 +291,8 @@ impl Survivor<'_> {
         self.path.with_extension("json.new")
     }
 
-    /// Writes a cluster file with the new cluster id next to the current file, and returns its path. It also lists members that
-    /// joined after the survivor's own file was made, so that their hosts can use it to rejoin.
+    /// Writes a cluster file with the new cluster id next to the current `cluster.json`, and returns its path. The new file also
+    /// lists members that joined after the current file was written, so that their hosts can use it to rejoin.
     fn write_file(&self, cluster: &[u8; 16], membership: &MembershipRecord) -> Result<PathBuf, RecoverError> {
         let fresh = self.new_file_path();
         let file = ClusterFile { cluster_id: hex::encode(cluster), replicas: self.replicas(membership) };
@@ -332,14 +333,15 @@ impl Survivor<'_> {
     }
 }
 
-/// Returns the replica numbers of the other voters.
+/// Returns the replica numbers of all voters except the survivor, whose Raft id is `own`.
 fn other_voters(membership: &MembershipRecord, own: RaftId) -> BTreeSet<ReplicaId> {
     let own_name = membership.members.get(&own).map(|member| member.name);
     let voters = membership.configurations.iter().flatten().filter_map(|id| membership.members.get(id));
     voters.map(|member| member.name).filter(|name| Some(*name) != own_name).collect()
 }
 
-/// Checks whether `answering` and this replica together form a majority of every voter configuration.
+/// Checks whether the voters in `answering` and the survivor (`own`) together form a quorum. During a joint membership change,
+/// that needs a majority of both sets of voters.
 fn is_quorum(membership: &MembershipRecord, answering: &BTreeSet<RaftId>, own: RaftId) -> bool {
     let present = |voters: &BTreeSet<RaftId>| voters.iter().filter(|id| **id == own || answering.contains(id)).count();
     membership.configurations.iter().all(|voters| present(voters) > voters.len() / 2)

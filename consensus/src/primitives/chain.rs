@@ -28,9 +28,9 @@ pub(crate) struct Position {
 /// An in-memory index of the chain hashes of all log entries, and of the last purged entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChainIndex {
-    /// The last purged entry, with its chain hash if that is known.
+    /// The last entry that was purged from the front of the log, with its chain hash if that is known.
     base: Option<PurgedEntry>,
-    /// The positions of consecutive entries. The first follows `base`, or is the start of the log if nothing was purged.
+    /// The term, index and chain hash of each entry that is still in the log, in order and without gaps.
     entries: VecDeque<Position>,
 }
 
@@ -99,8 +99,8 @@ impl ChainIndex {
         self.last().copied().or_else(purged)
     }
 
-    /// Returns the last position that this replica has stored, which is its last entry or else its last purged entry. Unlike
-    /// `last_position`, it substitutes a zero hash if the purged entry's hash is unknown.
+    /// Returns the position of the last entry, or of the last purged entry if the log is empty. If the purged entry's chain hash
+    /// is unknown, a zero hash is used, where `last_position` would return `None`.
     pub(crate) fn last_stored(&self) -> Option<Position> {
         let purged = |base: PurgedEntry| Position { term: base.term, index: base.index, chain: base.chain.unwrap_or_default() };
         self.last_position().or_else(|| self.base.map(purged))

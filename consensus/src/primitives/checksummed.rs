@@ -9,19 +9,18 @@ use sha2::{Digest, Sha256};
 const VERSION: u8 = 5;
 const HEADER_BYTES: usize = 33;
 
-/// An error from verifying or decoding a stored value.
+/// An error from verifying or decoding a stored value that has a version byte and a checksum.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChecksummedError {
     /// The data is too short to hold the version and the checksum.
     #[error("{bytes} bytes are too few")]
     Truncated { bytes: usize },
-    /// The data was written in another format version.
     #[error("it was written as version {found}, and this program reads version {VERSION}: use the program that wrote it")]
     Version { found: u8 },
     /// The checksum does not match, so the data is damaged.
     #[error("the checksum does not match")]
     Checksum,
-    /// The body cannot be decoded as the expected type.
+    /// The bytes after the checksum are not a valid postcard encoding of the expected type.
     #[error("the body cannot be decoded")]
     Body(#[from] postcard::Error),
     /// Extra bytes follow the encoded value.

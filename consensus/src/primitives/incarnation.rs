@@ -1,14 +1,14 @@
 //! Internal identities. A Raft id identifies a store, and an incarnation identifies one process that runs on that store.
-//! Operators use neither and refer to a replica by its name.
+//! Operators use neither, and refer to a replica by its number from `cluster.json`.
 
 use std::fmt;
 
 use ollin_protocol::units::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// The Raft node id of one store. An id is never reused, so a healed replica keeps its name but gets a new Raft id.
+/// The Raft node id of one store. An id is never reused, so a healed replica keeps its replica number but gets a new Raft id.
 ///
-/// It is displayed as `Raft id 57`, so that it cannot be mistaken for a replica's name in a message.
+/// It is displayed as `Raft id 57`, so that it cannot be mistaken for a replica number in a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RaftId(u64);
@@ -16,13 +16,13 @@ pub struct RaftId(u64);
 /// The identity of one process under a Raft id, from the process's start to its exit (safety rule R8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// The Raft id of the process's store.
     pub raft_id: RaftId,
     /// The boot nonce, a random number that the process generates when it starts.
     pub boot: u64,
 }
 
-/// The way a message refers to a member. It shows the replica's name, or the Raft id if no known membership lists that id.
+/// The name of a member in log and error messages. It shows the replica number, or the Raft id if no known membership lists that
+/// id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MemberLabel {
     Member(ReplicaId),
@@ -30,18 +30,16 @@ pub(crate) enum MemberLabel {
 }
 
 impl RaftId {
-    /// Wraps a raw number.
     pub const fn new(number: u64) -> Self {
         Self(number)
     }
 
-    /// Returns the Raft id of one of the cluster's initial members. Only for these members does the Raft id equal the replica's
-    /// name.
+    /// Returns the first Raft id of a founder, one of the cluster's initial members. Only founders have a Raft id that equals
+    /// their replica number.
     pub const fn of_founder(name: ReplicaId) -> Self {
         Self(name.get())
     }
 
-    /// Returns the id as a number.
     pub const fn get(self) -> u64 {
         self.0
     }

@@ -19,7 +19,7 @@ pub(crate) struct Retired {
     pub(crate) cluster: [u8; 16],
     /// The id of the new cluster that replaces the retired cluster.
     pub(crate) by: [u8; 16],
-    /// The member that reported the retirement. This replica opened the connection to it and verified its certificate against the
-    /// membership.
+    /// The member that reported that the cluster was retired. The report is trusted because this replica opened the connection
+    /// itself, and verified the member's certificate against the membership.
     pub(crate) said_by: ReplicaId,
 }

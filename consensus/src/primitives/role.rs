@@ -3,12 +3,10 @@
 use ollin_planted::{Fault, planted};
 use serde::{Deserialize, Serialize};
 
-/// A Raft term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Term(u64);
 
-/// The index of an entry in the Raft log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LogIndex(u64);
@@ -21,16 +19,12 @@ pub enum Role {
     Standby,
     /// This replica was elected, but is still applying earlier claims. Signing now could equivocate.
     CatchingUp {
-        /// The term in which this replica was elected.
         term: Term,
         /// The index of the entry that must be applied before this replica becomes active.
         barrier: LogIndex,
     },
     /// This replica is the leader, a quorum has responded within the lease, and an entry of the current term is applied.
-    Active {
-        /// The term in which this replica is the leader.
-        term: Term,
-    },
+    Active { term: Term },
 }
 
 /// An observation of Raft's state that is fed to [`Role::step`].
@@ -89,12 +83,10 @@ impl Role {
 macro_rules! number {
     ($name:ident) => {
         impl $name {
-            /// Wraps a raw number.
             pub const fn new(number: u64) -> Self {
                 Self(number)
             }
 
-            /// Returns the raw number.
             pub const fn get(self) -> u64 {
                 self.0
             }

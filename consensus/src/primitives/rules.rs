@@ -24,16 +24,15 @@ pub struct RulesVersion(u16);
 impl RulesVersion {
     /// The version that every new cluster starts with.
     pub const FIRST: Self = Self(1);
-    /// The version that lets official nodes sign through the log. It adds the cluster's family and the holder of each duty to the
-    /// state.
+    /// The rules version that lets official nodes sign through the log. It adds the cluster's family and the holder of each duty
+    /// to the replicated state.
     pub const DROP_IN: Self = Self(2);
     /// The version in which a foreign signature received by gossip counts as evidence and freezes its attester.
     pub const GOSSIP: Self = Self(3);
-    /// A test-only version that no release supports. It exists to test upgrades.
+    /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
     pub(crate) const NEXT: Self = Self(4);
 
-    /// Returns the version as a number.
     pub const fn get(self) -> u16 {
         self.0
     }
@@ -68,25 +67,22 @@ impl SupportedRules {
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
     pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::GOSSIP };
-    /// All rules versions that this test build implements, including the test-only next version. A replica supports the next
-    /// version only if it is configured with this value.
+    /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
+    /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
     pub const BUILD: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::NEXT };
     /// All rules versions that this build implements.
     #[cfg(not(any(test, feature = "next-rules")))]
     pub const BUILD: Self = Self::RELEASED;
 
-    /// Returns the oldest supported version.
     pub const fn oldest(self) -> RulesVersion {
         self.oldest
     }
 
-    /// Returns the newest supported version.
     pub const fn newest(self) -> RulesVersion {
         self.newest
     }
 
-    /// Checks whether `version` is supported.
     pub const fn includes(self, version: RulesVersion) -> bool {
         self.oldest.0 <= version.0 && version.0 <= self.newest.0
     }

@@ -17,24 +17,21 @@ use crate::units::{BlockIndex, Slot};
 pub enum ConsensusMessage {
     /// The message proposes a single block, separately from its checkpoint.
     Block(BlockProposal),
-    /// The message proposes a checkpoint.
     Checkpoint(CheckpointProposal),
-    /// The message attests to a checkpoint.
     Attestation(Attestation),
 }
 
 /// A block, signed by its proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockProposal {
-    /// The block's header.
     pub header: BlockHeader,
     /// Position of the block in its checkpoint.
     pub index: BlockIndex,
     /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
-    /// Archive root after the block.
+    /// The root of the archive tree once this block's hash has been added.
     pub archive: Fr,
-    /// Hashes of the transactions, in order.
+    /// The hashes of the block's transactions, in execution order.
     pub tx_hashes: Vec<Fr>,
     /// The proposer's signature over all other fields of the proposal.
     pub signature: Signature,
@@ -43,9 +40,8 @@ pub struct BlockProposal {
 /// The values that a checkpoint's proposal and its attestations both sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointSignedFields {
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
-    /// Archive root after the checkpoint.
+    /// The root of the archive tree once all blocks of the checkpoint have been added.
     pub archive: Fr,
     /// The proposed change to the fee asset's price, in basis points. Gossip allows any value, although the rollup contract
     /// accepts only -100 to 100.
@@ -55,20 +51,20 @@ pub struct CheckpointSignedFields {
 /// A checkpoint, signed by its proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointProposal {
-    /// The checkpoint values that the proposer signed.
     pub terms: CheckpointSignedFields,
-    /// The proposer's signature over `terms`. It does not cover `last_block`.
+    /// The proposer's signature over the checkpoint's header, archive root and fee asset price modifier. It does not cover the
+    /// embedded last block.
     pub signature: Signature,
-    /// The block of the last sub-slot, if the proposal embeds it. Its `in_hash` and `archive` equal the values in `terms`.
+    /// The block built in the slot's last sub-slot, if the proposal embeds it. The block's `in_hash` and `archive` equal those of
+    /// the checkpoint.
     pub last_block: Option<BlockProposal>,
 }
 
 /// A committee member's attestation to a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attestation {
-    /// The checkpoint values that the attester signed.
     pub terms: CheckpointSignedFields,
-    /// The attester's signature.
+    /// The attester's signature over the checkpoint's header, archive root and fee asset price modifier.
     pub signature: Signature,
     /// The proposer's signature, copied from the checkpoint proposal.
     pub proposer_signature: Signature,
@@ -77,14 +73,13 @@ pub struct Attestation {
 /// Full transactions that a proposer has attached to a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EmbeddedTxs {
-    /// The transactions. The hashes that they declare have not been verified.
+    /// The attached transactions. Each declares its own hash, and decoding does not verify that hash.
     pub txs: Vec<Tx>,
-    /// The proposer's signature over `txs`.
+    /// The proposer's signature over the attached transactions, which is separate from its signature over the proposal.
     pub signature: Signature,
 }
 
 impl ConsensusMessage {
-    /// Returns the topic that carries the message.
     pub const fn topic(&self) -> GossipTopic {
         match self {
             Self::Block(_) => GossipTopic::BlockProposal,
@@ -93,7 +88,6 @@ impl ConsensusMessage {
         }
     }
 
-    /// Returns the slot that the message is for.
     pub const fn slot(&self) -> Slot {
         match self {
             Self::Block(block) => block.slot(),
@@ -103,7 +97,8 @@ impl ConsensusMessage {
         }
     }
 
-    /// Returns the block that the message carries, by itself or inside a checkpoint.
+    /// Returns the proposed block, or the last block embedded in a checkpoint proposal. Returns `None` for an attestation, and
+    /// for a checkpoint proposal without a block.
     pub const fn block(&self) -> Option<&BlockProposal> {
         match self {
             Self::Block(block) => Some(block),
@@ -120,15 +115,14 @@ impl BlockProposal {
         Self { header, index, in_hash, archive, tx_hashes: block.tx_hashes.clone(), signature }
     }
 
-    /// Returns the slot that the block is for.
     pub const fn slot(&self) -> Slot {
         self.header.global_variables.slot
     }
 }
 
 impl CheckpointProposal {
-    /// Builds the gossip proposal for a checkpoint from its payload in the signing log. Returns `None` if the last block must be
-    /// embedded but `block_signature` is missing.
+    /// Builds the gossip proposal for a checkpoint from its payload in the signing log. Returns `None` if the payload marks its
+    /// last block for embedding (`is_last`) but `block_signature` is missing.
     ///
     /// Only the payload decides whether the block is embedded, so every replica sends the same bytes.
     pub fn new(checkpoint: &CheckpointPayload, signature: Signature, block_signature: Option<Signature>) -> Option<Self> {

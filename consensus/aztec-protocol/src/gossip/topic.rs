@@ -21,30 +21,27 @@ pub struct ProtocolVersion(String);
 /// reorder them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GossipTopic {
-    /// The topic carries transactions.
     Tx,
     /// The topic carries block proposals that are sent separately from their checkpoint.
     BlockProposal,
     /// The topic carries checkpoint proposals, each of which may embed its last block.
     CheckpointProposal,
-    /// The topic carries attestations to checkpoints.
     CheckpointAttestation,
 }
 
 impl ProtocolVersion {
-    /// Returns the version string of a rollup of 4.1.2.
+    /// Builds the version string that official nodes of release 4.1.2 use for the given chain and rollup.
     pub fn new(chain_id: u64, rollup: Address, rollup_version: u64) -> Self {
         let [rollup, contracts, keys] =
             [rollup.as_slice(), PROTOCOL_CONTRACTS_HASH.as_slice(), VK_TREE_ROOT.as_slice()].map(|id| hex::encode(&id[..4]));
         Self(format!("00-{chain_id}-{rollup}-{rollup_version}-{contracts}-{keys}"))
     }
 
-    /// Returns the string as peers send it.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Returns the full name of `topic` on this network.
+    /// Returns the full gossip name of `topic`, which is `/aztec/NAME/VERSION` with this network's version string.
     pub fn topic(&self, topic: GossipTopic) -> String {
         format!("/aztec/{}/{self}", topic.name())
     }
@@ -57,7 +54,6 @@ impl fmt::Display for ProtocolVersion {
 }
 
 impl GossipTopic {
-    /// All four topics.
     pub const ALL: [Self; 4] = [Self::Tx, Self::BlockProposal, Self::CheckpointProposal, Self::CheckpointAttestation];
 
     /// Returns the topic's short name, as the official node spells it.

@@ -14,7 +14,7 @@ use crate::tx::{Tx, TxError};
 use crate::units::BlockIndex;
 
 const SIGNATURE_BYTES: usize = 68;
-/// The two values of the flag that precedes an optional part of a message.
+/// The value of the four-byte flag before an optional part of a message, when that part is left out.
 const ABSENT: [u8; 4] = 0_u32.to_be_bytes();
 const PRESENT: [u8; 4] = 1_u32.to_be_bytes();
 
@@ -24,13 +24,10 @@ pub enum PeerMessageError {
     /// The bytes end early, or hold an impossible value.
     #[error(transparent)]
     Read(#[from] ByteReadError),
-    /// A block header cannot be read.
     #[error(transparent)]
     Header(#[from] HeaderError),
-    /// A transaction cannot be read.
     #[error(transparent)]
     Tx(#[from] TxError),
-    /// A signature is malformed.
     #[error(transparent)]
     Signature(#[from] SignatureError),
     /// The topic is the transaction topic, which carries no proposals or attestations.
@@ -68,7 +65,8 @@ impl ConsensusMessage {
         Ok((message, embedded))
     }
 
-    /// Writes the message, without embedded transactions.
+    /// Encodes the message in the official wire format. No transactions are attached to a proposal, although the format allows
+    /// that.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         match self {

@@ -11,7 +11,6 @@ use crate::field::Fr;
 use crate::hash::{BLOCK_HEADER_HASH, poseidon2_hash_with_separator};
 use crate::units::{BlockNumber, Slot};
 
-/// The size of a serialized block header in bytes.
 pub const BLOCK_HEADER_BYTES: usize = 440;
 
 /// The number of field elements that are hashed for a block header.
@@ -24,53 +23,48 @@ const BLOCK_HEADER_FIELDS: usize = 22;
 pub struct BlockHeader {
     /// The root and size of the archive tree before this block. The size equals this block's number.
     pub last_archive: TreeSnapshot,
-    /// The state trees after this block.
+    /// The roots and sizes of the state trees after this block is executed.
     pub state: StateReference,
     /// The running hash over the checkpoint's blob fields, up to and including the fields of this block.
     pub sponge_blob_hash: Fr,
     /// The block number, and the values that all blocks of the checkpoint share.
     pub global_variables: GlobalVariables,
-    /// Sum of the transactions' fees.
+    /// The sum of the fees that the block's transactions paid, in fee juice.
     pub total_fees: Fr,
-    /// Sum of the transactions' billed L2 gas.
+    /// The sum of the mana (L2 gas) that was billed to the block's transactions.
     pub total_mana_used: Fr,
 }
 
 /// Root and size of an append-only tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeSnapshot {
-    /// The Merkle root of the full-height tree.
+    /// The Merkle root of the tree at its full, fixed height, with all unused leaves counted as zero.
     pub root: Fr,
-    /// Number of leaves, padding included.
+    /// The number of leaves in the tree, including zero leaves that were appended as padding.
     pub next_available_leaf_index: u32,
 }
 
 /// The roots and sizes of the three trees that transactions write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartialState {
-    /// The root and size of the note hash tree.
     pub note_hash: TreeSnapshot,
-    /// The root and size of the nullifier tree.
     pub nullifier: TreeSnapshot,
-    /// The root and size of the public data tree.
     pub public_data: TreeSnapshot,
 }
 
-/// The four state trees of a block header.
+/// The roots and sizes of the four state trees that a block header commits to. The fifth tree, the archive, is stored separately
+/// in the header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateReference {
-    /// The root and size of the L1-to-L2 message tree.
     pub l1_to_l2_message: TreeSnapshot,
-    /// The trees that transactions write.
+    /// The roots and sizes of the note hash, nullifier and public data trees, which transactions write.
     pub partial: PartialState,
 }
 
 /// The values that are the same for all transactions of a block, such as its number, timestamp and gas prices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GlobalVariables {
-    /// L1 chain id.
     pub chain_id: Fr,
-    /// The rollup's version.
     pub version: Fr,
     /// The block number, which is serialized in four bytes.
     pub block_number: BlockNumber,
@@ -78,9 +72,9 @@ pub struct GlobalVariables {
     pub slot: Slot,
     /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
-    /// L1 recipient of rewards.
+    /// The L1 address that receives the rewards for the block's checkpoint.
     pub coinbase: Address,
-    /// L2 recipient of fees.
+    /// The L2 address that the proposer names as the recipient of fees.
     pub fee_recipient: Fr,
     /// The gas prices, which are the same for all blocks of the checkpoint.
     pub gas_fees: GasFees,
@@ -135,7 +129,6 @@ impl BlockHeader {
         fields.try_into().expect("the parts of a block header are 22 fields")
     }
 
-    /// Computes the block hash.
     pub fn hash(&self) -> Fr {
         poseidon2_hash_with_separator(&self.to_fields(), BLOCK_HEADER_HASH)
     }

@@ -8,7 +8,6 @@ use crate::field::{FIELD_BYTES, Fr};
 use crate::hash::sha256_to_field;
 use crate::units::Slot;
 
-/// The size of a packed checkpoint header in bytes.
 pub const CHECKPOINT_HEADER_BYTES: usize = 316;
 
 /// The header of a checkpoint. The rollup contract calls it `ProposedHeader`.
@@ -16,11 +15,11 @@ pub const CHECKPOINT_HEADER_BYTES: usize = 316;
 /// Source: npm @aztec/stdlib 4.1.2, `src/rollup/checkpoint_header.ts`; npm @aztec/l1-artifacts 4.1.2, `ProposedHeaderLib.hash`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckpointHeader {
-    /// Archive root before the first block.
+    /// The root of the archive tree before the checkpoint's first block is added.
     pub last_archive_root: Fr,
     /// The Merkle root over the hashes of the checkpoint's blocks.
     pub block_headers_hash: Fr,
-    /// Hash of the blobs' versioned hashes.
+    /// A hash over the EIP-4844 versioned hashes of the checkpoint's blobs.
     pub blobs_hash: Fr,
     /// The Merkle root over the checkpoint's L1-to-L2 messages.
     pub in_hash: Fr,
@@ -31,9 +30,9 @@ pub struct CheckpointHeader {
     pub slot: Slot,
     /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
-    /// L1 recipient of rewards.
+    /// The L1 address that receives the rewards for the checkpoint.
     pub coinbase: Address,
-    /// L2 recipient of fees.
+    /// The L2 address that the proposer names as the recipient of fees.
     pub fee_recipient: Fr,
     /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,

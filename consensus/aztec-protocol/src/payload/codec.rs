@@ -28,7 +28,6 @@ pub const MAX_VOTE_BYTES: usize = 128;
 /// An error from decoding or validating a payload.
 #[derive(Debug, thiserror::Error)]
 pub enum PayloadError {
-    /// The input is empty.
     #[error("empty payload")]
     Empty,
     /// The input exceeds the maximum size of a payload.
@@ -52,13 +51,15 @@ pub enum PayloadError {
     /// A number does not fit the four bytes that the wire format has for it.
     #[error("{what} {number} exceeds 32 bits")]
     TooLarge { what: &'static str, number: u64 },
-    /// The first block of a checkpoint lacks the required `CheckpointStart`.
+    /// The first block of a checkpoint lacks its `CheckpointStart`, the parent state and L1 inputs from which the checkpoint is
+    /// built.
     #[error("block index 0 lacks its checkpoint start")]
     StartMissing,
-    /// A later block has a `CheckpointStart`, which only the first block of a checkpoint may have.
+    /// A block other than the checkpoint's first has a `CheckpointStart` (the inputs from which the checkpoint is built). Only
+    /// the first block may have that.
     #[error("block index {index} carries a checkpoint start")]
     StartUnexpected { index: u64 },
-    /// The block header cannot be serialized without loss.
+    /// The block header's number or slot does not fit in the four bytes that its serialization allows.
     #[error(transparent)]
     Header(#[from] HeaderError),
     /// The bundle's list of blob commitments is malformed.

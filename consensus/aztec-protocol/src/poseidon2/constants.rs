@@ -5,7 +5,7 @@ use ark_ff::PrimeField;
 
 pub(super) const MODULUS: U256 = U256::from_limbs(ark_bn254::Fr::MODULUS.0);
 
-/// Number of full rounds before the partial rounds, and again after them.
+/// The number of Poseidon2's full rounds (those that apply the S-box to all four elements) on each side of the partial rounds.
 const FULL_ROUNDS: usize = 4;
 const PARTIAL_ROUNDS: usize = 56;
 
@@ -18,7 +18,8 @@ pub(super) const DIAGONAL: [U256; 4] = [
     uint!(0x222c01175718386f2e2e82eb122789e352e105a3b8fa852613bc534433ee428b_U256),
 ];
 
-/// The Poseidon2 round constants, converted to the number representation `T` of the scalar or the vector implementation.
+/// The Poseidon2 round constants. `T` is the number representation of the implementation that uses them, which is either the
+/// portable one or the AVX-512 one.
 pub(super) struct RoundConstants<T> {
     pub(super) first: [[T; 4]; FULL_ROUNDS],
     pub(super) partial: [T; PARTIAL_ROUNDS],
@@ -67,7 +68,7 @@ impl GrainLfsr {
     }
 }
 
-/// Returns `element` · 2^`bits` modulo p.
+/// Returns `element` · 2^`bits`, reduced modulo the field's modulus.
 pub(super) fn shifted(element: U256, bits: usize) -> U256 {
     (0..bits).fold(element, |element, _| element.add_mod(element, MODULUS))
 }

@@ -15,8 +15,8 @@ const P: Limbs64 = MODULUS.into_limbs();
 const TWICE_P: Limbs64 = MODULUS.wrapping_add(MODULUS).into_limbs();
 
 static ROUNDS: LazyLock<RoundConstants<Limbs64>> = LazyLock::new(|| RoundConstants::new(convert));
-/// The precomputed tables with which `scale` multiplies by the matrix diagonal. For each diagonal entry d and limb index i, they
-/// hold d · 2^(64 (i + 2)) modulo p.
+/// The precomputed tables for multiplying by the diagonal of the matrix of Poseidon2's partial rounds. For each diagonal entry d
+/// and limb index i, they hold d · 2^(64 (i + 2)) modulo the field's modulus.
 static DIAGONAL_TABLES: LazyLock<[[Limbs64; 4]; 4]> =
     LazyLock::new(|| DIAGONAL.map(|entry| [2, 3, 4, 5].map(|limbs| shifted(entry, 64 * limbs).into_limbs())));
 
@@ -60,8 +60,8 @@ fn fifth_power(x: &Limbs64) -> Limbs64 {
     mul(&square(&square(x)), x)
 }
 
-/// Squares a number in Montgomery form. Each product of two different limbs is computed once, with one limb doubled. Doubling
-/// cannot overflow, because the top bit of a number below 2p is zero.
+/// Squares a number in Montgomery form. Each product of two different limbs occurs twice in a square, so it is computed once with
+/// one limb doubled. Doubling cannot overflow, because the number is below twice the modulus and so has a zero top bit.
 #[inline(always)]
 fn square(&[a, b, c, d]: &Limbs64) -> Limbs64 {
     let (twice_c, twice_d) = (c << 1 | b >> 63, d << 1 | c >> 63);
@@ -79,8 +79,8 @@ fn mul(left: &Limbs64, right: &Limbs64) -> Limbs64 {
     reduce_step(add_product(sum, left, right[3]))
 }
 
-/// Multiplies `x` by a constant, given as a table that is pre-multiplied by the weight of each limb. This needs two Montgomery
-/// reduction steps instead of four. The sum of the five products stays below 2³²⁰, so it fits in five limbs.
+/// Multiplies `x` by a constant. `table` holds that constant multiplied by the weight of each of the four limbs of `x`, so only
+/// two Montgomery reduction steps are needed instead of four. The intermediate sum stays below 2³²⁰ and fits in five limbs.
 #[inline(always)]
 fn scale(x: &Limbs64, table: &[Limbs64; 4]) -> Limbs64 {
     let (sum, top0) = add_product([0; 4], &table[0], x[0]);
@@ -90,7 +90,7 @@ fn scale(x: &Limbs64, table: &[Limbs64; 4]) -> Limbs64 {
     reduce_step((reduce_step((sum, top0 + top1 + top2 + top3)), 0))
 }
 
-/// Performs one Montgomery reduction step, which divides a five-limb number by 2⁶⁴ modulo p.
+/// Performs one Montgomery reduction step, which divides a five-limb number by 2⁶⁴ modulo the field's modulus.
 #[inline(always)]
 fn reduce_step((low, top): (Limbs64, u64)) -> Limbs64 {
     let ([_, a, b, c], carry) = add_product(low, &P, low[0].wrapping_mul(Montgomery::INV));

@@ -21,7 +21,7 @@ use ark_bn254::Fr as Montgomery;
 use super::Poseidon2State;
 use super::constants::{DIAGONAL, MODULUS, RoundConstants, shifted};
 
-/// Number of states that are permuted at once.
+/// The number of Poseidon2 states that are permuted at once, one in each 64-bit lane of an AVX-512 register.
 pub(super) const LANES: usize = 8;
 
 const LIMBS: usize = 5;
@@ -45,8 +45,8 @@ struct Constants {
     modulus: Limbs52,
     /// The Montgomery radix R minus the modulus. Adding it subtracts the modulus, modulo R.
     negated_modulus: Limbs52,
-    /// The square of the Montgomery radix, modulo p. A Montgomery multiplication by this value converts a number to Montgomery
-    /// form.
+    /// The square of the Montgomery radix, reduced modulo the field's modulus. A Montgomery multiplication by this value converts
+    /// a number to Montgomery form.
     r_squared: Limbs52,
 }
 
@@ -66,7 +66,8 @@ impl Constants {
     }
 }
 
-/// Permutes up to [`LANES`] states. Returns `false`, and changes nothing, if this processor lacks the instructions.
+/// Applies Poseidon2 to up to [`LANES`] states at once. Returns `false`, and changes nothing, if this processor lacks AVX-512
+/// IFMA.
 #[expect(unsafe_code, reason = "Rust has no safe way to call a function with target features after detecting them")]
 pub(super) fn try_permute(states: &mut [Poseidon2State]) -> bool {
     let is_supported = is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512ifma");
@@ -145,7 +146,7 @@ fn mul(left: &Vector, right: &Vector, modulus: &Vector) -> Vector {
     carry(&sum)
 }
 
-/// Adds `factor` · `limb` to the six limbs `low` and `top`.
+/// Adds `factor` · `limb` to a six-limb number, given as its five lower limbs (`low`) and its highest limb (`top`).
 #[inline]
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn add_product(low: &Vector, top: __m512i, factor: &Vector, limb: __m512i) -> (Vector, __m512i) {
@@ -201,7 +202,8 @@ fn broadcast(number: &Limbs52) -> Vector {
     vector
 }
 
-/// Loads element `place` of every state into one vector. Lanes without a state are zero.
+/// Gathers the field element at position `place` (0 to 3) of each Poseidon2 state into one vector, with one SIMD lane per state.
+/// Unused lanes are zero.
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn load(states: &[Poseidon2State], place: usize) -> Vector {
     let lanes: [Limbs52; LANES] = std::array::from_fn(|lane| states.get(lane).map_or([0; LIMBS], |state| split(state[place])));
@@ -213,7 +215,8 @@ fn load(states: &[Poseidon2State], place: usize) -> Vector {
     vector
 }
 
-/// Stores each lane's number as element `place` of that lane's state. The numbers must not exceed the modulus.
+/// Writes the number in each SIMD lane to position `place` (0 to 3) of the corresponding Poseidon2 state. The numbers must not
+/// exceed the modulus.
 #[target_feature(enable = "avx512f,avx512ifma")]
 fn store(vector: &Vector, states: &mut [Poseidon2State], place: usize) {
     for (lane, state) in states.iter_mut().enumerate() {

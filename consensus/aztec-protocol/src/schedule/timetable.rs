@@ -12,13 +12,16 @@ const TEST_CHAIN_SLOT_THRESHOLD: Duration = Duration::from_secs(8);
 /// Source: npm @aztec/sequencer-client 4.1.2, `src/sequencer/timetable.ts`; npm @aztec/stdlib 4.1.2, `src/timetable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timetable {
-    /// The latest moment to begin a checkpoint.
+    /// The latest time at which the proposer may begin a checkpoint, counted from the start of building for the slot.
     pub initialize_deadline: Duration,
-    /// The latest moment to wait for transactions or to create a block.
+    /// The latest time at which the proposer may wait for transactions or create a block, counted from the start of building for
+    /// the slot.
     pub create_deadline: Duration,
-    /// The latest moment to assemble the checkpoint and to begin collecting attestations.
+    /// The latest time at which the proposer may assemble the checkpoint and begin collecting attestations, counted from the
+    /// start of building for the slot.
     pub assemble_deadline: Duration,
-    /// The latest moment to begin publishing; attestations are collected until then.
+    /// The latest time at which the proposer may begin publishing to L1, counted from the start of building for the slot.
+    /// Attestations are collected until then.
     pub publish_deadline: Duration,
     /// The time at which the L1 transaction is abandoned, which is one slot duration after the build start.
     pub transaction_deadline: Duration,
@@ -31,11 +34,10 @@ pub struct Timetable {
     pub minimum_execution: Duration,
     /// The length of a sub-slot, or `None` if each slot has a single block.
     pub block_duration: Option<Duration>,
-    /// The maximum number of blocks in a checkpoint.
     pub maximum_blocks: u64,
 }
 
-/// An error that reports that the slot is too short for the configured timings.
+/// An error from computing a timetable for a slot that is too short for the configured timings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TimetableError {
     /// The work planned for a checkpoint does not fit in the slot, even if it begins as early as possible.
@@ -52,11 +54,8 @@ impl Timetable {
     /// `publishing_allowance` is the time that a transaction needs to be included on L1. `propagation` is the one-way gossip
     /// delay, which is treated as zero if L1 slots are shorter than 8 s, as in the official node.
     ///
-    /// `publishing_allowance` is what a transaction needs to get into L1, `propagation` one way through gossip (taken as zero on
-    /// chains with L1 slots below 8 s, as the official node does).
-    ///
     /// # Errors
-    /// [`TimetableError`] if nothing fits the slot.
+    /// [`TimetableError`] if the slot is too short for a checkpoint or for one sub-slot.
     pub fn new(
         schedule: &Schedule,
         publishing_allowance: Duration,

@@ -6,7 +6,7 @@ use super::Schedule;
 use crate::units::Slot;
 
 /// The delay between the start of building a slot and our first gossip message for it. A peer with a slow clock would reject an
-/// earlier message, and then remember its id as already seen.
+/// earlier message as too early, and would then ignore later copies as duplicates.
 const SEND_DELAY: Duration = Duration::from_millis(500);
 /// The maximum time for which a message that arrives early is held until its slot's gossip window opens.
 const EARLY_TOLERANCE: Duration = Duration::from_secs(1);
@@ -18,10 +18,11 @@ const EARLY_TOLERANCE: Duration = Duration::from_secs(1);
 pub struct SlotWindow {
     /// The time from which official nodes accept the slot's messages. It equals `Schedule::build_start`.
     pub opens: Duration,
-    /// Time from which we send our own messages.
+    /// The time from which we send our own messages for the slot. It is slightly after official nodes start to accept them, to
+    /// allow for peers with slow clocks.
     pub send_from: Duration,
-    /// The timestamp of the slot's last L1 block. After it, executing the slot's blocks is pointless, and the next slot is being
-    /// built.
+    /// The timestamp of the slot's last L1 block. Executing the slot's blocks any later is pointless, because the next slot is
+    /// already being built.
     pub execute_until: Duration,
     /// The end of the slot. After it, official nodes accept no messages for the slot.
     pub closes: Duration,
@@ -30,18 +31,18 @@ pub struct SlotWindow {
 /// The arrival time of a gossip message, relative to the window in which its slot's messages are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageTiming {
-    /// The message arrived within its slot's window.
+    /// The message arrived within the period in which official nodes accept gossip for its slot.
     Open,
-    /// The message arrived so shortly before its slot's window that clock skew may be the cause.
+    /// The message arrived at most one second before gossip for its slot is accepted, so clock skew may be the cause.
     Early,
-    /// The message missed its slot's window, early or late, by at most one slot duration.
+    /// The message arrived before or after the period in which gossip for its slot is accepted, by at most one slot duration.
     Near,
-    /// The message missed its slot's window by more than one slot duration.
+    /// The message arrived before or after the period in which gossip for its slot is accepted, by more than one slot duration.
     Far,
 }
 
 impl Schedule {
-    /// Returns the windows and deadlines of `slot`.
+    /// Returns the times at which the gossip messages of `slot` may be sent, accepted and executed.
     pub fn window(&self, slot: Slot) -> SlotWindow {
         let opens = Duration::from_secs(self.build_start(slot));
         SlotWindow {

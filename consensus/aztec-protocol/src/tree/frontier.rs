@@ -33,12 +33,7 @@ pub struct Frontier {
 pub enum TreeError {
     /// The new leaves do not fit in the tree or in their subtree.
     #[error("{count} leaves do not fit a tree of height {height} that already has {size} leaves")]
-    Full {
-        count: u64,
-        height: u8,
-        /// The number of leaves already in the tree.
-        size: u64,
-    },
+    Full { count: u64, height: u8, size: u64 },
     /// A subtree cannot be appended, because the tree's size is not a multiple of the subtree's number of leaves.
     #[error("a subtree of height {level} cannot begin at leaf {size}")]
     Unaligned { level: u8, size: u64 },

@@ -13,16 +13,15 @@ pub const MAX_CHECKPOINTS_PER_EPOCH: usize = 32;
 /// The `inHash` (the Merkle root over the L1-to-L2 messages) of a checkpoint that has no such messages.
 pub const EMPTY_IN_HASH: &str = "0x00de7b349d2306334734e4f58b1302a6ed5a6c796a706f6597a5641b6d468223";
 
-/// The value of `epoch_out_hash` while no checkpoint of the epoch has sent a message to L1.
+/// The Merkle root over an epoch's L2-to-L1 messages (`epoch_out_hash` in a checkpoint header) while no checkpoint of the epoch
+/// has sent such a message.
 pub const EMPTY_EPOCH_OUT_HASH: &str = "0x00c95e0ceb41951039e1592745ec2faea9866f6eaf01bf189a4463b4143af093";
 
 /// An error from building a fixed-size Merkle tree with more leaves than it can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{count} leaves exceed the tree's limit of {limit}")]
 pub struct TooManyLeaves {
-    /// The number of leaves given.
     pub count: usize,
-    /// The number of leaves that the tree can hold.
     pub limit: usize,
 }
 
@@ -59,8 +58,8 @@ pub fn block_out_hash(tx_out_hashes: &[Fr]) -> Fr {
     unbalanced_root(tx_out_hashes, &compress)
 }
 
-/// Computes a checkpoint's out hash (the Merkle root over its messages to L1) from the out hashes of its blocks, in the same way
-/// as [`block_out_hash`].
+/// Computes a checkpoint's out hash (the Merkle root over its messages to L1) from the out hashes of its blocks. A zero node is
+/// skipped, and its sibling moves up a level without being hashed.
 pub fn checkpoint_out_hash(block_out_hashes: &[Fr]) -> Fr {
     unbalanced_root(block_out_hashes, &compress)
 }

@@ -21,13 +21,11 @@ pub struct Calldata {
 }
 
 impl Calldata {
-    /// Creates calldata from `values`, and computes its hash.
     pub fn new(values: Vec<Fr>) -> Self {
         let hash = Self::hash_of(&values);
         Self { values, hash }
     }
 
-    /// Computes the calldata hash of `values`.
     pub fn hash_of(values: &[Fr]) -> Fr {
         poseidon2_hash_with_separator(values, PUBLIC_CALLDATA)
     }

@@ -20,7 +20,7 @@ const CLASS_PUBLISHED_MAGIC: &str = "0x20f5895a4e837356c2d551743df6bf642756dcd93
 /// functions and bytecode length in bytes.
 const HEAD_FIELDS: usize = 6;
 
-/// The only existing version of the contract class format.
+/// The version number of the contract class format. No other version exists.
 const VERSION: Fr = Fr::from_u64(1);
 
 /// The number of bytecode bytes packed into each field element.
@@ -35,28 +35,27 @@ const MAX_BYTECODE_BYTES: usize = 2999 * CHUNK_BYTES;
 /// Source: npm @aztec/stdlib 4.1.2, `src/contract/interfaces/contract_class.ts`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContractClass {
-    /// The class id, which is a hash of the other fields.
+    /// The class id, which is a hash of the artifact hash, the root of the private functions and the public bytecode.
     pub id: Fr,
     /// The hash of the contract's artifact, which is the compiler's complete output.
     pub artifact_hash: Fr,
     /// The Merkle root over the class's private functions.
     pub private_functions_root: Fr,
-    /// The code of all public functions.
+    /// The AVM bytecode of all of the class's public functions.
     pub packed_bytecode: Vec<u8>,
 }
 
 /// An error from parsing a log that is marked as publishing a contract class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContractClassError {
-    /// The bytecode exceeds the maximum size.
     #[error("bytecode exceeds {MAX_BYTECODE_BYTES} bytes")]
     BytecodeTooLong,
     /// The class id in the log does not match the class's contents.
     #[error("the contract class declares the id {claimed}, but its contents give {computed}")]
     Id {
-        /// The id stated in the log.
+        /// The class id that the publishing log states.
         claimed: Fr,
-        /// The id computed from the log's contents.
+        /// The class id computed from the contents of the publishing log.
         computed: Fr,
     },
     /// The log states an unknown contract class version.

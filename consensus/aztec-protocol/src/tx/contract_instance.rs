@@ -20,7 +20,7 @@ const PUBLIC_KEYS_HASH: u32 = 777_457_226;
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/protocol_contract_data.ts`.
 const INSTANCE_PUBLISHED_TAG: &str = "0x1a7e1badb79abdd38c684b3c8306ffe7ecb33c69e3380d9855730aaaa83a21a8";
 
-/// The only existing version of the contract instance format.
+/// The version number of the contract instance format. No other version exists.
 const VERSION: Fr = Fr::from_u64(1);
 
 /// A deployed contract, with its address and the values from which the address is derived.
@@ -28,8 +28,8 @@ const VERSION: Fr = Fr::from_u64(1);
 /// Source: npm @aztec/stdlib 4.1.2, `src/contract/interfaces/contract_instance.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContractInstance {
-    /// The contract's address. Publishing an instance does not prove that the address matches the other fields, which
-    /// [`Self::derive_address`] can check.
+    /// The contract's address, as stated in the log that publishes it. Parsing does not verify it, but [`Self::derive_address`]
+    /// can recompute it for comparison.
     pub address: Fr,
     /// The salt that the deployer chose for deriving the address.
     pub salt: Fr,
@@ -38,7 +38,7 @@ pub struct ContractInstance {
     pub original_class_id: Fr,
     /// Hash of the constructor's selector and arguments; zero without a constructor.
     pub initialization_hash: Fr,
-    /// Keys of the account, or the default ones.
+    /// The public keys from which the contract's address is derived. A contract that is not an account may have default keys.
     pub public_keys: PublicKeys,
     /// The only address that may initialize the contract, or zero if anyone may.
     pub deployer: Fr,
@@ -49,13 +49,13 @@ pub struct ContractInstance {
 /// Source: npm @aztec/stdlib 4.1.2, `src/keys/public_keys.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicKeys {
-    /// The public key that is used for nullifiers.
+    /// The public half of the key from which the account derives the nullifiers of its notes.
     pub nullifier: Point,
-    /// The public key that is used for viewing incoming data. The account's address is derived from it.
+    /// The public key for encrypting the data that the account receives. The account's address is derived from it.
     pub incoming_viewing: Point,
-    /// The public key that is used for viewing outgoing data.
+    /// The public key for encrypting the account's own copy of the data that it sends.
     pub outgoing_viewing: Point,
-    /// The public key that is used for tagging logs.
+    /// The public half of the key from which the account derives log tags, by which wallets find their logs.
     pub tagging: Point,
 }
 

@@ -14,11 +14,10 @@ const INSTANCE_UPDATED_MAGIC: &str = "0x2dcffa53cd0e71da7b4a22677b3342bfc3b9043f
 /// Source: npm @aztec/protocol-contracts 4.1.2, `src/instance-registry/contract_instance_updated_event.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ContractUpdate {
-    /// The address of the contract that is upgraded.
     pub address: Fr,
-    /// The contract's class before `timestamp`. Zero means its original class.
+    /// The contract's class id until the upgrade takes effect. Zero means the class with which the contract was created.
     pub previous_class_id: Fr,
-    /// The contract's class from `timestamp` onwards.
+    /// The contract's class id once the upgrade has taken effect.
     pub new_class_id: Fr,
     /// The time at which the upgrade takes effect, in Unix seconds.
     pub timestamp: u64,
@@ -34,11 +33,12 @@ impl ContractUpdate {
         Some(Self { address, previous_class_id, new_class_id, timestamp: timestamp.to_u64()? })
     }
 
-    /// Returns the upgrades announced in one block, each with its rank, which is its position among that block's announcements.
+    /// Returns the contract upgrades announced in one block, each with its rank, which is its position among that block's
+    /// announcements.
     ///
-    /// The announcement that applies to a contract is chosen by latest block timestamp, then highest rank, then latest block.
-    /// Blocks of one checkpoint share a timestamp, so this is not always the most recent announcement. Official nodes use the
-    /// same order.
+    /// The rank breaks ties between announcements for one contract. The latest block timestamp wins, then the highest rank, and
+    /// then the latest block. Blocks of one checkpoint share a timestamp, so the winner is not always the most recent
+    /// announcement. Official nodes use the same order.
     ///
     /// Source: npm @aztec/archiver 4.1.2, `src/store/contract_instance_store.ts`, `src/store/kv_archiver_store.ts`.
     pub fn ranked(block: &[TxEffect]) -> impl Iterator<Item = (u32, Self)> {

@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::{ContractClass, ContractInstance, Tx};
 use crate::field::{FIELD_BYTES, Fr};
 
-/// The size in bytes at which the expansion of a fuzz input is capped. Larger transactions are rejected for their size anyway.
+/// The maximum size in bytes of a fuzz input after its runs of zeros are expanded. Larger transactions are rejected for their
+/// size anyway.
 const MAX_EXPANDED_BYTES: usize = 600 << 10;
 
 fn vectors() -> Value {
@@ -17,16 +18,16 @@ fn vectors() -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-/// Returns the transactions of the test vectors as compressed fuzz seeds, leaving out those with large bytecode. The vectors are
-/// hex in which `(n)` means n zero bytes.
+/// Returns the transactions of the golden vectors as fuzz seeds, with their runs of zeros compressed. Transactions with large
+/// bytecode are left out.
 fn seeds() -> Vec<Vec<u8>> {
     let transactions = vectors()["transactions"].as_array().unwrap().clone();
     let texts = transactions.iter().map(|transaction| transaction["bytes"].as_str().unwrap());
     texts.filter(|text| text.len() < 8 << 10).map(shorten).collect()
 }
 
-/// Converts a vector's hex text to the compressed fuzz input format. A run of zeros becomes a zero byte and a three-byte count,
-/// and all other bytes are copied.
+/// Converts a golden vector's hex text, in which `(n)` means n zero bytes, to a fuzz input. A run of zeros becomes a zero byte
+/// and a three-byte count, and all other bytes are copied.
 fn shorten(text: &str) -> Vec<u8> {
     let run = |zeros: usize| [vec![0], u32::try_from(zeros).unwrap().to_be_bytes()[1..].to_vec()].concat();
     let literal = |digits: &str| -> Vec<u8> {
@@ -41,8 +42,8 @@ fn shorten(text: &str) -> Vec<u8> {
         .collect()
 }
 
-/// Expands the runs of zeros that [`shorten`] compressed. Most of a transaction is zero padding, so mutating the compressed form
-/// makes the fuzzer reach the real data.
+/// Expands a fuzz input in which each run of zeros is a zero byte and a three-byte count, as [`shorten`] writes it. Most of a
+/// transaction is zero padding, so the fuzzer mutates the compressed form in order to hit real data more often.
 fn expand(input: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut rest = input;

@@ -14,7 +14,7 @@ use crate::header::GasFees;
 /// Source: npm @aztec/stdlib 4.1.2, `src/gas/gas.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gas {
-    /// The data availability gas. Each blob field costs 32.
+    /// The data availability gas. Each field element that the transaction adds to a blob costs 32.
     pub da_gas: u32,
     /// The L2 execution gas, also called mana.
     pub l2_gas: u32,
@@ -27,8 +27,8 @@ pub struct Gas {
 pub struct GasSettings {
     /// The gas limits for the whole transaction.
     pub gas_limits: Gas,
-    /// The part of `gas_limits` that is reserved for the teardown call. If the transaction has such a call, this gas is billed in
-    /// full.
+    /// The part of the transaction's gas limits that is reserved for the teardown call. If the transaction has such a call, this
+    /// gas is billed in full.
     pub teardown_gas_limits: Gas,
     /// The maximum price per unit of gas, including the priority fee.
     pub max_fees_per_gas: GasFees,
@@ -36,7 +36,7 @@ pub struct GasSettings {
     pub max_priority_fees_per_gas: GasFees,
 }
 
-/// An error that reports that the sender's maximum gas price is below the block's gas price.
+/// An error from pricing a transaction whose maximum gas price is below the block's gas price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the sender pays at most {} per data gas and {} per L2 gas, but the block requires {} and {}",

@@ -11,9 +11,7 @@ use crate::field::Fr;
 /// Source: npm @aztec/foundation 4.1.2, `src/curves/grumpkin/point.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Point {
-    /// The x coordinate.
     pub x: Fr,
-    /// The y coordinate.
     pub y: Fr,
 }
 
@@ -45,8 +43,8 @@ impl CurveConfig for Grumpkin {
 }
 
 impl SWCurveConfig for Grumpkin {
-    /// A separate flag marks the point at infinity. `(0, 0)` cannot mark it, because accounts without keys use those coordinates,
-    /// which must count as off the curve.
+    /// The type of the flag that marks the point at infinity. The coordinates `(0, 0)` cannot serve as that marker, because
+    /// accounts without keys use them, and they must count as off the curve.
     type ZeroFlag = bool;
 
     const COEFF_A: Self::BaseField = MontFp!("0");

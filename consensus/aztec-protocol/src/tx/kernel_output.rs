@@ -46,15 +46,13 @@ pub struct KernelOutput {
 pub struct TxConstants {
     /// Header of the block whose state the private functions read.
     pub anchor: BlockHeader,
-    /// L1 chain id.
     pub chain_id: Fr,
-    /// The rollup's version.
     pub rollup_version: Fr,
     /// The gas limits and maximum gas prices that the sender set.
     pub gas_settings: GasSettings,
-    /// Root over the verification keys of the protocol's circuits.
+    /// The Merkle root over the verification keys of the protocol's circuits.
     pub vk_tree_root: Fr,
-    /// Hash over the protocol's contracts.
+    /// The hash that identifies the set of protocol contracts against which the transaction was built.
     pub protocol_contracts_hash: Fr,
 }
 
@@ -86,7 +84,6 @@ impl KernelOutput {
         bytes
     }
 
-    /// Returns the size of the serialized output in bytes.
     pub const fn size(&self) -> usize {
         match self.end {
             KernelEnd::Rollup(_) => ROLLUP_BYTES,
@@ -169,8 +166,8 @@ impl TxEncoding for KernelOutput {
         }
     }
 
-    /// Appends the fields in the order that the circuits use. Unlike in the byte format, the gas used, fee payer and expiry come
-    /// last.
+    /// Appends the output as field elements, in the order that the circuits use. The gas used, the fee payer and the expiry come
+    /// last here, but not in the byte serialization.
     fn push_fields(&self, fields: &mut Vec<Fr>) {
         self.constants.push_fields(fields);
         match &self.end {

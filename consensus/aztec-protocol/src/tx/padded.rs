@@ -16,9 +16,7 @@ pub struct Padded<T, const N: usize>(Vec<T>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{count} items exceed the list's limit of {width}")]
 pub struct TooManyItems {
-    /// The number of items given.
     pub count: usize,
-    /// The fixed length of the list.
     pub width: usize,
 }
 

@@ -27,7 +27,6 @@ pub struct PublicPart {
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_to_public_accumulated_data.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PhaseInput {
-    /// Side effects of private functions.
     pub side_effects: SideEffects,
     /// The phase's public calls, in execution order.
     pub calls: Padded<PublicCallRequest, MAX_PUBLIC_CALLS>,
@@ -38,9 +37,7 @@ pub struct PhaseInput {
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/public_call_request.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicCallRequest {
-    /// The address of the caller.
     pub msg_sender: Fr,
-    /// The address of the called contract.
     pub contract_address: Fr,
     /// True if the call must not change state.
     pub is_static_call: bool,
@@ -49,7 +46,7 @@ pub struct PublicCallRequest {
 }
 
 impl PublicPart {
-    /// Returns all public calls, in execution order.
+    /// Returns all public calls in execution order, which is setup, application and then teardown.
     pub fn calls(&self) -> impl Iterator<Item = &PublicCallRequest> {
         let teardown = Some(&self.teardown).filter(|call| !call.is_empty());
         self.non_revertible.calls().chain(self.revertible.calls()).chain(teardown)

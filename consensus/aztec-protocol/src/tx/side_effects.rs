@@ -7,15 +7,10 @@ use super::{Padded, TxError};
 use crate::bytes::ByteReader;
 use crate::field::Fr;
 
-/// The maximum number of note hashes in a transaction.
 pub const MAX_NOTE_HASHES: usize = 64;
-/// The maximum number of nullifiers in a transaction.
 pub const MAX_NULLIFIERS: usize = 64;
-/// The maximum number of L2-to-L1 messages in a transaction.
 pub const MAX_L2_TO_L1_MESSAGES: usize = 8;
-/// The maximum number of private logs in a transaction.
 pub const MAX_PRIVATE_LOGS: usize = 64;
-/// The maximum number of contract class logs in a transaction.
 pub const MAX_CONTRACT_CLASS_LOGS: usize = 1;
 /// The number of field elements in a private log, including padding.
 pub const PRIVATE_LOG_FIELDS: usize = 16;
@@ -26,16 +21,13 @@ pub const PRIVATE_LOG_FIELDS: usize = 16;
 /// Source: npm @aztec/stdlib 4.1.2, `src/kernel/private_to_rollup_accumulated_data.ts`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SideEffects {
-    /// The new note hashes. They have already been made unique with a nonce, except for the note hashes that a public call can
-    /// still revert.
+    /// The new note hashes. The kernel circuits have already made them unique by hashing each with a nonce, except for those that
+    /// a public call can still revert.
     pub note_hashes: Padded<Fr, MAX_NOTE_HASHES>,
-    /// Nullifiers.
     pub nullifiers: Padded<Fr, MAX_NULLIFIERS>,
-    /// Messages to L1.
     pub l2_to_l1_messages: Padded<L2ToL1Message, MAX_L2_TO_L1_MESSAGES>,
-    /// Private logs.
     pub private_logs: Padded<PrivateLog, MAX_PRIVATE_LOGS>,
-    /// Hashes of the contract class logs.
+    /// The hashes of the logs that publish contract classes. The logs themselves are in `Tx::contract_class_logs`.
     pub contract_class_logs: Padded<ContractClassLogHash, MAX_CONTRACT_CLASS_LOGS>,
 }
 
@@ -44,9 +36,8 @@ pub struct SideEffects {
 /// Source: npm @aztec/stdlib 4.1.2, `src/messaging/l2_to_l1_message.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct L2ToL1Message {
-    /// Recipient on L1.
+    /// The L1 address to which the message is sent.
     pub recipient: Address,
-    /// The message's content, which is one field element.
     pub content: Fr,
     /// The address of the sending contract. Zero marks an empty entry.
     pub contract_address: Fr,
@@ -59,7 +50,7 @@ pub struct L2ToL1Message {
 pub struct PrivateLog {
     /// The log's fields, including padding. The first field is the log's tag, hashed with the emitting contract's address.
     pub fields: [Fr; PRIVATE_LOG_FIELDS],
-    /// The number of entries in `fields` that were actually emitted. Zero marks an empty log.
+    /// The number of field elements that the contract emitted, without the padding. Zero marks an empty log.
     pub emitted_length: u32,
 }
 

@@ -27,8 +27,8 @@ impl TxEncoding for Fr {
     }
 }
 
-/// A boolean, encoded as one byte that is 0 or 1. Official decoders read any non-zero byte as 1. Only a tolerant reader does that
-/// here, because it gives one transaction several encodings.
+/// Encodes a boolean as one byte that is 0 or 1. Official decoders read any non-zero byte as true, which gives one transaction
+/// several encodings. Such bytes are accepted here only if the reader was created with `ByteReader::tolerant`.
 impl TxEncoding for bool {
     fn read(reader: &mut ByteReader<'_>) -> Result<Self, TxError> {
         match reader.byte()? {

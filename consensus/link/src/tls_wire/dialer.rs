@@ -20,8 +20,9 @@ use super::WINDOW_BYTES;
 use crate::tls::{Fingerprint, TlsIdentity, server_name};
 use crate::wire::{Lane, MAX_FRAME_BYTES, WireError, WireRequest, WireRoute};
 
-/// The timeout for connecting and completing the handshake. The attempt continues even if the request that started it times out.
-/// Heartbeats wait only tens of milliseconds, so over a slow network they could otherwise never open a connection.
+/// The timeout for connecting to another replica and completing the TLS handshake. Connecting continues even if the request that
+/// started it times out. Otherwise a heartbeat, which times out after tens of milliseconds, could never open a connection over a
+/// slow network.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between keep-alive pings. The connection is closed if a ping is not answered within `PING_TIMEOUT`.
 const PING_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,7 +41,8 @@ struct Inner {
     connections: SyncMutex<BTreeMap<(ReplicaId, Lane), ConnectionCell>>,
 }
 
-/// The place for one pooled connection, empty until it is dialled. Only the holder of the lock dials.
+/// The place for one pooled connection to a replica, which is `None` until the connection is opened. Only the task that holds the
+/// lock may open it.
 type ConnectionCell = Arc<Mutex<Option<PooledConnection>>>;
 
 struct PooledConnection {

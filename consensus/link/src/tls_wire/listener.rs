@@ -34,12 +34,12 @@ const MIN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of authenticated connections. It allows five lanes for each of many members, plus spare capacity for
 /// reconnects.
 const MAX_CONNECTIONS: usize = 128;
-/// The maximum numbers of unfinished handshakes, from one IP address and in total. They are limited separately from authenticated
+/// The maximum number of unfinished TLS handshakes from one IP address. Handshakes are limited separately from authenticated
 /// connections, so that clients without a certificate cannot lock members out.
 const MAX_HANDSHAKES_PER_ADDRESS: usize = 32;
 const MAX_HANDSHAKES: usize = 512;
-/// The interval at which each connection is checked to still belong to a member. Other connections are closed, so that they do
-/// not use up the connection limit.
+/// The interval at which the listener checks that the peer of each connection is still a member. Connections of non-members are
+/// closed, so that they do not use up the connection limit.
 const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Accepts connections until `stop` is cancelled, then closes them all.
@@ -72,15 +72,16 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler:
     connections.shutdown().await;
 }
 
-/// The connections with an unfinished TLS handshake, in order of arrival. Each removes itself from its own task, so the map is
-/// behind a lock that is held only briefly.
+/// The incoming connections with an unfinished TLS handshake, in order of arrival. Each connection's task removes its own entry,
+/// so the entries are behind a lock, which is held only briefly.
 #[derive(Default)]
 struct TlsHandshakes {
     guests: Mutex<BTreeMap<u64, (IpAddr, CancellationToken)>>,
     came: AtomicU64,
 }
 
-/// A guard for one unfinished handshake. Its token is cancelled if the handshake is evicted for a newer connection.
+/// An RAII guard that keeps one unfinished TLS handshake registered. Its cancellation token fires if the handshake is evicted to
+/// make room for a newer connection.
 struct TlsHandshakeGuard {
     lobby: Arc<TlsHandshakes>,
     number: u64,
@@ -88,8 +89,8 @@ struct TlsHandshakeGuard {
 }
 
 impl TlsHandshakes {
-    /// Registers a new handshake, and evicts the oldest if a limit is reached. The oldest is unlikely to be a member's, because a
-    /// member's handshake takes only milliseconds.
+    /// Registers a new TLS handshake, and evicts the oldest if there are too many from its address or in total. The oldest is
+    /// unlikely to be a member's, because a member's handshake takes only milliseconds.
     fn enter(self: &Arc<Self>, address: IpAddr) -> TlsHandshakeGuard {
         let mut guests = self.guests.lock();
         let of_address: Vec<u64> = guests.iter().filter(|(_, (from, _))| *from == address).map(|(number, _)| *number).collect();

@@ -20,10 +20,8 @@ use crate::transport::{FrameRefusal, LocalProcess, TransportCallError, Transport
 /// The time allowed for each reply when a starting process checks for another process with its Raft id.
 const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The inputs for comparing a starting process's store with its local anchor.
 pub(super) struct AnchorCheck<'a> {
     pub(super) me: &'a LocalProcess,
-    /// True if the store has been assigned its Raft id.
     pub(super) has_id: bool,
     pub(super) recovery: &'a Recovery,
     pub(super) database: &'a Database,
@@ -34,8 +32,7 @@ impl AnchorCheck<'_> {
     /// Compares the store with the local anchor, and returns the boot nonces of the processes that have used the store.
     ///
     /// If the anchor proves that the store is exactly as the previous process left it, this process adds its boot nonce to the
-    /// store and may join Raft without a roll call. Otherwise the anchor is removed, and is written again once there is a state
-    /// for it to prove.
+    /// store and may join Raft without a roll call. Otherwise the anchor is removed, and a new anchor is written later.
     pub(super) fn continue_from(&self, anchor: Option<Box<dyn Anchor>>) -> Result<StoreBootHistory, OpenError> {
         let Self { me, has_id, recovery, database, log } = *self;
         let mut descent = database.boot_history()?;
@@ -87,8 +84,9 @@ pub(super) fn stored_membership(database: &Database, members: &BTreeMap<RaftId, 
     Ok(StoredMembership { set_by: None, membership: MembershipRecord { configurations, members: members.clone() } })
 }
 
-/// Fails if another live process has this replica's Raft id. Sends a hello to this replica's own address to see whether a process
-/// answers there, and to the other members, which refuse it if they know such a process.
+/// Fails if another live process has this replica's Raft id. To find out, it sends a `Hello` request to this replica's own
+/// address, where such a process would respond. It also sends one to each other member, which refuses the request if it knows of
+/// such a process.
 pub(super) async fn refuse_second_process(
     config: &ConsensusConfig,
     client: &TransportClient,

@@ -1,4 +1,4 @@
-//! A replica gossips a signature only if its own applied state binds it (safety rule R4).
+//! Tests that a replica gossips a signature only if its own applied state binds the duty to the signed root (safety rule R4).
 
 use ollin_guard::{ForeignSignature, Sighting};
 use ollin_protocol::field::Fr;

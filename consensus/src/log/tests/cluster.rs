@@ -40,13 +40,14 @@ pub(super) struct Cluster {
     ports: BTreeMap<u64, u16>,
     /// The heartbeat interval, the minimum election timeout and the maximum election timeout.
     timers: [Duration; 3],
-    /// The supported rules versions of individual replicas. Replicas without an entry use `SupportedRules::RELEASED`.
+    /// The rules versions that each test replica supports, by replica number. Replicas without an entry use
+    /// `SupportedRules::RELEASED`.
     rules: BTreeMap<u64, SupportedRules>,
     running: BTreeMap<u64, SigningLog>,
 }
 
 impl Cluster {
-    /// Starts three replicas without creating the cluster.
+    /// Starts three replicas, but leaves out the step of `ollin cluster create`, so they are still sealed.
     pub(super) async fn started() -> Self {
         // The timers are several times the defaults, because test machines are slow and shared.
         let milliseconds = Duration::from_millis;
@@ -71,7 +72,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts three replicas and creates the cluster, which is open for claims above [`FLOOR`].
+    /// Starts three replicas and creates the cluster, which then accepts claims for slots above [`FLOOR`].
     pub(super) async fn created() -> Self {
         Self::started().await.create().await
     }
@@ -166,7 +167,8 @@ impl Cluster {
         copy(&self.config(replica.get()).data_directory, &self.saved(replica));
     }
 
-    /// Replaces the contents of the replica's data directory with the saved copy. The directory itself is not recreated.
+    /// Replaces the contents of the replica's data directory with the copy that `save` made, like a restore from backup. The
+    /// directory itself stays in place.
     pub(super) fn restore(&self, replica: ReplicaId) {
         self.empty(replica);
         copy(&self.saved(replica), &self.config(replica.get()).data_directory);
@@ -249,7 +251,6 @@ pub(crate) fn attestation(slot: u64, variant: u64) -> DutyPayload {
     })
 }
 
-/// Returns a bundle payload for `slot`.
 pub(super) fn bundle(slot: u64) -> DutyPayload {
     DutyPayload::Bundle(BundlePayload {
         attestations: CommitteeAttestations { signature_indices: vec![0], signatures_or_addresses: vec![7; 20] },
@@ -273,7 +274,8 @@ pub(super) fn request(payload: &DutyPayload) -> ClaimRequest {
     ClaimRequest { duties: vec![duty_of(payload)], payload: payload.clone() }
 }
 
-/// Sets the horizon to slot 1000, claims the payload for one attester, and returns the grant or refusal.
+/// Claims the payload for one test attester, and returns the grant or refusal. The horizon is first set to slot 1000, so that the
+/// claim is not refused as too early.
 pub(super) async fn claim_one(log: &SigningLog, payload: &DutyPayload) -> Result<Grant, Refusal> {
     log.set_slot_horizon(Slot::new(1000));
     claim_one_unlimited(log, payload).await

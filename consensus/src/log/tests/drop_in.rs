@@ -13,8 +13,8 @@ use crate::state::command::Command;
 use crate::state::drop_in::tests::{binding, duty, execute, hold, root, word};
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
 
-/// Creates a cluster for official nodes of versions 5 and 6. Follows an operator's steps, and runs each step on a different
-/// replica.
+/// Creates a cluster for official nodes of versions 5 and 6. Each set-up command that an operator would run is sent to a
+/// different replica.
 async fn created() -> Cluster {
     let cluster = Cluster::started_with([SECOND / 10, SECOND, SECOND * 2]).await;
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
@@ -61,7 +61,7 @@ async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     }
 }
 
-/// Simulates a reboot of the replicas' machines with their disks restored from the saved copies.
+/// Simulates a reboot of the replicas' machines, with their data directories restored from the copies that `back_up` made.
 async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     for replica in replicas {
         cluster.kill(*replica).await;
@@ -86,8 +86,8 @@ async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
     cluster.shutdown().await;
 }
 
-/// Checks that the leader enforces safety rule R28 itself. The claims are sent as a replica of an earlier release would relay
-/// them, without checking that rule.
+/// Checks that the leader itself lets only one official node build a slot (safety rule R28). The test relays the claims without
+/// any check of its own, as a follower of an earlier release would.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_leader_lets_no_second_node_build_a_slot() {
     let cluster = created().await;

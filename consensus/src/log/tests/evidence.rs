@@ -13,8 +13,8 @@ use crate::state::audit::AuditEvent;
 
 const SEEN: Sighting = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
 
-/// Makes up a signature over the payload's root. Returns it as evidence, with a duty for whichever attester address it recovers
-/// to.
+/// Fabricates a signature over the payload's root without using a key. Returns it as a foreign signature, together with the duty
+/// of whichever address it recovers to.
 fn signed(payload: &DutyPayload) -> (SeenSignature, Duty) {
     let root = payload.signing_root();
     let some = |byte| Signature::new(alloy_primitives::B256::with_last_byte(byte), alloy_primitives::B256::with_last_byte(9), 27);

@@ -25,7 +25,8 @@ use crate::state::entry::{EntryBody, LogEntry};
 use crate::store::RetiredMark;
 use crate::transport::{AppendRequestBody, FrameRefusal, FrameRequest, LocalProcess, TransportCallError};
 
-/// Creates a client that identifies itself as `replica` of `cluster` and presents the certificate in `files`.
+/// Creates a transport client that claims to be `replica` of `cluster`, and presents the certificate from the directory `files`.
+/// Tests use it to send requests under a false identity.
 pub(super) fn intruder(
     cluster: [u8; 16],
     replica: u64,
@@ -39,7 +40,8 @@ pub(super) fn intruder(
     (TransportClient::new(shared.clone(), Arc::new(wire), RetiredMark::default()), shared)
 }
 
-/// Returns a durable state with a term far above any replica's term, so that the test client never appears to be rolled back.
+/// Returns a vote with a term far above any replica's term. A test client reports it as its durable state, so that the replicas
+/// never refuse the client for having a rolled-back store.
 fn far_ahead() -> DurableState {
     DurableState { vote: Some(VoteRecord { term: 1 << 20, voted_for: RaftId::new(0), committed: false }), last: None }
 }
@@ -97,8 +99,8 @@ async fn only_the_members_own_certificate_speaks_for_it() {
     cluster.shutdown().await;
 }
 
-/// Checks that idle connections without a certificate cannot use up the server's connection limit. Each of them may take five
-/// seconds to fail the handshake.
+/// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although
+/// each stays open for five seconds before its handshake times out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     let cluster = Cluster::created().await;
@@ -116,7 +118,7 @@ async fn connections_without_a_certificate_do_not_keep_the_members_out() {
     cluster.shutdown().await;
 }
 
-/// Checks that the server closes idle connections of non-members. Otherwise 128 of them would use up the connection limit and
+/// Checks that a replica closes the idle connections of non-members. Otherwise they could use up its limit of 128 connections and
 /// lock the members out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {

@@ -1,5 +1,5 @@
-//! A test that prints the latency of a claim next to its lower bound. It sets no time limit, so that a loaded machine cannot fail
-//! the build.
+//! A test that prints the latency of a claim next to its lower bound, which is one disk sync plus one network round trip. It
+//! asserts no time limit, so that a loaded machine cannot fail the build.
 
 use std::io::Write;
 use std::time::{Duration, Instant};

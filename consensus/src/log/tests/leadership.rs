@@ -26,8 +26,8 @@ async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
     cluster.shutdown().await;
 }
 
-/// Checks that a replica with campaigning disabled still campaigns when no other replica can win. The only other running replica
-/// lacks an entry and so cannot get its vote.
+/// Checks that a replica with campaigning disabled still campaigns when no other replica can win. In the test, the only other
+/// running replica has a shorter log, so Raft forbids electing it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_its_vote() {
     let mut cluster = Cluster::created().await;

@@ -126,7 +126,8 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
     cluster.shutdown().await;
 }
 
-/// Checks that no voter can be removed right after another voter has died. Such a change could be neither committed nor undone.
+/// Checks that the leader refuses to remove a voter right after another voter has died, although the dead voter's last message is
+/// still recent. Without the dead voter, the change could be neither committed nor undone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone() {
     let mut cluster = Cluster::created().await;
@@ -234,8 +235,9 @@ async fn an_emptied_replica_that_starts_before_the_others_takes_no_part_when_the
     cluster.shutdown().await;
 }
 
-/// Checks the scenario behind safety rule R11. A full voter and the witness commit entries while the other full voter lags, and
-/// then the first voter dies. Only the witness has the whole log, so it becomes leader, sends its snapshot and hands over.
+/// Checks that a witness can win an election and pass on its log (safety rule R11). One full voter and the witness commit entries
+/// while a second full voter lags, and then the first dies. Only the witness has the whole log, so it becomes leader, sends its
+/// snapshot to the lagging voter and hands over.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() {
     let mut cluster = Cluster::created().await;

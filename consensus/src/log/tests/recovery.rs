@@ -23,7 +23,8 @@ fn two_payloads() -> (DutyPayload, DutyPayload) {
     (attestation(10, 1), attestation(10, 2))
 }
 
-/// Returns the pre-vote, vote and append requests that `replica` would send in `term` if its log were fully up to date.
+/// Returns the Raft pre-vote, vote and append requests that `replica` would send in `term`. They claim a very long log, so that
+/// no receiver refuses them as outdated.
 fn frames_of_raft(term: u64, replica: u64) -> [FrameRequest; 3] {
     let vote = VoteRecord { term, voted_for: RaftId::new(replica), committed: false };
     let asked = || VoteRequestBody { vote, last: Some((term - 1, 1 << 40)), transfer: true };
@@ -134,8 +135,9 @@ async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
     cluster.shutdown().await;
 }
 
-/// Sets up a recovered replica that lacks an entry that a second replica has. The second replica has campaigning disabled, and
-/// the third is down. Returns the cluster, the lagging replica, the second replica, and the second replica's durable state.
+/// Sets up three replicas, of which the first has restarted and lacks an entry that the second has. The second has campaigning
+/// disabled, and the third is down. Returns the cluster, the first two replicas, and the second replica's durable vote and log
+/// position.
 async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, DurableState) {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
@@ -235,8 +237,8 @@ async fn no_leader_closes_before_it_knows_which_slot_it_is() {
     cluster.shutdown().await;
 }
 
-/// Checks that the leader also closes the slots that only another replica knows to have begun. A machine that was paused has an
-/// outdated clock and an outdated view of L1.
+/// Checks that a closing also covers slots that only another replica knows to have begun. The leader's own view is not enough,
+/// because a machine that was paused has an outdated clock and an outdated view of L1.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_another_replica_knows_to_have_begun_is_closed_too() {
     let mut cluster = Cluster::created().await;
@@ -324,8 +326,9 @@ async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by
     cluster.shutdown().await;
 }
 
-/// Checks the scenario behind safety rule R6. Replicas 1 and 3 commit a claim while 2 lags, then 3 goes down and 1 restarts on an
-/// older disk. Without the rule, 1 and 2 would elect a leader and bind the duty to another root.
+/// Checks that a claim is not lost when a disk is rolled back (safety rule R6). Replicas 1 and 3 commit a claim while 2 lags,
+/// then 3 goes down and 1 restarts on an older disk. Without the roll call, 1 and 2 would elect a leader and bind the duty to
+/// another root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn what_a_rolled_back_disk_and_a_lagging_one_have_forgotten_is_not_granted_anew() {
     let mut cluster = Cluster::created().await;

@@ -40,8 +40,8 @@ async fn stopped() -> (Cluster, DutyPayload) {
     (cluster, ours)
 }
 
-/// Checks the case that rule R12 exists for. The lost replicas may have signed in a slot that had begun, so the survivor must
-/// grant nothing there.
+/// Checks that a survivor keeps all bound duties and grants nothing in the slots that had begun (safety rule R12). The lost
+/// replicas may have signed in those slots.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slots_that_had_begun() {
     let (mut cluster, ours) = stopped().await;
@@ -215,8 +215,8 @@ async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_
     cluster.shutdown().await;
 }
 
-/// Checks that replica 3 cannot become a second survivor while replica 1 already runs a new cluster. Replica 3 must detect this
-/// itself, because the new cluster no longer lists it and never connects to it.
+/// Checks that a second replica cannot be made a survivor while the first survivor already runs a new cluster. The second replica
+/// must detect this itself, because the new cluster no longer lists it and never connects to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_second_survivor_does_not_go_on_beside_the_first() {
     let (mut cluster, _) = stopped().await;
@@ -229,8 +229,8 @@ async fn a_second_survivor_does_not_go_on_beside_the_first() {
     cluster.shutdown().await;
 }
 
-/// Checks that recovery is refused if a voter that the operator confirmed as lost still answers. With five voters, the three that
-/// the survivor cannot reach may still be a quorum and keep signing.
+/// Checks that recovery from a survivor is refused if a voter that the operator confirmed as lost still responds. In the test,
+/// two of five voters are in contact, and the other three could still form a quorum elsewhere and keep signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_voter_that_is_confirmed_as_lost_may_answer() {
     let mut cluster = Cluster::created().await;
@@ -270,8 +270,8 @@ impl Wire for GarbledWire {
     }
 }
 
-/// Checks that even an unintelligible response shows that a replica is alive. That replica may run a newer release and still be
-/// signing.
+/// Checks that recovery from a survivor treats a replica as alive even if its response cannot be decoded. That replica may run a
+/// newer release and still be signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_answer_that_is_not_understood_is_one() {
     let (cluster, _) = stopped().await;

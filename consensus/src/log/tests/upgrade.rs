@@ -25,7 +25,8 @@ async fn restart_with_next_rules(cluster: &mut Cluster, id: u64) {
     cluster.start(name(id)).await.unwrap();
 }
 
-/// Requests an upgrade, and retries until every member has reported its supported versions.
+/// Requests an upgrade of the rules version, and retries while the leader is still waiting for members to report the versions
+/// that they support.
 async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
     let attempt = async || match cluster.leader().await.upgrade().await {
         // These errors are temporary after a start or an election, so retry.
@@ -134,8 +135,8 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
     cluster.shutdown().await;
 }
 
-/// Checks that an upgrade needs the support of learners as well as voters. The release of a learner that has not started yet is
-/// unknown.
+/// Checks that raising the rules version needs the support of learners as well as voters. A learner that has not started yet
+/// blocks the upgrade, because its supported versions are unknown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_learner_is_waited_for_too() {
     let mut cluster = under_todays_rules().await;

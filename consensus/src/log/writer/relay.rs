@@ -16,8 +16,8 @@ use crate::transport::{FrameRequest, FrameResponse};
 const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 
 impl CommandWriter {
-    /// Sends a request to the leader, and retries across changes of leader until `deadline`. Returns once this process has
-    /// applied the entry that the leader had applied when it responded.
+    /// Sends an official node's request to the leader, and retries across changes of leader until `deadline`. After the response,
+    /// waits until this process has applied the log as far as the leader had, so that the request's effect is visible locally.
     pub(crate) async fn relay<R>(&self, relayed: &RelayedRequest, deadline: Instant) -> Result<Option<HoldRefusal>, LogError<R>> {
         let started = runtime::now();
         let tries = async {
@@ -57,8 +57,8 @@ impl CommandWriter {
         }
     }
 
-    /// Waits until this process has applied the index of `position`, and checks that its entry there has the same term and chain
-    /// hash. The index alone could match in a diverged log (R2).
+    /// Waits until this process has applied the log up to `position`, and checks that its own entry there has the same term and
+    /// chain hash. The index alone could also match in a diverged log (safety rule R2).
     async fn wait_for_position(&self, position: Position) -> bool {
         let mut applied = self.progress.applied.subscribe();
         let has_come = applied.wait_for(|index| *index >= position.index).await.is_ok();

@@ -24,15 +24,15 @@ pub enum RecoverError {
     /// The store is damaged, or belongs to another replica or cluster.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The log does not continue from the snapshot, or uses an unsupported version.
+    /// The stored entries do not continue from the stored snapshot, or use a version that this binary does not support.
     #[error("the log cannot be applied")]
     Apply(#[from] EntryApplyError),
     /// The replica was stopped in the middle of installing a snapshot.
     #[error("the log ends at entry {log} and the state at entry {state}: start this replica once, stop it, and ask again")]
     Halfway {
-        /// The index of the last entry in the log.
+        /// The index of the last entry in the survivor's Raft log, which differs from the last entry that its state includes.
         log: u64,
-        /// The index of the last entry applied to the state.
+        /// The index of the last entry that the survivor's state includes, which differs from the last entry in its Raft log.
         state: u64,
     },
     /// The store was rolled back, swapped or copied, so the replica would refuse to start with it.
@@ -53,9 +53,9 @@ pub enum RecoverError {
          it was not restored: --accept-audit-ahead"
     )]
     AuditAhead {
-        /// The head of the audit chain in the audit files.
+        /// The record count and hash of the audit trail according to the audit files.
         found: AuditHead,
-        /// The head of the audit chain in the store.
+        /// The record count and hash of the audit trail according to the store.
         log: AuditHead,
     },
     /// The data directory is missing, or its store was never part of a cluster.
@@ -64,7 +64,7 @@ pub enum RecoverError {
     /// The replica has learned that its cluster was already retired.
     #[error("{reason}")]
     Retired {
-        /// A message that names the cluster that replaced it and tells the operator what to do.
+        /// A message that names the cluster that replaced the retired cluster, and tells the operator what to do.
         reason: String,
     },
     /// The cluster was never opened, so it granted nothing and there is nothing to recover.
@@ -76,18 +76,14 @@ pub enum RecoverError {
     #[error(
         "{id} of replica {replica} was removed from the cluster, so this store is obsolete. Recover from a replica that was a voter"
     )]
-    NoMember {
-        replica: ReplicaId,
-        /// The Raft id that the store uses.
-        id: RaftId,
-    },
-    /// The replica was a learner, so it may lack any number of entries.
+    NoMember { replica: ReplicaId, id: RaftId },
+    /// The replica was a learner, so it may lack any number of entries and cannot be the survivor.
     #[error(
         "replica {replica} was a learner: it may lack any number of entries. Recover from a voter; where none is left, \
          `ollin duties export --data-directory` here, and a new cluster that imports that file"
     )]
     Learner { replica: ReplicaId },
-    /// The replica is a witness, which holds no keys.
+    /// The replica is a witness, which holds no keys and so cannot be the survivor.
     #[error(
         "replica {replica} is a witness and holds no keys. Recover from a full replica; where none is left, \
          `ollin duties export --data-directory` here, and a new cluster that imports that file"
@@ -103,7 +99,7 @@ pub enum RecoverError {
         if .answering.len() == 1 { format!("replica {} answers", .answering[0]) } else { format!("replicas {} answer", list(.answering)) }
     )]
     QuorumReachable {
-        /// The voters that responded.
+        /// The voters that responded, and that form a quorum together with this replica.
         answering: Vec<ReplicaId>,
     },
     /// A replica that the operator confirmed as lost is still running.
@@ -121,18 +117,18 @@ pub enum RecoverError {
          host in there: lay its store aside (`ollin cluster discard`), give it that cluster's cluster.json, and `ollin cluster add`"
     )]
     WentOn {
-        /// The replica that responded from another cluster.
+        /// The former member that responded with another cluster's id.
         replica: ReplicaId,
-        /// The id of that replica's cluster.
+        /// The id of the new cluster that another replica has already been recovered into.
         cluster: String,
     },
-    /// The membership has changed since this store's last entry.
+    /// Another replica knows of a later membership than this store holds, so this replica may have been removed.
     #[error(
         "replica {replica} has seen the members change since: this store's membership is outdated, and this replica may have been removed. \
          Recover from a replica that has seen the latest change"
     )]
     Outdated {
-        /// The replica that reported the later membership.
+        /// The replica that knows of a later membership than this store holds.
         replica: ReplicaId,
     },
     /// A member responded, but its response could not be decoded.
@@ -141,7 +137,7 @@ pub enum RecoverError {
          program that it runs, or stop it if it is to count as lost"
     )]
     Unreadable { replica: ReplicaId, reason: String },
-    /// The operator has not confirmed exactly the other voters as lost.
+    /// The replicas that the operator confirmed as lost are not exactly the voters other than the survivor.
     #[error(
         "replicas {} are still a quorum of the old cluster, with keys: if they come back without meeting this replica, both sides \
          sign, and the stake is slashed. Make sure that none of them runs and that their data directories are gone or never used \
@@ -151,16 +147,15 @@ pub enum RecoverError {
         if .confirmed.is_empty() { String::new() } else { format!(" (confirmed: {})", list(.confirmed)) }
     )]
     Unconfirmed {
-        /// The other voters, all of which must be confirmed as lost.
+        /// All voters other than the survivor. The operator must confirm each of them as lost.
         lost: Vec<ReplicaId>,
-        /// The replicas that the operator named.
+        /// The replicas that the operator confirmed as lost.
         confirmed: Vec<ReplicaId>,
     },
-    /// The cluster file cannot be read.
     #[error(transparent)]
     Listed(#[from] ClusterFileError),
-    /// The new cluster file cannot be written or put in place. The store may already be converted, and repeating the command
-    /// continues the recovery.
+    /// The new `cluster.json` cannot be written or put in place. The store may already belong to the new cluster, and repeating
+    /// the command continues the recovery.
     #[error("cannot write {path}: make it writable, and give the same command again")]
     ClusterFile {
         path: PathBuf,

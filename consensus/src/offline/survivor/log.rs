@@ -19,7 +19,7 @@ use crate::transport::admission;
 /// have committed them.
 pub(super) struct SurvivorState {
     pub(super) state: ReplicatedState,
-    /// The latest membership.
+    /// The latest membership in the survivor's log, whether committed or not.
     pub(super) membership: MembershipRecord,
     pub(super) last: Position,
     pub(super) uncommitted: u64,
@@ -29,7 +29,7 @@ pub(super) struct SurvivorState {
 pub(super) struct NewClusterStart {
     pub(super) identity: StoreIdentity,
     pub(super) vote: VoteRecord,
-    /// The new entries, each with the chain hash before it and after it.
+    /// The log entries that start the new cluster, each with the log's chain hash before and after that entry.
     pub(super) entries: Vec<(LogEntry, EntryHash, EntryHash)>,
     pub(super) held: SurvivorState,
 }
@@ -61,8 +61,9 @@ impl SurvivorState {
         Ok(Self { state, membership, last, uncommitted })
     }
 
-    /// Appends two entries in a new term. The first retires the old cluster and gives the survivor a new Raft id, and the second
-    /// makes it the only member. `term` is the last term in which the store voted.
+    /// Appends the two log entries that start the new cluster, in a new term. The first retires the old cluster and gives the
+    /// survivor a new Raft id, and the second makes the survivor the only member. `term` is the last term in which the store
+    /// voted.
     pub(super) fn start_new_cluster(
         mut self,
         identity: &StoreIdentity,
@@ -124,7 +125,8 @@ mod tests {
         Command::Guard(GuardCommand::Claim(vec![Claim::native(vec![duty], root, vec![1])]))
     }
 
-    /// Returns the state of replica 3 in a cluster of three, after applying these claims.
+    /// Returns the state of a survivor, replica 3 of three, that has applied `claims`. Each claim is a slot and a byte that
+    /// selects the signing root.
     fn survivor(claims: &[(u64, u8)]) -> SurvivorState {
         let binding = Binding::native(1, Address::ZERO, [ATTESTER]);
         let open = GuardCommand::Open { floor: Slot::new(5) };

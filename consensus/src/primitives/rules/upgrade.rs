@@ -19,12 +19,10 @@ pub(crate) const MAX_REPORT_AGE_MS: u64 = 3_000;
 pub(crate) struct UpgradeContext {
     /// True if the membership is committed and no joint change is in progress.
     pub(crate) settled: bool,
-    /// The current rules version.
     pub(crate) version: RulesVersion,
-    /// The leader's Raft id.
     pub(crate) leader: RaftId,
-    /// All members by Raft id, including learners and witnesses. Each has its name and, if it reported them recently, its
-    /// supported rules versions.
+    /// All members by Raft id, including learners and witnesses. Each has its replica number and the rules versions that it
+    /// supports, or `None` if it has not reported them recently.
     pub(crate) members: BTreeMap<RaftId, (ReplicaId, Option<SupportedRules>)>,
 }
 
@@ -62,7 +60,7 @@ pub enum UpgradeRefusal {
     )]
     Unsupported {
         version: RulesVersion,
-        /// The replicas that lack support, each with the versions that it does support.
+        /// The replicas that do not support the next rules version, each with the versions that it does support.
         lacking: Vec<(ReplicaId, SupportedRules)>,
     },
     /// Some members have not recently reported which rules versions they support.
@@ -74,7 +72,8 @@ pub enum UpgradeRefusal {
     /// The request was sent to a witness, which may not request an upgrade.
     #[error("replica {replica} is a witness, which cannot request an upgrade: use a full replica's admin port")]
     FromWitness { replica: ReplicaId },
-    /// The cluster is not created, and its replicas could not be made members.
+    /// The cluster is not created yet, and the upgrade failed in its first step, which makes the replicas of `cluster.json` the
+    /// Raft members.
     #[error("{reason}")]
     NoMembers { reason: String },
 }
