@@ -109,7 +109,8 @@ impl Fleet {
         self.members.keys().copied().collect()
     }
 
-    /// Returns the number of bytes that the proxies between the replicas have forwarded.
+    /// Returns the total bytes that the replicas have sent each other, as counted by the TCP proxies between them. It is 0 if the
+    /// cluster runs without proxies.
     pub(crate) fn bytes_forwarded(&self) -> u64 {
         self.proxies.iter().map(DelayProxy::bytes_forwarded).sum()
     }
@@ -214,8 +215,8 @@ impl Fleet {
         Ok(time)
     }
 
-    /// Waits until there is a leader, and every replica has finished recovery and is at most two applied entries behind. Returns
-    /// the leader's id.
+    /// Waits until there is a leader, and every replica has finished recovery and has applied all but at most two of the newest
+    /// log entries. Returns the leader's id.
     pub(crate) fn wait_until_settled(&mut self) -> Result<u64> {
         let until = Instant::now() + SETTLE_TIMEOUT;
         let ids = self.ids();

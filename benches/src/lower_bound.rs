@@ -27,8 +27,8 @@ pub(crate) struct LatencyLowerBound {
 }
 
 impl LatencyLowerBound {
-    /// Measures a disk sync in `directory` and a round trip on the loopback interface. Adds `sync_delay` to each sync, and uses a
-    /// proxy to add `round_trip` if that is not zero.
+    /// Measures a disk sync in `directory` and a round trip on the loopback interface. `sync_delay` is added to each sync and
+    /// `round_trip` to each round trip, to simulate a slower disk and network.
     pub(crate) fn measure(directory: &Path, round_trip: Duration, sync_delay: Duration) -> Result<Self> {
         Ok(Self { sync_us: sync_us(directory, sync_delay)?, round_trip_us: round_trip_us(round_trip)? })
     }

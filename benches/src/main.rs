@@ -3,8 +3,7 @@
 //!
 //! `./benches/run` builds and runs this program. The benchmark of claims is typical:
 //!
-//! 1. `main` empties the working directory that `BenchSettings` names, and runs each selected `Benchmark`. A `Benchmark` is one
-//!    benchmark.
+//! 1. `main` empties the working directory that `BenchSettings` names, and runs each selected `Benchmark`.
 //! 2. The benchmark starts a `Fleet`, a cluster of child processes. Each child is this program again, and runs the real signing
 //!    log (RocksDB and mutual TLS) and the real keystore.
 //! 3. The `Fleet` sends a `BenchRequest` to the leader as one line of JSON. Tasks inside the leader's process then claim and sign

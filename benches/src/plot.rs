@@ -7,14 +7,12 @@ const SIZE: (u32, u32) = (640, 340);
 const COLOURS: [RGBColor; 5] =
     [RGBColor(31, 111, 235), RGBColor(209, 36, 47), RGBColor(26, 127, 55), RGBColor(154, 103, 0), RGBColor(130, 80, 223)];
 
-/// One line of a chart.
 pub(crate) struct ChartLine {
     pub(crate) name: String,
     /// The points, ordered from left to right.
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// The title of a chart and the labels of its axes.
 pub(crate) struct Labels {
     pub(crate) title: &'static str,
     pub(crate) x: &'static str,

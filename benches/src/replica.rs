@@ -31,7 +31,8 @@ const HORIZON: Slot = Slot::new(1 << 40);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between housekeeping passes, which set the horizon, raise the watermark and drop old payloads.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(250);
-/// The number of recent slots whose records are kept. It matches a chain that finalizes two epochs behind its tip.
+/// The number of recent slots whose duty records the signing log keeps. A real cluster keeps this many if the chain is finalized
+/// two epochs behind its tip.
 const KEPT_SLOTS: u64 = 64;
 
 /// The signing log and keystore of this process's replica.
@@ -42,7 +43,8 @@ struct BenchReplica {
     attesters: Arc<Vec<Address>>,
     /// The sequence number of the next duty to claim. Duties are numbered by slot first, then by attester.
     next: Arc<AtomicU64>,
-    /// True if housekeeping must not drop old records, so that a benchmark can build up a long history.
+    /// True if old duty records must stay in the signing log instead of being deleted periodically, so that a benchmark can build
+    /// up a large state.
     keep: Arc<AtomicBool>,
 }
 
@@ -114,8 +116,8 @@ impl BenchReplica {
         Ok(replica)
     }
 
-    /// Moves the duty counter past the highest slot in the log, because another replica may have claimed duties while it was the
-    /// leader.
+    /// Advances the sequence number of the next duty past the highest slot that is claimed in the signing log. A previous leader
+    /// may have claimed duties that this process has not counted.
     fn skip_claimed_slots(&self) {
         let highest = self.log.duties().iter().map(|(duty, _)| duty.slot.get()).max().unwrap_or(FLOOR.get());
         self.next.fetch_max((highest + 1) * self.attesters.len() as u64, Ordering::Relaxed);

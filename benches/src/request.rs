@@ -12,7 +12,6 @@ pub(crate) struct BenchReplicaSpec {
     pub(crate) id: u64,
     /// The directory for the replica's store and outlet record.
     pub(crate) directory: PathBuf,
-    /// The directory with the replica's TLS certificates.
     pub(crate) certificates: PathBuf,
     pub(crate) keystore: PathBuf,
     pub(crate) port: u16,
@@ -36,14 +35,14 @@ pub(crate) enum BenchRequest {
     Look,
     /// The replica runs concurrent callers, each of which claims one duty per call.
     Load(Load),
-    /// The replica claims and signs an attestation for each of the first `attesters` attesters. One log entry holds all the
-    /// claims.
+    /// The replica claims and signs an attestation in one slot for the first `attesters` attesters of its keystore. One log entry
+    /// holds all the claims.
     Slot { attesters: usize },
     /// The replica waits for a leader other than `old`. If it becomes the leader itself, it claims a duty and responds once that
     /// is granted.
     Succeed { old: u64 },
-    /// The replica claims the attestations of all attesters for `slots` slots, as fast as it can. With `keep`, old records are
-    /// not dropped.
+    /// The replica claims the attestations of all attesters for `slots` slots, as fast as it can. If `keep` is true, the
+    /// watermark stays where it is, so no duty record is deleted.
     History { slots: u64, keep: bool },
     /// The replica shuts down cleanly.
     End,
@@ -72,7 +71,6 @@ pub(crate) enum BenchResponse {
     Failed(String),
 }
 
-/// The status that a replica reports about itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BenchReplicaStatus {
     pub(crate) active: bool,

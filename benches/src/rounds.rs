@@ -11,7 +11,8 @@ use crate::report::{ReportSection, ms};
 use crate::request::{CallLatencies, Load};
 use crate::sample::Figures;
 
-/// The results of all rounds, by measured system and number of callers, with the latency lower bound of each round.
+/// The results of a benchmark's repetitions (rounds), grouped by measured system and number of concurrent callers. Also holds
+/// each round's lower bound on latency, which is one disk sync plus one round trip.
 #[derive(Default)]
 pub(crate) struct Rounds {
     figures: BTreeMap<(String, usize), Vec<Figures>>,
@@ -42,8 +43,8 @@ impl Rounds {
         LatencyLowerBound::median(&self.floors).context("no floor was measured")
     }
 
-    /// Adds a row for each system and number of callers to the table that [`Self::head`] started. `what` is a prefix for each
-    /// row's label.
+    /// Adds one row of median results for each measured system and number of concurrent callers to the table in `section`. Call
+    /// [`Self::head`] first to start the table. `what` is a prefix for each row's label.
     pub(crate) fn rows(&self, what: &str, section: &mut ReportSection) {
         for subject in &self.subjects {
             for ((_, callers), rounds) in self.figures.iter().filter(|((of, _), _)| of == subject) {

@@ -64,14 +64,14 @@ impl BenchSettings {
         self.directory.join(name)
     }
 
-    /// Starts an etcd cluster, or returns `None` if this run measures no reference systems.
+    /// Starts an etcd cluster to compare Ollin with, or returns `None` if this run measures only Ollin.
     pub(crate) fn etcd(&self, name: &str, round_trip: Duration) -> Result<Option<Etcd>> {
         let start = |_| Etcd::start(&self.path(name), round_trip, crate::replica::payload_bytes());
         self.peers.as_ref().map(start).transpose()
     }
 
-    /// Starts the official signer and its two databases, with `round_trip` added between them. Returns `None` if this run
-    /// measures no reference systems.
+    /// Starts the official signer and two PostgreSQL databases for it, one with a synchronous standby and one without.
+    /// `round_trip` is added to each round trip between signer and database. Returns `None` if this run measures only Ollin.
     pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<SignerWithDatabases>> {
         let Some(peers) = &self.peers else { return Ok(None) };
         let start = |kind, with_standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), with_standby);
@@ -82,7 +82,7 @@ impl BenchSettings {
     }
 }
 
-/// The official signer with its databases.
+/// A process of the official signer, with the two PostgreSQL databases that must keep running while it is used.
 pub(crate) struct SignerWithDatabases {
     pub(crate) signer: OfficialSignerProcess,
     _databases: [SignerDatabase; 2],

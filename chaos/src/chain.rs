@@ -11,34 +11,31 @@ use crate::EvidenceReadError;
 
 /// A checkpoint that one of our attesters proposed, taken from its `CheckpointProposed` log and the `propose` call on L1.
 ///
-/// The digests are message hashes, not signing roots. The oracle adds the EIP-191 prefix itself, so that it detects a bug in the
-/// cluster's own prefixing.
+/// Its two digests lack the EIP-191 prefix, so they are not yet signing roots. The oracle adds the prefix itself, so that it
+/// detects a bug in the cluster's own prefixing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainFact {
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The rollup contract.
     pub rollup: Address,
-    /// Slot of the checkpoint's header.
     pub slot: Slot,
-    /// The checkpoint's height.
     pub checkpoint: CheckpointNumber,
     /// The archive root in the `CheckpointProposed` log.
     pub archive: B256,
-    /// The payload digest in the `CheckpointProposed` log. It is the message hash that the attestations sign.
+    /// The payload digest in the `CheckpointProposed` log. The committee's attestations sign this hash, after adding the EIP-191
+    /// prefix.
     pub payload_digest: B256,
-    /// The digest of the attestations and signers in the `propose` call. It is the message hash of the proposer's signature over
-    /// them.
+    /// The hash of the attestations and signers in the `propose` call. The proposer signs this hash, after adding the EIP-191
+    /// prefix.
     pub bundle_digest: B256,
-    /// Hash of the L1 transaction.
+    /// The hash of the L1 transaction that published the checkpoint.
     pub transaction: B256,
-    /// The number of the L1 block that contains the transaction.
+    /// The number of the L1 block in which the checkpoint was published.
     pub l1_block: L1BlockNumber,
 }
 
 impl ChainFact {
-    /// Reads a JSON array of facts.
+    /// Reads the cluster's published checkpoints from the file at `path`, which holds a JSON array.
     ///
     /// # Errors
     /// [`EvidenceReadError::Io`] or [`EvidenceReadError::ChainFacts`].

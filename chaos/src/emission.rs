@@ -10,9 +10,8 @@ use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 /// A signature or L1 transaction that left a replica, parsed from a `keystore` or `l1` line of its outlet record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Emission {
-    /// The replica, the time, and the position of the line.
+    /// The replica that wrote the outlet record line, with the time and the line's position in the file.
     pub origin: LineOrigin,
-    /// The signature or transaction.
     pub emitted: Emitted,
 }
 
@@ -21,9 +20,8 @@ pub struct Emission {
 /// Each process, whether leader or follower, writes one such line per duty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GossipLine {
-    /// The replica, the time, and the position of the line.
+    /// The replica that wrote the line, with the time and the line's position in the outlet record.
     pub origin: LineOrigin,
-    /// The signature, with its duty and root.
     pub signature: EmittedSignature,
 }
 
@@ -36,7 +34,6 @@ pub struct LineOrigin {
     pub line: usize,
     /// Wall clock of the replica, in milliseconds since 1970.
     pub time_ms: u64,
-    /// The replica that wrote the line.
     pub replica: ReplicaId,
 }
 
@@ -54,7 +51,6 @@ pub enum Emitted {
 pub struct EmittedSignature {
     /// The duty that was signed, with its chain and rollup.
     pub key: DutyKey,
-    /// The signing root.
     pub root: SigningRoot,
     /// The ECDSA signature, encoded as `r ‖ s ‖ v`.
     pub bytes: FixedBytes<65>,
@@ -63,24 +59,19 @@ pub struct EmittedSignature {
 /// A duty together with its chain and rollup. At most one signing root may ever be signed for each such key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DutyKey {
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The rollup contract.
     pub rollup: Address,
-    /// The attester, slot and kind of the duty.
     pub duty: Duty,
 }
 
-/// A signed L1 transaction.
+/// A signed L1 transaction that a replica sent, as listed in its outlet record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EmittedTransaction {
     /// The attempt in the signing log that this transaction was built from.
     pub attempt: AttemptKey,
-    /// The rollup contract that the transaction is for.
     pub rollup: Address,
     /// The slot that the transaction was built for.
     pub slot: Slot,
-    /// The transaction hash.
     pub hash: B256,
     /// The signing root of the bundle that the transaction publishes, or `None` for a cancellation.
     pub root: Option<SigningRoot>,
@@ -89,11 +80,9 @@ pub struct EmittedTransaction {
 /// The identifier of an attempt to send an L1 transaction: chain, publisher, nonce and attempt number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AttemptKey {
-    /// L1 chain id.
     pub chain_id: u64,
     /// The L1 account that sends and pays for the transaction.
     pub publisher: Address,
-    /// The publisher's account nonce.
     pub nonce: u64,
     /// Number of the attempt at this nonce, from 0.
     pub number: u32,

@@ -11,7 +11,8 @@ use anyhow::Context;
 use clap::Args;
 use ollin_chaos::model::{CheckOutcome, ModelConfig, ModelRule, RuleExperiment, exhaust, ledger};
 
-/// The subdirectory of `--histories` that holds the counterexamples of the L1 publishing model.
+/// The subdirectory for the counterexamples of the L1 publishing model, inside the directory that `chaos model --histories`
+/// writes to.
 const L1_SUBDIRECTORY: &str = "l1";
 
 /// The arguments of `chaos model`.
@@ -86,8 +87,8 @@ impl ModelArguments {
         Ok(exit_code(outcome.violation.is_none()))
     }
 
-    /// Prints and saves the outcome of dropping the rules of `switch`. Returns true if the violated property, if any, is the
-    /// expected one.
+    /// Prints and saves the model checker's result for the experiment `switch`, which drops some safety rules. Returns true if
+    /// the search found the violation that the experiment expects, or found none and none was expected.
     fn judge<W, R, A>(&self, place: &str, switch: &RuleExperiment<W, R>, outcome: &CheckOutcome<A>) -> anyhow::Result<bool>
     where
         W: Copy + Display,

@@ -1,5 +1,5 @@
-//! Fuzzes the parsers of outlet records and chain facts. The oracles must see exactly what a process wrote, so no line may be
-//! lost silently.
+//! Fuzzes the parsers of outlet records and of the JSON file that lists a run's checkpoints on L1. The oracles must see exactly
+//! what a process wrote, so no line may be lost silently.
 
 use ollin_fuzz::Fuzz;
 

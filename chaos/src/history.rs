@@ -15,16 +15,15 @@ pub struct OutletHistory {
     pub emissions: Vec<Emission>,
     /// The signatures that were gossiped. They are kept apart because gossip only passes on what a keystore has released.
     pub gossip: Vec<GossipLine>,
-    /// The number of lines that a killed process left unfinished. A line is written before its bytes are sent, so nothing was
-    /// sent for these lines.
+    /// The number of outlet record lines that a killed process left unfinished. A replica finishes the line before it sends the
+    /// signature or transaction, so nothing was sent for these lines.
     pub torn_lines: usize,
 }
 
-/// An error from reading outlet records or chain facts. The run cannot be judged then, because a partly read record proves
-/// nothing.
+/// An error from reading a run's outlet records or its list of checkpoints on L1. The run cannot be judged then, because a partly
+/// read record proves nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum EvidenceReadError {
-    /// A file or directory cannot be read.
     #[error("cannot read {}", path.display())]
     Io { path: PathBuf, source: io::Error },
     /// The directory of outlet records contains an entry that is not a file.
@@ -36,13 +35,12 @@ pub enum EvidenceReadError {
     /// A line is malformed, and it is not a last line that a killed process left unfinished.
     #[error("{file}:{line} is not a whole outlet line")]
     Line {
-        /// The file name of the outlet record.
         file: Arc<str>,
         /// The line number, starting at 1.
         line: usize,
         source: OutletLineError,
     },
-    /// The file of chain facts is not a valid JSON array of `ChainFact` values.
+    /// The file that lists the run's checkpoints on L1 is not a valid JSON array of `ChainFact` values.
     #[error("{} holds no chain facts", path.display())]
     ChainFacts { path: PathBuf, source: serde_json::Error },
 }
@@ -67,7 +65,8 @@ impl OutletHistory {
 
     /// Parses the contents of one outlet record and adds its lines.
     ///
-    /// A malformed line is counted as torn by a kill or a full disk if it has no final line feed or is followed by an empty line.
+    /// A malformed line is tolerated if it has no final line feed or is followed by an empty line, because a kill or a full disk
+    /// then cut it short. Such lines are counted in `torn_lines`.
     ///
     /// # Errors
     /// Returns [`EvidenceReadError::Line`] for the first malformed line in any other position.

@@ -38,7 +38,7 @@ pub(crate) struct IoArguments {
     threads: Option<usize>,
 }
 
-/// The directories that a scripted run of `chaos io` uses.
+/// The directories in which the replicas of a disk fault test keep their stores and anchors.
 #[derive(Args)]
 pub(crate) struct DirectoryArguments {
     /// The directory that holds the replicas' stores.
@@ -49,7 +49,7 @@ pub(crate) struct DirectoryArguments {
     memory: PathBuf,
 }
 
-/// The arguments of `chaos io-life`, which executes one scripted run.
+/// The arguments of `chaos io-life`, which runs the three replicas of one disk fault test through a fixed script.
 #[derive(Args)]
 pub(crate) struct ScriptedRunArguments {
     #[command(flatten)]

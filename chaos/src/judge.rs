@@ -22,7 +22,6 @@ pub enum SignerKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Wake {
-    /// The replica that was paused.
     pub replica: ReplicaId,
     /// The time at which the replica was resumed, in milliseconds since 1970.
     pub woke_at_ms: u64,
@@ -31,16 +30,15 @@ pub struct Wake {
     pub until_ms: Option<u64>,
 }
 
-/// The result of running the oracles over one run.
+/// The violations that the oracles found in one run, and the amount of evidence that they checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
     /// The amount of evidence that was checked. A run without violations proves nothing if there was no evidence.
     pub counts: Counts,
-    /// The violations that the oracles found.
     pub violations: Vec<Violation>,
 }
 
-/// The amount of evidence in a run.
+/// The numbers of signatures, transactions and checkpoints that the oracles checked in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of replicas that emitted a signature or transaction.
@@ -49,7 +47,7 @@ pub struct Counts {
     pub signatures: usize,
     /// The number of distinct duties that were signed.
     pub duties: usize,
-    /// The number of `gossip` lines in the outlet records.
+    /// The number of times that a replica gossiped one of our signatures, according to the outlet records.
     pub gossiped: usize,
     /// The number of transactions sent to L1, including resends.
     pub transactions: usize,
@@ -61,7 +59,8 @@ pub struct Counts {
     pub torn_lines: usize,
 }
 
-/// Runs every oracle that needs no slot schedule. `history` must hold the records of all replicas.
+/// Runs all oracles except `gossip_in_window`, which needs the slots' start times. `history` must hold the outlet records of all
+/// replicas, `facts` our checkpoints on L1, and `wakes` the times at which paused replicas resumed.
 pub fn judge(history: &OutletHistory, facts: &[ChainFact], wakes: &[Wake], signer: SignerKind) -> Judgement {
     let mut violations = one_root(history, signer);
     violations.extend(write_ahead(history));

@@ -7,7 +7,6 @@ use serde::Deserialize;
 
 use crate::{AttemptKey, DutyKey, Emitted, EmittedSignature, EmittedTransaction};
 
-/// An error from parsing one line of an outlet record.
 #[derive(Debug, thiserror::Error)]
 pub enum OutletLineError {
     /// The line is not JSON or does not have the expected fields.
@@ -21,7 +20,6 @@ pub enum OutletLineError {
     IndexUnexpected { index: u64 },
 }
 
-/// A parsed line of an outlet record.
 pub(crate) struct OutletLine {
     pub(crate) time_ms: u64,
     pub(crate) replica: ReplicaId,

@@ -71,7 +71,7 @@ enum ChaosCommand {
     /// Inject disk faults at each file operation of a replica and check the results. The exit code is 0 without violations and 1
     /// with violations.
     Io(IoArguments),
-    /// Execute one scripted run of a replica. `chaos io` runs this as a child process.
+    /// Run the three replicas of one disk fault test through a fixed script. `chaos io` runs this as a child process.
     #[command(hide = true)]
     IoLife(ScriptedRunArguments),
     /// Open and summarize a replica's files once for each line of input. `chaos io` runs this as a child process.

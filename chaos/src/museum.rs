@@ -45,8 +45,8 @@ pub(crate) struct Museum {
     /// workspace.
     #[arg(long)]
     artifacts: Option<PathBuf>,
-    /// Prints Markdown tables of the safety rules with their histories, and of the faults with the tests that catch them. Runs
-    /// nothing.
+    /// Prints Markdown tables of the safety rules with the counterexamples that show why each is needed, and of the faults with
+    /// the tests that catch them. Runs nothing.
     #[arg(long)]
     list: bool,
     /// Prints one JSON document instead of text lines.
@@ -170,8 +170,8 @@ impl ExhibitResult {
     }
 }
 
-/// Runs `catcher` with the exhibit's fault planted. For a patch, the workspace stays locked until the test ends, because the next
-/// patched build overwrites the test binary.
+/// Runs the test `catcher` with the exhibit's fault planted. If the fault is a source patch, the patched workspace `copy` stays
+/// locked until the test ends, because the next patched build would overwrite the test binary.
 async fn run_planted(
     catcher: &Catcher,
     exhibit: &Exhibit,

@@ -46,11 +46,8 @@ pub const RUN_ENDS_AT: Duration = Duration::from_secs(8);
 /// The result of simulating one seed.
 #[derive(Debug)]
 pub struct SimulatedRun {
-    /// The seed that determined the run.
     pub seed: u64,
-    /// The record of all events in the run.
     pub story: SimulationTrace,
-    /// The violations that the oracles found.
     pub findings: Vec<SimulationViolation>,
 }
 
@@ -76,10 +73,11 @@ pub(crate) fn whole_slots_between(from: Duration, to: Duration) -> impl Iterator
 mod tests {
     use super::*;
 
-    /// Returns a plan in which a machine is paused while a clone of it runs and acknowledges entries only to the leader.
+    /// Returns a fault plan in which machine 2 is paused, and a clone of it runs in its place and acknowledges the leader's
+    /// entries.
     ///
-    /// The clone and the leader then stop, and the original machine resumes with only the third voter. `of_the_third` lists the
-    /// faults of that voter.
+    /// The clone and the leader (machine 1) then stop, and machine 2 resumes with only machine 3 left. `of_the_third` adds faults
+    /// of machine 3, each with its start time in milliseconds.
     fn a_copy_that_ends_with_the_leader(of_the_third: &[(u64, SimulatedFault)]) -> SimulationPlan {
         let ms = Duration::from_millis;
         let copy = SimulatedFault::Cloned { host: HostId(2), by: Duration::ZERO, lives: ms(3320), paused: Some(ms(5)) };

@@ -1,4 +1,5 @@
-//! Starts PostgreSQL for the official signer. It uses the scenarios' launcher, but syncs every commit to disk.
+//! Starts PostgreSQL as the official signer's database. The server is launched as in the scenario tests, except that it syncs
+//! every commit to disk.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -16,7 +17,7 @@ pub(crate) struct SignerDatabase {
 }
 
 impl SignerDatabase {
-    /// Starts the servers, with their data below `directory`.
+    /// Starts the PostgreSQL primary, and a synchronous standby if `with_standby` is set. Their data is stored below `directory`.
     pub(crate) fn start(directory: &Path, with_standby: bool) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
@@ -26,7 +27,8 @@ impl SignerDatabase {
         })
     }
 
-    /// Returns the primary's URL. A proxy adds `round_trip` to every exchange.
+    /// Returns the URL of the PostgreSQL primary. If `round_trip` is not zero, the URL points to a new proxy that adds this delay
+    /// to every round trip.
     pub(crate) fn url(&self, round_trip: Duration) -> Result<String> {
         let mut port = self.primary.access("postgres").database_port;
         if !round_trip.is_zero() {

@@ -2,7 +2,7 @@
 //!
 //! The cluster holds two keys of a committee of four, and two official validators hold one each. When one official validator
 //! proposes, both the cluster and the second official validator attest. The benchmark runs its own p2p peer, which connects to
-//! all of them and records when each message arrives.
+//! the replicas and both validators, and records when each message arrives.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,19 +26,19 @@ use crate::setting::BenchSettings;
 
 /// The number of transactions in a full block.
 const FULL_BLOCK: usize = 32;
-/// The number of slots measured for each block size.
+/// The number of slots in which attestation delays are measured, for each size of block.
 const SLOTS: u64 = 5;
 const KILLS: u64 = 3;
 /// The time allowed for the replicas to elect a leader and catch up.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The delays of one slot's attestations, in microseconds after its checkpoint proposal.
+/// The times from one slot's checkpoint proposal to its attestations, in microseconds.
 struct SlotDelays {
     slot: u64,
     /// The number of transactions in the slot's only block.
     transactions: usize,
-    /// The delay of the cluster's last attestation, and the delay of the official validator's attestation. `None` if the cluster
-    /// was the proposer.
+    /// The microseconds from the checkpoint proposal to the cluster's last attestation, and to the official validator's
+    /// attestation. `None` if the cluster was the proposer.
     delays_us: Option<(u64, u64)>,
 }
 
@@ -98,8 +98,8 @@ async fn listen_to_all(world: &World, peering: &MixedCommittee) -> Result<Harnes
     HarnessPeer::join(world.l1_info(), records).await
 }
 
-/// Returns the attestation delays of `count` slots in which an official validator proposed a block of `size` transactions. The
-/// first such slot is a warm-up and is discarded.
+/// Measures `count` slots in which an official validator proposed a block of `size` transactions, after discarding one such slot
+/// as a warm-up. Returns, for each slot, the microseconds until the cluster and the other official validator attested.
 async fn delays(world: &World, listener: &mut HarnessPeer, size: usize, count: u64) -> Result<Vec<(u64, u64)>> {
     let mut measured = Vec::new();
     for _ in 0..8 * count {
@@ -121,7 +121,8 @@ async fn delays(world: &World, listener: &mut HarnessPeer, size: usize, count: u
     bail!("only {} official slots had a block of {size} transactions", measured.len())
 }
 
-/// Waits until the proposal and all four attestations of one slot have arrived, and returns the attestations' delays.
+/// Waits until `listener` has received one slot's checkpoint proposal and the attestations of all four committee members. Returns
+/// how long after the proposal the attestations arrived.
 async fn next_round(facts: &DevL1Info, listener: &mut HarnessPeer) -> Result<SlotDelays> {
     let domain = SigningDomain::v4(facts.chain_id, facts.rollup);
     let is_ours = |attester: &Address| facts.validators[..OUR_KEYS].iter().any(|account| account.address == *attester);

@@ -14,15 +14,15 @@ use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
 use crate::setting::BenchSettings;
 
-/// The shortest time of the official simulator that is reported, in microseconds. The time of an empty call is subtracted from
-/// each measurement, and a smaller remainder is only noise.
+/// The smallest execution time of the official simulator that is reported, in microseconds. Times are computed by subtracting the
+/// time of an empty call, so a result below this limit is only noise.
 const MIN_MEASURABLE_US: u64 = 1_000;
 
-/// The names of compiled hash functions that spend nearly all their time executing opcodes.
+/// The names of the contract functions that serve as hashing workloads. They spend nearly all their time executing AVM opcodes.
 const HASH_FUNCTIONS: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];
 
-/// The first of the AVM memory addresses that [`operands`] initialises. Each constant below with a plural name is the start of 25
-/// consecutive cells.
+/// The address of the AVM memory cell that [`operands`] sets to 0. The constants that follow are cell addresses too, and
+/// `FIELDS`, `WORDS`, `LANES` and `INTEGERS` each start a run of 25 cells.
 const ZERO: u16 = 1;
 const TWO: u16 = 2;
 const SIZE: u16 = 3;
@@ -97,7 +97,8 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     Ok(section)
 }
 
-/// Deploys the first contract of the test vector file `vectors`, and returns the calls of `functions` that the file records.
+/// Deploys the first contract in `vectors`, the JSON text of a golden vector file. Returns the call that the file records for
+/// each of `functions`.
 fn deploy_recorded<const N: usize>(workload: &mut Workload, vectors: &str, functions: [&str; N]) -> Result<[Call; N]> {
     let vectors: Value = serde_json::from_str(vectors)?;
     let code: Value = serde_json::from_str(include_str!("../../../consensus/aztec-protocol/fixtures/avm-bytecode.json"))?;
@@ -117,8 +118,8 @@ fn deploy_recorded<const N: usize>(workload: &mut Workload, vectors: &str, funct
     Ok(calls)
 }
 
-/// Deploys a contract that repeats `opcode` on large operands, and returns its address. An opcode that ends the call, or whose
-/// uses per transaction are limited, is repeated in nested calls.
+/// Deploys a contract that executes `opcode` on large operands until it runs out of gas, and returns its address. An opcode that
+/// ends the call, or that a transaction may use only a few times, is executed in nested calls that revert.
 fn deploy_repeating(workload: &mut Workload, opcode: Opcode, callee: Fr) -> Fr {
     let limits = [
         (Opcode::EmitNoteHash, 64),

@@ -12,7 +12,7 @@ use crate::request::BenchRequest;
 use crate::sample::median;
 use crate::setting::BenchSettings;
 
-/// The number of slots claimed in each round.
+/// The number of slots whose duties are claimed in each repetition of the measurement.
 const SLOTS: u64 = 50;
 const ATTESTERS: u64 = 500;
 

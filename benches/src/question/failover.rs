@@ -28,7 +28,8 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
     section(killed, silent)
 }
 
-/// Sends `signal` to the leader, and returns the microseconds until the next grant. Restarts the old leader afterwards.
+/// Kills or stops the leader's process with `signal`, and returns the microseconds until a new leader grants a claim. Restarts
+/// the old leader afterwards.
 fn measure_failover(fleet: &mut Fleet, signal: Signal, turn: u64) -> Result<u64> {
     let old = fleet.wait_until_settled()?;
     let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != old).collect();

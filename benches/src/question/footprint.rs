@@ -10,7 +10,7 @@ use crate::report::ReportSection;
 use crate::sample::median;
 use crate::setting::BenchSettings;
 
-/// The length of each round, in seconds.
+/// The duration of each repetition of the measurement, in seconds.
 const SECONDS: u64 = 3;
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {

@@ -1,5 +1,5 @@
 //! Measures how performance changes with the amount of data. It times admitting a transaction, building a block and reading
-//! state, first with a small archive and pool, then with ten times as much in both.
+//! state, first with a small archiver database and transaction pool, then with ten times as much data in both.
 
 mod made_up;
 
@@ -22,14 +22,14 @@ use crate::report::{ReportSection, ms, ratio};
 use crate::sample::median;
 use crate::setting::BenchSettings;
 
-/// The archive's size in megabytes and the number of pending transactions, for the small run and for the large run.
+/// The size of the archiver's database in megabytes and the number of pending transactions, first for the small run and then for
+/// the large run.
 const SIZES: [(u64, u64); 2] = [(500, 1_000), (5_000, 10_000)];
-/// The replicas that run during the measurement. Two are a quorum, and the third would only double the time needed to fill in the
-/// data.
+/// The ids of the replicas that run during the measurement. Two of the three are a quorum, and running the third would only make
+/// it slower to load the test data.
 const RUNNING: [u64; 2] = [1, 2];
 const BLOCK: u64 = 32;
-/// The number of blocks whose median build time is reported. The next two constants do the same for admissions and Merkle witness
-/// queries.
+/// The number of blocks that are built to get a median build time.
 const BLOCKS: u64 = 7;
 const ADMISSIONS: u64 = 200;
 const WITNESSES: u64 = 1_000;
@@ -104,8 +104,8 @@ async fn measure(setting: &BenchSettings, (megabytes, pending): (u64, u64)) -> R
     Ok(GrowthResults { times_us: [admissions, blocks, witnesses].map(|times| median(times).unwrap_or(0)), peak_mib })
 }
 
-/// Creates the cluster, stops it before any transaction, adds `megabytes` of synthetic rows to the archives, and restarts the
-/// [`RUNNING`] replicas.
+/// Creates the cluster, stops it before any transaction, adds `megabytes` of synthetic rows to the archivers' databases, and
+/// restarts the replicas listed in [`RUNNING`].
 async fn start_with_archive(world: &mut World, megabytes: u64) -> Result<()> {
     for id in 1..=3 {
         let replica = world.replica_mut(id)?;

@@ -66,8 +66,8 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     Ok(section)
 }
 
-/// Returns the microseconds that the official software takes to load the KZG trusted setup. The caller subtracts them, because an
-/// official node loads the setup during its sync and a replica loads it before.
+/// Returns the microseconds that the official software takes to load the KZG trusted setup. This is subtracted from the official
+/// node's sync time for a fair comparison, because that node loads the setup during its sync and a replica loads it before.
 fn official_setup(setting: &BenchSettings) -> Result<u64> {
     let script = setting.path("setup.mjs");
     std::fs::write(&script, SETUP)?;
@@ -104,8 +104,8 @@ async fn measure_replica(world: &mut World, id: u64, height: u64) -> Result<Chai
     read
 }
 
-/// Times a node's sync by waiting for the texts `first` and `last` in its log file. The log is used because an official node
-/// answers no request while it syncs.
+/// Times a node's sync by polling its log file for the text `first`, which marks the start of syncing, and `last`, which marks
+/// the end. The log is used because an official node answers no request while it syncs.
 async fn time_sync_from_log(log: &Path, first: &str, last: &str) -> Result<ChainSyncTimes> {
     let started = Instant::now();
     let said = async |words: &str| -> Result<u64> {

@@ -16,8 +16,8 @@ use crate::request::Load;
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 
-/// The pause between two duties of one caller. A real node's duties are at least this far apart, so with an idle timeout of 1 ms
-/// the node closes its connection after each duty.
+/// The pause between two duties of one caller in the load test. It imitates a real node, whose duties are at least this far
+/// apart. A database connection with an idle timeout of 1 ms is therefore closed after each duty.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The number of concurrent callers in the burst test. They sign without a pause, like a node that holds the keys of a whole
 /// committee.
@@ -28,7 +28,8 @@ const KEPT: &str = "direct, connections kept";
 const IDLE: &str = "direct, idle timeout of 1 ms";
 const COMPANION: &str = "companion";
 
-/// One combination of key location and database connection. Each is a row of the result table.
+/// One setup of the official signer that is measured, given by where its keys are and how it connects to its database. Each setup
+/// is a row of the result table.
 struct Subject {
     keys: Keys,
     connection: &'static str,

@@ -13,8 +13,8 @@ use crate::setting::BenchSettings;
 
 const ATTESTERS: usize = 500;
 const SLOTS: u64 = 50;
-/// A load in which each caller makes one call. The 1 ms duration is long enough to start the first call and too short to start a
-/// second.
+/// A load test in which one concurrent caller per attester makes a single claim. The duration of 1 ms is long enough to start the
+/// first claim and too short to start a second.
 const ONCE: Load = Load { callers: ATTESTERS, millis: 1, signs: true };
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {

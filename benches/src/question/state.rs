@@ -73,7 +73,8 @@ pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
 }
 
 impl StateResults {
-    /// Returns the median time per transaction. `work` is 0 for building and 1 for syncing.
+    /// Returns the median time per transaction over all blocks. `work` selects what was timed: 0 for building a block, 1 for
+    /// syncing it.
     fn median(&self, work: usize) -> WallAndCpuTime {
         let of = |part: fn(WallAndCpuTime) -> u64| {
             median(self.blocks.iter().map(|block| part(block[work])).collect()).unwrap_or(0) / BLOCK

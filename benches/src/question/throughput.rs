@@ -23,11 +23,13 @@ use crate::setting::BenchSettings;
 
 /// The number of transfers sent in the throughput test. A pool of the default size holds them all.
 const TRANSFERS: u64 = 900;
-/// The number of transfers that are sent one at a time before the throughput test, to measure their time to `proposed`.
+/// The number of transfers that are sent one at a time before the throughput test, to measure how long a transaction takes to get
+/// into a proposed block.
 const PROBES: u64 = 7;
 /// The number of concurrent `sendTx` requests.
 const SENDERS: usize = 6;
-/// The sequencer settings of the benchmark. They leave the protocol's gas limit and the timetable as the only limits on a block.
+/// The environment variables that configure the measured sequencers. They raise the transaction limit so far that only the
+/// protocol's gas limit and the timetable limit a block's size.
 const LIMITS: [(&str, &str); 3] = [SUB_SLOTS[0], SUB_SLOTS[1], ("SEQ_MAX_TX_PER_BLOCK", "1000")];
 /// The time allowed for all transfers to reach L1. The benchmark fails after that.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(900);

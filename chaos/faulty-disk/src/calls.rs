@@ -1,4 +1,5 @@
-//! Replacements for the C library's file functions, which record changes to watched files and inject the configured fault.
+//! Replacements for the C library's file functions. They record every change to a file in the directories that
+//! `FAULTY_DISK_ROOTS` lists (the watched directories), and inject the configured fault.
 //!
 //! `open` is variadic in C. It is declared here with `mode` as a plain argument, because Linux platforms pass both kinds of
 //! argument in the same register.
@@ -11,8 +12,8 @@ use crate::fault::DiskFaultEffect;
 use crate::journal::JournalRecord;
 use crate::layer::{Interposer, OpenFile};
 
-/// A call that changes a directory entry (`rename`, `unlink` or `mkdir`). A path is `None` if it is outside the watched
-/// directories.
+/// A call that changes a directory entry (`rename`, `unlink` or `mkdir`). A path is `None` if it is outside the directories whose
+/// changes this library records.
 struct DirectoryChange {
     operation: &'static str,
     path: Option<String>,
@@ -33,7 +34,8 @@ fn to_ssize(result: c_long) -> ssize_t {
     ssize_t::try_from(result).unwrap_or(-1)
 }
 
-/// Returns the path as the journal writes it, or `None` if it is outside the watched directories.
+/// Converts `path` to the form `NAME/relative/path`, where `NAME` identifies one of the directories whose changes are recorded.
+/// Returns `None` for a path outside those directories.
 ///
 /// # Safety
 /// `path` must be null or a valid C string.
@@ -46,8 +48,8 @@ unsafe fn watched_path(path: *const c_char) -> Option<String> {
     Interposer::get()?.watched_path(path.to_str().ok()?)
 }
 
-/// Runs `call`, which changes a directory entry, and records it in the journal. If the injected fault selects this call, returns
-/// its error instead. `after` runs only on success.
+/// Runs `call`, which changes a directory entry, and records it in the journal of file operations. If this is the call that is
+/// configured to fail, returns the injected error instead. `after` runs only on success.
 fn change_directory_entry(
     change: DirectoryChange,
     call: impl FnOnce() -> c_long,
@@ -73,7 +75,8 @@ fn change_directory_entry(
     to_c_int(result)
 }
 
-/// Opens a file. For a watched file, also tracks the descriptor and records any creation or truncation.
+/// Opens a file. If the file is in a directory whose changes are recorded, also tracks the descriptor and records any creation or
+/// truncation.
 ///
 /// # Safety
 /// The arguments must be valid for `open(2)`.
@@ -111,7 +114,8 @@ unsafe fn open_file(path: *const c_char, flags: c_int, mode: mode_t) -> c_int {
     fd
 }
 
-/// Writes through `call`. For a watched file, also applies any injected fault and records the bytes written.
+/// Performs a write by running `call`. If the file is in a directory whose changes are recorded, also applies any injected fault
+/// and records the bytes written.
 ///
 /// # Safety
 /// `buffer` must point to `count` readable bytes.
@@ -170,8 +174,8 @@ fn sync_file(fd: c_int, call: c_long) -> c_int {
     run_file_operation(fd, "sync", 0, || unsafe { libc::syscall(call, fd) })
 }
 
-/// Runs a call that applies to a whole open file (sync, truncate or allocate). For a watched file, also applies any injected
-/// fault and records the call.
+/// Runs a call that applies to a whole open file (sync, truncate or allocate). If the file is in a directory whose changes are
+/// recorded, also applies any injected fault and records the call.
 fn run_file_operation(fd: c_int, operation: &'static str, number: off_t, call: impl FnOnce() -> c_long) -> c_int {
     let Some(layer) = Interposer::get() else { return to_c_int(call()) };
     let mut state = layer.lock();
@@ -237,7 +241,8 @@ pub(crate) unsafe extern "C" fn write(fd: c_int, buffer: *const c_void, count: s
     unsafe { write_file(fd, buffer, count, None, |count| libc::syscall(libc::SYS_write, fd, buffer, count)) }
 }
 
-/// Replaces `writev(2)`. For a watched file, writes only the first non-empty buffer, which is a valid partial write.
+/// Replaces `writev(2)`. If the file is in a directory whose changes are recorded, writes only the first non-empty buffer, which
+/// is a valid partial write.
 ///
 /// # Safety
 /// The arguments must be valid for the C function.
@@ -312,8 +317,8 @@ pub(crate) extern "C" fn ftruncate64(fd: c_int, length: off_t) -> c_int {
     ftruncate(fd, length)
 }
 
-/// Replaces `fallocate(2)`. The journal records it as an operation with no visible effect, because RocksDB preallocates without
-/// changing the file's size.
+/// Replaces `fallocate(2)`. The call is recorded as leaving the file's contents unchanged, because RocksDB uses it only to
+/// reserve space without changing the file's size.
 #[unsafe(no_mangle)]
 pub(crate) extern "C" fn fallocate(fd: c_int, mode: c_int, offset: off_t, length: off_t) -> c_int {
     // SAFETY: `fallocate` takes only integers, no pointers.
@@ -368,8 +373,8 @@ pub(crate) unsafe extern "C" fn mkdir(path: *const c_char, mode: mode_t) -> c_in
     change_directory_entry(DirectoryChange { operation: "mkdir", path, target: None }, call, |_, _| {})
 }
 
-/// Replaces `link(2)`, and fails with `EPERM` if either path is watched. The programs under test create no hard links, and the
-/// journal's reader does not support them.
+/// Replaces `link(2)`, and fails with `EPERM` if either path is in a directory whose changes are recorded. The programs under
+/// test create no hard links, and the code that replays the recording does not support them.
 ///
 /// # Safety
 /// The arguments must be valid for the C function.

@@ -5,7 +5,7 @@
 //! `NAME/relative/path`, where `NAME` identifies the watched directory. `NUMBER` is the offset of a write or the new length of a
 //! file. `LENGTH` counts the bytes that follow. The last path is the target of a rename.
 
-/// One journal record, which describes one operation on a watched file.
+/// One recorded file operation, such as a write, sync or rename, as it is appended to the journal file.
 pub(crate) struct JournalRecord<'a> {
     pub(crate) succeeded: bool,
     pub(crate) operation: &'static str,

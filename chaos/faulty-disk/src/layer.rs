@@ -10,14 +10,15 @@ use crate::journal::JournalRecord;
 /// The recording and fault-injection state of this process. It exists only if the `FAULTY_DISK_*` environment variables configure
 /// it.
 pub(crate) struct Interposer {
-    /// The watched directories, as pairs of name and path. Each path ends with a slash.
+    /// The directories whose changes are recorded, as pairs of a short name and a path. Each path ends with a slash.
     roots: Vec<(String, String)>,
     journal: i32,
     fault: Option<InjectedDiskFault>,
     state: Mutex<InterposerState>,
 }
 
-/// The watched files that are currently open, and the number of calls that have matched the fault so far.
+/// The mutable state of the fault-injection library: the open files whose changes it records, and the number of calls that have
+/// matched the configured fault so far.
 #[derive(Default)]
 pub(crate) struct InterposerState {
     files: BTreeMap<i32, OpenFile>,
@@ -72,7 +73,8 @@ impl Interposer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts this call if it matches the fault, and returns the fault's effect if this is the call that must fail.
+    /// Returns the failure to inject into this call, or `None` if the call should succeed. The configured fault applies only to
+    /// the n-th matching call, so matching calls are counted in `state`.
     pub(crate) fn effect(&self, state: &mut InterposerState, operation: &str, path: &str) -> Option<DiskFaultEffect> {
         let fault = self.fault.as_ref().filter(|fault| fault.matches(operation, path))?;
         let number = state.matching_calls;
@@ -115,7 +117,8 @@ impl InterposerState {
         }
     }
 
-    /// Stops tracking the open descriptors of a deleted file. Later writes to them affect no path.
+    /// Stops tracking the open descriptors of the deleted file at `path`. Later writes through them are not recorded, because the
+    /// file no longer has a name.
     pub(crate) fn unlinked(&mut self, path: &str) {
         self.files.retain(|_, file| file.path != path);
     }

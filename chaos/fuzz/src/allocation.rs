@@ -30,7 +30,8 @@ pub(crate) fn peak_bytes(target: impl FnOnce()) -> usize {
     usize::try_from(PEAK.get()).unwrap_or(0)
 }
 
-/// Stops counting allocations on this thread. This is needed when a panicking target has left `peak_bytes` early.
+/// Stops counting allocations on this thread. Call this after a fuzz target has panicked, because `peak_bytes` then unwinds
+/// without stopping the count itself.
 pub(crate) fn stop() {
     WATCHED.set(false);
 }

@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Returns the directory with a target's committed inputs, which every run tries.
+/// Returns the directory with the inputs of the fuzz target `target` that are checked into the repository. Every fuzz run tries
+/// them.
 pub(crate) fn committed(target: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus").join(target)
 }
@@ -25,7 +26,7 @@ pub(crate) fn write(folder: &Path, input: &[u8]) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Deletes the file that [`write`] created for this input.
+/// Deletes the file in `folder` that holds `input`. The file's name is a hash of the input.
 pub(crate) fn remove(folder: &Path, input: &[u8]) -> io::Result<()> {
     fs::remove_file(path_of(folder, input))
 }

@@ -2,8 +2,7 @@
 
 use crate::random::Random;
 
-/// Boundary values that often break decoders. They are inserted in the encodings of our formats: big-endian, little-endian and
-/// postcard's varint.
+/// Boundary values that often break decoders. Mutations insert them into an input as big-endian, little-endian or varint bytes.
 const BOUNDARY_VALUES: [u64; 14] = [
     0,
     1,

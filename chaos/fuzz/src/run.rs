@@ -13,11 +13,11 @@ use crate::mutation::mutate;
 use crate::random::Random;
 use crate::settings::FuzzSettings;
 
-/// The number of executions in a default, short run, unless `SHORT_RUN_DURATION` passes first. Every machine tries the same
-/// sequence of inputs, but a slow machine may not finish it.
+/// The number of times that a default run calls the fuzz target, unless `SHORT_RUN_DURATION` passes first. Every machine tries
+/// the same sequence of inputs, but a slow machine may not reach its end.
 const SHORT_RUN_EXECUTIONS: u64 = 20_000;
 const SHORT_RUN_DURATION: Duration = Duration::from_millis(1000);
-/// The minimum number of executions in a short run, even if a busy machine exceeds the time limit.
+/// The minimum number of times that a default run calls the fuzz target, even if a busy machine exceeds the run's time limit.
 const MIN_EXECUTIONS: u64 = 100;
 /// The time limit for one execution. No correct decoder comes close to it, even on a slow machine.
 const EXECUTION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,7 +26,7 @@ const EXECUTION_TIMEOUT: Duration = Duration::from_secs(20);
 const BASE_MEMORY_BYTES: usize = 4 << 20;
 /// The maximum number of candidates tried when shrinking a failing input.
 const MAX_SHRINK_ATTEMPTS: usize = 300;
-/// The number of executions between two checks of the CPU time in a long run.
+/// The number of calls of the fuzz target between two checks of the CPU time, in a run that is limited by `OLLIN_FUZZ_SECONDS`.
 const EXECUTIONS_PER_TIME_CHECK: u64 = 16;
 /// The maximum number of inputs in a target's committed corpus. `MAX_CORPUS_BYTES` limits their total size.
 const MAX_CORPUS_INPUTS: usize = 8;
@@ -136,7 +136,8 @@ impl Fuzz {
         );
     }
 
-    /// Runs the target on the seeds, the committed inputs and the inputs saved by earlier runs, and returns the pool to mutate.
+    /// Runs the fuzz target on the seed inputs, the inputs checked into the repository, and those saved by earlier runs. Returns
+    /// the inputs from which mutation starts.
     ///
     /// Saved inputs are tried shortest first, and are deleted if they add no coverage.
     fn start(&self, target: &impl Fn(&[u8]), settings: &FuzzSettings, coverage: &mut Coverage) -> Vec<Vec<u8>> {
@@ -251,7 +252,8 @@ fn recheck_cpu_time(target: &impl Fn(&[u8]), input: &[u8]) -> TargetOutcome {
     if took > EXECUTION_TIMEOUT { TargetOutcome::Failed(format!("took {took:?}")) } else { TargetOutcome::Passed }
 }
 
-/// Checks whether the run should end. A long run is limited by CPU time, and a short run by executions and wall-clock time.
+/// Checks whether the fuzz run should end. If `OLLIN_FUZZ_SECONDS` is set, the run ends after that much CPU time. Otherwise it
+/// ends after a fixed number of executions or a wall-clock limit.
 fn is_finished(settings: &FuzzSettings, executions: u64, began: Instant, spent: Duration) -> bool {
     match settings.time {
         Some(time) => executions.is_multiple_of(EXECUTIONS_PER_TIME_CHECK) && cpu_time::thread_cpu_time() - spent >= time,

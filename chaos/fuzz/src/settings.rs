@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The default random seed.
+/// The random seed that is used unless `OLLIN_FUZZ_SEED` is set.
 const DEFAULT_SEED: u64 = 1;
 
 /// The settings of a fuzz run, taken from the environment.

@@ -4,14 +4,16 @@ use ollin_protocol::schedule::Schedule;
 
 use crate::{GossipLine, OutletHistory, Violation};
 
-/// The minimum time between the moment when building for a slot starts and our first gossip message for that slot.
+/// The minimum time from the start of building for a slot until a replica may gossip a message for that slot.
 ///
-/// The value is deliberately not read from `Schedule::window`: the oracle must notice a mistake there.
+/// The production code has the same delay in `Schedule::window`. The oracle keeps its own copy, so that it notices a mistake
+/// there.
 const SEND_DELAY_MS: u64 = 500;
 
-/// Checks that every gossip line was written at least half a second after its slot's build start, and before the slot's end.
+/// Checks that every signature was gossiped at least half a second after building for its slot started, and before the slot's
+/// end.
 ///
-/// Lines carry the machine's time, so the result is valid only for replicas whose clocks the test did not shift.
+/// The times come from the outlet records, so the result is valid only for replicas whose clocks the test did not shift.
 pub fn gossip_in_window(history: &OutletHistory, schedule: &Schedule) -> Vec<Violation> {
     let judge_line = |GossipLine { origin, signature }: &GossipLine| {
         let key = signature.key;

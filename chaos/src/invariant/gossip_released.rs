@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::{GossipLine, LineOrigin, OutletHistory, Violation};
 
-/// Checks that every gossip line has an earlier keystore line with the same duty, root and signature.
+/// Checks that every gossiped signature had left a keystore earlier, with the same duty, root and signature bytes.
 ///
-/// The keystore line may be any replica's, because a follower gossips what its leader has signed. `history` must therefore hold
-/// the records of all replicas. Over only some of them, [`one_root`](super::one_root) still finds gossip that contradicts a
-/// keystore line.
+/// The keystore may be any replica's, because a follower gossips what its leader has signed. `history` must therefore hold the
+/// outlet records of all replicas. If some are missing, use [`one_root`](super::one_root), which still finds gossip that
+/// contradicts a keystore's signature.
 pub fn gossip_released(history: &OutletHistory) -> Vec<Violation> {
     let mut releases: BTreeMap<_, Vec<&LineOrigin>> = BTreeMap::new();
     for (origin, signature) in history.signatures() {

@@ -2,7 +2,7 @@
 
 use crate::{Emission, Emitted, OutletHistory, Violation, Wake};
 
-/// Checks that the resumed replica emitted nothing new during the time window of `wake`.
+/// Checks that a replica that resumed after a pause sent nothing new. `wake` names the replica and the time window to check.
 ///
 /// Each of its signatures (by duty and root) and transactions (by hash) must have left some replica before.
 pub fn no_news_after_wake(history: &OutletHistory, wake: Wake) -> Vec<Violation> {

@@ -25,10 +25,10 @@ pub fn one_attempt(history: &OutletHistory) -> Vec<Violation> {
     violations
 }
 
-/// Checks each of our checkpoints on L1 against the outlet records.
+/// Checks that each of our checkpoints on L1 is accounted for in the outlet records.
 ///
-/// The records must contain its attestation, its bundle signature and its transaction. It must also be the only checkpoint of its
-/// slot.
+/// The records must contain the checkpoint's attestation, its bundle signature and its L1 transaction. The checkpoint must also
+/// be the only one in its slot.
 pub fn claimed_checkpoints(history: &OutletHistory, facts: &[ChainFact]) -> Vec<Violation> {
     let mut of_slot: BTreeMap<(u64, Address, Slot), B256> = BTreeMap::new();
     let mut violations = Vec::new();
@@ -53,7 +53,7 @@ pub fn claimed_checkpoints(history: &OutletHistory, facts: &[ChainFact]) -> Vec<
     violations
 }
 
-/// Returns a violation if two lines for the same attempt differ in the transaction hash or any other field.
+/// Returns a violation if two outlet record lines for the same attempt differ in the transaction hash or any other field.
 fn find_contradiction(
     first: (&LineOrigin, &EmittedTransaction),
     second: (&LineOrigin, &EmittedTransaction),
@@ -67,7 +67,7 @@ fn find_contradiction(
     (first.1 != second.1).then_some(Violation::TwoDescriptions { attempt, first_origin, second_origin })
 }
 
-/// Returns a violation if two lines with the same transaction hash name different attempts.
+/// Returns a violation if two outlet record lines with the same transaction hash name different attempts.
 fn find_shared_transaction(
     first: (&LineOrigin, &EmittedTransaction),
     second: (&LineOrigin, &EmittedTransaction),

@@ -13,14 +13,14 @@ use crate::Violation;
 /// and the keys may be stored on the nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSignature {
-    /// The name of the node process that obtained the signature. Two processes with the same `VALIDATOR_HA_NODE_ID` get different
-    /// names here.
+    /// The name of the official node's process that obtained the signature. It is unique to the process, even if two nodes are
+    /// configured with the same `VALIDATOR_HA_NODE_ID`.
     pub node: String,
-    /// The duty that is signed.
     pub duty: Duty,
 }
 
-/// Finds blocks and checkpoints that a second node signed, and blocks that were signed after their slot's checkpoint.
+/// Returns a violation for each block or checkpoint that was signed by an official node other than the slot's first signer, and
+/// for each block that was signed after its slot's checkpoint.
 ///
 /// `signatures` are in the order in which the nodes obtained them.
 pub fn one_builder(signatures: &[NodeSignature]) -> Vec<Violation> {

@@ -7,8 +7,8 @@ use crate::{DutyKey, Emitted, EmittedSignature, LineOrigin, OutletHistory, Signe
 /// Checks that all signatures for a duty have the same root, across all replicas and restarts.
 ///
 /// The same root may be signed any number of times. If the signer is deterministic, the signature bytes must then be equal too.
-/// Keystore lines and gossip lines are both checked. A reported violation is real even if `history` holds the records of only
-/// some replicas.
+/// Signatures that left a keystore and signatures that were gossiped are both checked. A reported violation is real even if
+/// `history` holds the outlet records of only some replicas.
 pub fn one_root(history: &OutletHistory, signer: SignerKind) -> Vec<Violation> {
     let mut first_seen: BTreeMap<DutyKey, (&LineOrigin, &EmittedSignature)> = BTreeMap::new();
     let mut violations = Vec::new();

@@ -1,4 +1,5 @@
-//! Checks invariant S2 (intent before effect) as far as outlet records show it, through the order of signatures and transactions.
+//! Checks invariant S2 (a claim is committed before anything signed leaves) as far as outlet records show it, through the order
+//! of signatures and transactions.
 //!
 //! A claim writes no line to an outlet record, so its commit cannot be seen here. Two orderings can be checked. A bundle is sent
 //! only after it was signed. An attester signs a bundle only after it has signed the slot's checkpoint and its own attestation.

@@ -1,4 +1,5 @@
-//! Injects every planned disk fault into the scripted run of each role, using several worker processes in parallel.
+//! Runs the disk fault tests in parallel workers. Each test injects one fault into a fixed script of claims and restarts, which
+//! the replica under test runs as a leader, follower or recovering replica.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -20,21 +21,21 @@ use super::sandbox::{Recording, Sandbox, SandboxError};
 use super::scripted_run::{Bit, Delay, DelayedPhase, ScriptedFault, SubjectRole};
 use super::tally::{DiskFaultTally, FaultResult};
 
-/// The delays injected into a write or sync. The first exceeds the limit after which a replica stops granting, and the second
-/// exceeds `WATCHDOG_TIMEOUT_MS`.
+/// The delays injected into a disk write or sync. The first is long enough that the replica must stop granting claims. The second
+/// exceeds `WATCHDOG_TIMEOUT_MS`, so the replica must end its process.
 const DELAYS_MS: [u64; 2] = [1_500, 12_000];
 /// The duration of a write or sync after which the replica's disk watchdog ends the process.
 const WATCHDOG_TIMEOUT_MS: u64 = 10_000;
-/// The maximum number of times a worker repeats the fault-free run to get the same sequence of file operations as the first
-/// worker.
+/// The maximum number of times that a worker repeats its run without faults, until it makes the same sequence of file operations
+/// as the first worker. The sequences must match, because faults are identified by an operation's index.
 const MAX_RECORDING_TRIES: u32 = 20;
-/// The sampling rate for the slower follow-up check. After one in this many failed system calls, all three replicas are restarted
-/// and claims are repeated.
+/// The sampling rate of an extra check that is too slow to run every time. After one in this many injected system call failures,
+/// all three replicas are restarted and must grant the earlier claims again.
 const AFTERWARDS_ONE_IN: u64 = 8;
 
 /// A runner that injects many disk faults, one per test, and collects the results.
 pub struct Campaign {
-    /// The path of the `chaos` binary, which is started for each scripted run and for inspecting its files.
+    /// The path of the `chaos` binary, which is started as a child process to run the replicas and to inspect their files.
     pub program: PathBuf,
     /// The path of the `ollin-faulty-disk` library, which is loaded with `LD_PRELOAD`.
     pub preload_library: PathBuf,
@@ -45,7 +46,7 @@ pub struct Campaign {
 /// The selection of disk faults to inject.
 #[derive(Clone, Debug)]
 pub struct DiskFaultPlan {
-    /// The roles in which the replica under test is run.
+    /// The roles (leader, follower, recovering) in which the replica is tested.
     pub roles: Vec<SubjectRole>,
     /// The name of the only fault to inject, or `None` for all kinds of fault.
     pub fault: Option<String>,
@@ -53,7 +54,6 @@ pub struct DiskFaultPlan {
     pub point: Option<usize>,
     /// The seed that selects the sampled faults and the flipped bits.
     pub seed: u64,
-    /// The share of the faults to inject.
     pub sample: FaultSampling,
 }
 
@@ -72,7 +72,7 @@ pub enum CampaignError {
     /// A worker's directories or child processes cannot be used.
     #[error(transparent)]
     Workshop(#[from] SandboxError),
-    /// The scripted run did not complete even though no fault was injected.
+    /// The test script did not complete even though no fault was injected.
     #[error("the life of a {role} without faults did not end well: {how}")]
     Life { role: &'static str, how: String },
     /// Two fault-free runs made different file operations, so an operation's index does not identify it across runs.
@@ -115,8 +115,8 @@ struct Worker {
     seed: u64,
     workshop: Sandbox,
     changes: Vec<FileChange>,
-    /// The modelled disk after the first `applied_changes` entries of `changes`. It is kept so that each crash need not replay
-    /// the recording from the start.
+    /// The modelled file system after the first `applied_changes` recorded file operations. It is cached so that each simulated
+    /// crash need not replay the recording from the start.
     disk: FileSystemModel,
     applied_changes: usize,
     end: FileSystemImage,
@@ -227,7 +227,8 @@ impl Campaign {
     }
 }
 
-/// Returns the `chaos io-life` arguments for a complete scripted run in `role`.
+/// Returns the arguments for the `chaos io-life` child process, which runs the whole test script with the replica under test in
+/// `role`. `mishap` is a delay or snapshot corruption to inject.
 fn run_arguments(role: SubjectRole, mishap: Option<ScriptedFault>) -> Vec<String> {
     let mut arguments = vec!["--role".to_owned(), role.name().to_owned()];
     arguments.extend(mishap.map(|mishap| format!("--mishap={mishap}")));
@@ -301,8 +302,8 @@ impl Worker {
         Err(CampaignError::Differs { role: self.role.name(), at })
     }
 
-    /// Injects one fault and judges the result. Returns `None` if the same disk image was already checked or the delay was never
-    /// reached.
+    /// Injects one disk fault and judges the result. Returns `None` if there is nothing to judge, because the resulting disk
+    /// image is already in `images`, or the run ended before the write or sync that was to be delayed.
     fn inject(&mut self, job: &FaultJob, images: &Mutex<BTreeSet<u64>>) -> Result<Option<FaultResult>, CampaignError> {
         let verdict = match job {
             FaultJob::Crash { crash, at } => self.crash(*crash, *at, images)?,
@@ -372,8 +373,8 @@ impl Worker {
         Ok(judge::check_damaged_snapshot(&self.workshop.inspect_damaged(bit)?))
     }
 
-    /// Runs the script with one bit flipped in a snapshot in transit. The replica must reject the snapshot, receive it again, and
-    /// end up with every granted claim.
+    /// Runs the test script while `bit` is flipped in a snapshot that is sent to the replica under test. The replica must reject
+    /// the snapshot, receive it again, and end up with every granted claim.
     fn sent_snapshot(&mut self, bit: Bit) -> Result<DiskFaultVerdict, CampaignError> {
         let recording = self.workshop.record(&run_arguments(self.role, Some(ScriptedFault::SentSnapshot(bit))), None)?;
         let told = self.workshop.events()?;

@@ -1,4 +1,5 @@
-//! Lists the faults that can occur at each file operation of a scripted run, and computes the disk contents after each crash.
+//! Lists the faults that can be injected at each recorded file operation of a replica, and computes the disk contents after each
+//! kind of crash.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -23,16 +24,18 @@ pub(super) enum Crash {
     PowerCut,
     /// The machine loses power in the middle of the write, and all other unsynced data reaches the disk.
     TornPowerCut,
-    /// The machine loses power just before the file's next sync. This write is lost, and all other data reaches the disk.
+    /// This write never reaches the disk, but all other data does. The machine loses power just before the file's next sync.
     LostWrite,
     /// The disk reports the next sync as done while this write is still pending, and the machine loses power before the write
     /// lands.
     LateWrite,
-    /// The write is lost as in `LateWrite`, but only the disk loses power, so the anchor in memory survives.
+    /// The disk reports the next sync as done while this write is still pending, and then loses power and the write. The machine
+    /// stays up, so the anchor in its memory survives.
     LateWriteDisk,
     /// The sync reports success but persists nothing, and the machine loses power before the file's next sync.
     LyingSync,
-    /// The sync persists nothing as in `LyingSync`, but only the disk loses power, so the anchor in memory survives.
+    /// The sync reports success but persists nothing, and the disk loses power before the file's next sync. The machine stays up,
+    /// so the anchor in its memory survives.
     LyingSyncDisk,
 }
 
@@ -112,9 +115,10 @@ impl Crash {
     }
 }
 
-/// Returns the image `seen` with the store of the replica under test replaced by its state after a power cut, `cut`.
+/// Returns the files as they are after a power cut that hits only the replica under test. That replica's store is taken from
+/// `cut`, and all other files from `seen`.
 ///
-/// The other replicas' files are unchanged. The anchor of the replica under test is removed unless `keeps_memory` is set.
+/// The replica's anchor is removed unless `keeps_memory` is set.
 pub(super) fn with_subject_power_cut(mut seen: FileSystemImage, cut: FileSystemImage, keeps_memory: bool) -> FileSystemImage {
     let stays = |path: &str| !is_below(path, STORE) && (keeps_memory || !is_below(path, ANCHOR));
     seen.directories.retain(|path| stays(path));
@@ -138,7 +142,8 @@ fn apply_until_next_sync(disk: &mut FileSystemModel, changes: &[FileChange], at:
     end
 }
 
-/// Returns the number of file operations that happened before the delayed write reached the disk, or all of them if it never did.
+/// Returns the number of recorded file operations that precede the write into which a delay was injected. Returns the length of
+/// `changes` if that write never reached the disk.
 pub(super) fn count_before_delayed_write(changes: &[FileChange]) -> usize {
     let begins = |change: &FileChange| change.path == EVENT_FILE && change.bytes.starts_with(b"delayed ");
     let Some(begun) = changes.iter().position(begins) else { return changes.len() };
@@ -151,8 +156,8 @@ pub(super) fn event_file(image: &FileSystemImage) -> &[u8] {
     image.files.get(EVENT_FILE).map_or(&[], Vec::as_slice)
 }
 
-/// Hashes everything that affects the verdict on an image, so that duplicates can be skipped. This includes `disk`, because less
-/// is required after a disk loses synced data.
+/// Hashes everything that affects the verdict on a disk image, so that duplicate images can be skipped. `disk` is part of the
+/// hash, because a replica is judged less strictly if its disk lost synced data.
 pub(super) fn fingerprint(image: &FileSystemImage, disk: judge::DiskReliability) -> u64 {
     let mut hasher = DefaultHasher::new();
     disk.hash(&mut hasher);
@@ -168,7 +173,8 @@ pub(super) struct FailedCall {
     /// The fault in the format that `ollin-faulty-disk` reads from `FAULTY_DISK_FAULT`.
     pub(super) spec: String,
     pub(super) name: String,
-    /// The text that the replica's error message must contain if the replica stops.
+    /// The text that the replica's error message must contain if this failure makes it stop, or `None` if any message is
+    /// accepted.
     pub(super) error: Option<&'static str>,
 }
 

@@ -6,8 +6,7 @@ use super::image::FileSystemImage;
 use super::journal::FileKind;
 use super::scripted_run::Bit;
 
-/// The block size of a RocksDB write-ahead log, in bytes. `WAL_HEADER_BYTES` below is the size of a record header: checksum (4),
-/// length (2), type (1).
+/// The size of the blocks into which RocksDB divides its write-ahead log, in bytes.
 const WAL_BLOCK_BYTES: usize = 32_768;
 const WAL_HEADER_BYTES: usize = 7;
 /// The byte range of the length field within the header of a write-ahead log record.
@@ -38,8 +37,8 @@ impl BitFlip {
         }
     }
 
-    /// Checks whether the bit is in the length field of a write-ahead log record. A record that then extends past the end of the
-    /// file looks like a torn write.
+    /// Checks whether the bit is in the length field of a record in RocksDB's write-ahead log. Flipping it can make the record
+    /// extend past the end of the file, which looks like a write that a crash cut short.
     pub(super) fn looks_torn(&self, image: &FileSystemImage) -> bool {
         let Some(bytes) = image.files.get(&self.path).filter(|_| FileKind::of(&self.path).name() == "wal") else { return false };
         record_offsets(bytes).any(|at| WAL_LENGTH_FIELD.contains(&(self.byte.wrapping_sub(at))))
@@ -94,7 +93,7 @@ pub(super) fn remove_anchor(image: &mut FileSystemImage) {
     image.files.retain(|path, _| !path.starts_with("memory/1/"));
 }
 
-/// Chooses up to `most` bits to flip in a snapshot of `length` bytes, in the same way as [`flips`] does for a file.
+/// Chooses bits to flip in a snapshot of `length` bytes, one bit in each of up to `most` evenly spaced bytes.
 pub(super) fn bits(length: usize, most: usize, seed: u64) -> Vec<Bit> {
     spread(length, most, (seed, "snapshot")).into_iter().map(|byte| bit_of(byte, seed)).collect()
 }

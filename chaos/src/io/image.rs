@@ -11,9 +11,7 @@ use super::journal::{FileChange, Operation};
 /// The directories and file contents of a disk at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FileSystemImage {
-    /// The paths of all directories.
     pub directories: BTreeSet<String>,
-    /// The contents of each file, by path.
     pub files: BTreeMap<String, Vec<u8>>,
 }
 
@@ -55,7 +53,6 @@ pub enum UnsyncedData {
 }
 
 impl FileSystemModel {
-    /// Applies one recorded file operation.
     pub fn apply(&mut self, change: &FileChange) {
         match (change.succeeded, change.operation) {
             (true, _) | (false, Operation::Write) => {}

@@ -16,7 +16,8 @@ use super::run_event::duty_of_claim;
 use super::scripted_run::{Bit, RunDirectories, SUBJECT};
 use super::wire::{ReliableNetwork, ReliableWire, cluster_file};
 
-/// An exclusive upper bound on the numbers of the claims in a scripted run.
+/// An exclusive upper bound on the sequence numbers that a disk fault test gives its claims. Inspecting a store looks up the duty
+/// of every number below it.
 const CLAIM_NUMBER_LIMIT: u64 = 64;
 
 /// The result of opening a replica's files as the replica would at startup.
@@ -26,7 +27,7 @@ pub enum InspectionResult {
     Held(StoreSummary),
     /// The replica refuses to start and reports an error.
     Refused {
-        /// The error message, including its causes.
+        /// The error message, including its chain of causes.
         message: String,
     },
     /// The process that opened the files died.
@@ -41,7 +42,6 @@ pub enum InspectionResult {
 pub struct StoreSummary {
     /// True if the anchor proves that the store is current, so the replica can start without a roll call.
     pub proven: bool,
-    /// The term of the stored Raft vote.
     pub term: u64,
     /// The candidate that the replica voted for, if no leader of that term is known.
     pub candidate: Option<u64>,
@@ -51,7 +51,7 @@ pub struct StoreSummary {
     pub chain: Option<[u8; 32]>,
     /// The size of the stored snapshot, in bytes.
     pub snapshot_bytes: usize,
-    /// The signing root that is bound for each claim of the scripted run, by claim number.
+    /// The signing root that the store binds for each of the test's claims, keyed by the claim's sequence number.
     pub roots: BTreeMap<u64, B256>,
 }
 
@@ -68,7 +68,6 @@ pub fn inspect(place: &RunDirectories) -> InspectionResult {
     }
 }
 
-/// An error from flipping a bit in the stored snapshot.
 #[derive(Debug, thiserror::Error)]
 enum SnapshotDamageError {
     #[error(transparent)]

@@ -6,18 +6,17 @@ mod kind;
 
 use std::fmt;
 
-/// One recorded file operation in the directories that `ollin-faulty-disk` watches.
+/// One file operation of a replica, as recorded by the preloaded `ollin-faulty-disk` library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileChange {
     /// True if the call succeeded. A failed write may still have written some data, which is then in `bytes`.
     pub succeeded: bool,
-    /// The kind of system call.
     pub operation: Operation,
-    /// The file's path, in the form `NAME/relative/path`, where `NAME` identifies the watched directory.
+    /// The file's path, in the form `NAME/relative/path`. `NAME` is the short name of the recorded directory that contains the
+    /// file, such as `data`.
     pub path: String,
     /// Offset of a write, or new length of a file, in bytes.
     pub number: u64,
-    /// The bytes that were written.
     pub bytes: Vec<u8>,
     /// The new path, if the operation is a rename.
     pub target: Option<String>,
@@ -26,21 +25,15 @@ pub struct FileChange {
 /// A kind of system call that changes files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// The call creates a file.
     Create,
-    /// The call writes bytes to a file.
     Write,
-    /// The call truncates a file.
     Truncate,
     /// The call reserves disk space for later writes.
     Allocate,
     /// The call is an `fsync` or `fdatasync` of a file or directory.
     Sync,
-    /// The call renames a file.
     Rename,
-    /// The call removes a file.
     Unlink,
-    /// The call creates a directory.
     Mkdir,
 }
 
@@ -77,7 +70,6 @@ impl fmt::Display for Operation {
 }
 
 impl FileKind {
-    /// Returns the kind of the file at `path`.
     pub fn of(path: &str) -> Self {
         Self(kind::kind(path))
     }

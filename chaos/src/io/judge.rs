@@ -4,7 +4,7 @@
 use super::inspect::{InspectionResult, StoreSummary};
 use super::run_event::{RecordedGrant, RunEvent, RunOutcome, SentVote};
 
-/// The reliability of the disk under a fault, which determines how much is required of the replica.
+/// The disk's behaviour under an injected fault, which determines whether the replica is allowed to lose data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DiskReliability {
     /// The disk kept everything that was synced.
@@ -23,15 +23,9 @@ pub enum DiskFaultVerdict {
     /// The replica lost data and starts a roll call. This is acceptable only if the disk lost synced data or corrupted bytes.
     StartsRollCallAfterLoss,
     /// The replica refuses to start, or stops, with an error that names the cause.
-    Refuses {
-        /// The replica's error message.
-        message: String,
-    },
+    Refuses { message: String },
     /// The replica handled the fault incorrectly.
-    Violation {
-        /// A description of the incorrect behaviour.
-        reason: String,
-    },
+    Violation { reason: String },
 }
 
 fn violation(reason: impl Into<String>) -> DiskFaultVerdict {
@@ -61,10 +55,10 @@ fn refused(message: &str) -> DiskFaultVerdict {
     }
 }
 
-/// Judges the state that a replica finds at startup after a fault.
+/// Judges whether the store that a replica finds at startup after a disk fault still holds everything that it must.
 ///
-/// `granted` lists the earlier grants whose quorum needed this replica. `voted` is the last vote that the replica sent to another
-/// replica.
+/// `granted` lists the earlier grants whose quorum needed this replica. `voted` is the last Raft vote that the replica sent to
+/// another replica.
 pub fn check_store(
     found: &InspectionResult,
     granted: &[RecordedGrant],
@@ -113,9 +107,10 @@ fn missing(held: &StoreSummary, granted: &[RecordedGrant], voted: Option<SentVot
     Ok(loss)
 }
 
-/// Judges a store in which one bit was flipped. The replica must find the same contents as `before`, or refuse to start.
+/// Judges a store in which one bit was flipped. The replica must either load the contents that it had `before` the flip, or
+/// refuse to start.
 ///
-/// Truncated contents are allowed only if `may_cut` is set, and the replica must then start a roll call.
+/// If `may_cut` is set, the store may also have lost its newest writes, but the replica must then start a roll call.
 pub fn check_bit_flip(found: &InspectionResult, before: &StoreSummary, may_cut: bool) -> DiskFaultVerdict {
     let held = match found {
         InspectionResult::Held(held) => held,
@@ -148,7 +143,8 @@ pub fn check_damaged_snapshot(found: &InspectionResult) -> DiskFaultVerdict {
     }
 }
 
-/// Judges how a scripted run ended. It must either complete or stop with a message, which must contain `error` if that is given.
+/// Judges how the replicas' process in a disk fault test ended, from its recorded events `told` and its abnormal exit status
+/// `died`. It must either complete its script or stop with a message, which must contain `error` if that is given.
 pub fn check_run_end(told: &[RunEvent], died: Option<&str>, error: Option<&str>) -> DiskFaultVerdict {
     let end = told.iter().find_map(|told| match told {
         RunEvent::Ended(end) => Some(end),

@@ -1,6 +1,7 @@
-//! The events that a scripted run records, such as grants and votes, one per line of its event file.
+//! The events that a disk fault test records while it runs, such as grants and votes, one per line of its event file.
 //!
-//! The file is in a watched directory, so the journal shows the order of each event relative to the replica's file operations.
+//! Writes to the event file are recorded together with the replica's own file operations, so the recording shows which events
+//! preceded each operation.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +12,7 @@ use ollin_protocol::units::{SigningRoot, Slot};
 
 use crate::simulation::payload::{KINDS, duty};
 
-/// An event in a scripted run, stored as one line of the event file.
+/// An event during a disk fault test, such as a grant or a vote. It is stored as one line of the test's event file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunEvent {
     /// A claim was granted on the current leader, which may be any replica.
@@ -23,27 +24,25 @@ pub enum RunEvent {
         /// The end of the delay, in simulated milliseconds since the run began.
         to_ms: u64,
     },
-    /// The delayed write or sync finished, and the replica was running with its log open throughout the delay.
+    /// An injected delay of a write or sync ended, and the replica under test kept running with its signing log open throughout
+    /// the delay.
     Endured,
     /// The replica under test is about to send a message that carries this vote.
     Voted(SentVote),
     /// A snapshot is being sent to the replica under test.
     Sent {
-        /// The size of the snapshot, in bytes.
         bytes: usize,
     },
-    /// The run has ended.
     Ended(RunOutcome),
 }
 
-/// A claim that was granted during a scripted run.
+/// A claim that was granted during a disk fault test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedGrant {
-    /// The claim's number in the script, which determines its duty.
+    /// The claim's sequence number in the test, which determines its duty.
     pub number: u64,
-    /// The signing root that was granted.
     pub root: SigningRoot,
-    /// The leader's term.
+    /// The Raft term of the leader that granted the claim.
     pub term: u64,
     /// True if the replica under test was the leader that granted the claim.
     pub own: bool,
@@ -56,13 +55,12 @@ pub struct RecordedGrant {
 /// A Raft vote that the replica under test sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SentVote {
-    /// The term of the vote.
     pub term: u64,
     /// The id of the replica that was voted for.
     pub candidate: u64,
 }
 
-/// The outcome of a scripted run.
+/// The way in which the script of a disk fault test ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunOutcome {
     /// The script ran to completion.
@@ -71,7 +69,6 @@ pub enum RunOutcome {
     Stopped {
         /// The manner in which the replica stopped: `halted`, `refused` or `fatal`.
         how: String,
-        /// The replica's error message.
         message: String,
     },
     /// A step of the script timed out or got an unexpected result.
@@ -79,14 +76,12 @@ pub enum RunOutcome {
         /// A description of the step that failed.
         message: String,
     },
-    /// A task panicked.
     Panicked {
-        /// The panic message.
         message: String,
     },
 }
 
-/// Returns the duty that the scripts use for claim `number`. Each number has a different duty.
+/// Returns the duty that a disk fault test claims under the sequence number `number`. Each number has a different duty.
 pub fn duty_of_claim(number: u64) -> Duty {
     let kinds = u64::try_from(KINDS.len()).unwrap_or(1);
     let kind = KINDS[usize::try_from(number % kinds).unwrap_or(0)];

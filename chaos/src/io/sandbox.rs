@@ -1,4 +1,4 @@
-//! Manages the temporary directories in which a worker executes scripted runs and restores disk images, one at a time.
+//! Manages the temporary directories in which one worker of the disk fault tests runs replicas and restores disk images.
 //!
 //! A replica's marker file records the inode of its directory. An image can therefore be restored only into the directory in
 //! which it was recorded.
@@ -18,13 +18,14 @@ use super::journal::{FileChange, JournalParseError, parse};
 use super::run_event::RunEvent;
 use super::scripted_run::{Bit, REPLICAS, RunDirectories, SUBJECT};
 
-/// The name of the data directory in a journal of file operations. `MEMORY` below is the name of the anchor directory.
+/// The short name that stands for the replicas' data directory in the paths of recorded file operations.
 const DATA: &str = "data";
 const MEMORY: &str = "memory";
-/// The wall-clock timeout of a scripted run. It catches hangs that the run's simulated clock cannot detect.
+/// The wall-clock timeout of the child process that runs one disk fault test. It catches hangs that the test's simulated clock
+/// cannot detect.
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// One worker's temporary directories, with the programs that run in them.
+/// The temporary directories of one worker of the disk fault tests, with the programs that run in them.
 pub(super) struct Sandbox {
     place: RunDirectories,
     journal: PathBuf,
@@ -34,7 +35,7 @@ pub(super) struct Sandbox {
     _directories: [TempDir; 2],
 }
 
-/// The result of a scripted run under `ollin-faulty-disk`: its file operations, exit status and standard error output.
+/// The result of running a disk fault test's child process: its recorded file operations, exit status and standard error output.
 pub(super) struct Recording {
     pub(super) changes: Vec<FileChange>,
     /// The signal or exit status of the process, or `None` if it exited with code 0.
@@ -42,7 +43,7 @@ pub(super) struct Recording {
     pub(super) stderr: String,
 }
 
-/// An error from setting up or executing a scripted run in a worker's directories.
+/// An error from setting up a worker's temporary directories or from running a disk fault test in them.
 #[derive(Debug, thiserror::Error)]
 pub enum SandboxError {
     /// A file, directory or child process cannot be used.
@@ -55,7 +56,7 @@ pub enum SandboxError {
     /// The journal of file operations is malformed.
     #[error(transparent)]
     Journal(#[from] JournalParseError),
-    /// The preloaded library wrote no journal, so it is probably not `ollin-faulty-disk`.
+    /// The library loaded with `LD_PRELOAD` wrote no journal of file operations, so it is probably not `ollin-faulty-disk`.
     #[error("{layer} wrote no journal: is it the library of crate ollin-faulty-disk?")]
     NoJournal { layer: PathBuf },
 }
@@ -80,8 +81,8 @@ impl Sandbox {
         })
     }
 
-    /// Empties the directories and executes a scripted run with the arguments in `life`. `fault` is passed to `ollin-faulty-disk`
-    /// as `FAULTY_DISK_FAULT`.
+    /// Empties the directories, runs `chaos io-life` with the arguments in `life`, and records its file operations. `fault`
+    /// selects a system call that fails, in the format of `FAULTY_DISK_FAULT`.
     pub(super) fn record(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, SandboxError> {
         for root in [&self.place.data, &self.place.memory] {
             empty(root).map_err(|source| SandboxError::Io { path: root.clone(), source })?;
@@ -89,7 +90,8 @@ impl Sandbox {
         self.run(life, fault)
     }
 
-    /// Executes a scripted run in a child process, on the files that are already in the directories.
+    /// Runs `chaos io-life` with the arguments in `life` on the files that are already in the directories, and records its file
+    /// operations.
     pub(super) fn run(&mut self, life: &[String], fault: Option<&str>) -> Result<Recording, SandboxError> {
         let failed = |path: &Path| {
             let path = path.to_owned();
@@ -131,8 +133,8 @@ impl Sandbox {
         Ok(Recording { changes, died, stderr: complained })
     }
 
-    /// Restores the event file and the files of the replica under test from `image`. If `whole` is set, also restores the other
-    /// replicas' files.
+    /// Writes the files of the replica under test, and the test's list of events, from `image` back into the directories. If
+    /// `whole` is set, also restores the other replicas' files.
     ///
     /// A replica gets no anchor if the image has none for it.
     pub(super) fn restore(&self, image: &FileSystemImage, whole: bool) -> Result<(), SandboxError> {
@@ -161,7 +163,7 @@ impl Sandbox {
         self.inspector.inspect(damaged).map_err(|source| SandboxError::Io { path: self.program.clone(), source })
     }
 
-    /// Reads the events that are currently in the event file.
+    /// Reads the grants, votes and other events that the test has written to its event file.
     pub(super) fn events(&self) -> Result<Vec<RunEvent>, SandboxError> {
         let path = self.place.event_file();
         match fs::read(&path) {

@@ -1,4 +1,5 @@
-//! Starts, stops and connects the three replicas of a disk fault test, and defines the script for each role.
+//! Starts, stops and connects the three replicas of a disk fault test. Also defines the steps (the script) that test a replica as
+//! leader, as follower and while recovering.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,21 +26,21 @@ use super::scripted_run::{
 use super::wire::{ReliableNetwork, ReliableWire, cluster_file, world};
 use crate::simulation::payload::{ATTESTER, build};
 
-/// A slot horizon far above every slot that a script claims, so that it never causes a refusal.
+/// A slot horizon far above every slot that a disk fault test claims, so that it never causes a refusal.
 const HORIZON: Slot = Slot::new(1_000_000);
-/// The timeout for each step of a script, in simulated time.
+/// The timeout for each step of a disk fault test, in simulated time.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for a single claim request.
 const CLAIM_TIMEOUT: Duration = Duration::from_millis(600);
 /// The simulated duration of a sync that has no injected delay.
 const SYNC_DURATION: Duration = Duration::from_micros(500);
-/// The payload variant used by every claim that should be granted. Any other variant has a different signing root and so
-/// conflicts.
+/// The number from which the dummy payload is built for every claim that should be granted. Any other number gives a different
+/// signing root, and so a conflict.
 const OURS: u64 = 1;
 const OTHER: u64 = 2;
 
-/// The three-replica cluster that a script operates on.
+/// The three-replica cluster of a disk fault test.
 pub(super) struct ScriptedCluster {
     place: RunDirectories,
     network: ReliableNetwork,
@@ -47,7 +48,6 @@ pub(super) struct ScriptedCluster {
     syncs: Arc<AtomicU64>,
     delay: Option<Delay>,
     third_is_cut_off: bool,
-    /// The claims granted so far in this run.
     granted: Vec<RecordedGrant>,
 }
 
@@ -60,9 +60,11 @@ struct RunningReplica {
 /// A wrapper around the real disk that makes each sync take simulated time.
 struct DelayedDisk {
     disk: Box<dyn Disk>,
-    /// The sync counter and the delay to inject, if any. It is `None` for all replicas except the one under test.
+    /// The count of syncs so far, and the delay to inject into one of them, if any. The field is `None` for all replicas except
+    /// the one under test.
     syncs: Option<(Arc<AtomicU64>, Option<Delay>)>,
-    /// True while the replica's disk watchdog runs, which is from the opening of the log until shutdown.
+    /// True from the opening of the signing log until shutdown. During that time the replica's watchdog ends the process if a
+    /// sync takes too long.
     is_watched: Arc<AtomicBool>,
 }
 
@@ -226,8 +228,8 @@ impl ScriptedCluster {
         Err(stuck(format!("nobody answered claim {} again", grant.number)))
     }
 
-    /// Submits claim `number` once, with the given payload variant. Returns `None` if the log gives neither a grant nor a
-    /// refusal.
+    /// Submits the test's claim `number` once. `variant` selects the dummy payload, and so the signing root. Returns `None` if
+    /// the log gives neither a grant nor a refusal.
     async fn try_claim(
         &self,
         log: &SigningLog,
@@ -295,8 +297,9 @@ impl ScriptedCluster {
         }
     }
 
-    /// Starts the replica under test after a process restart. If its anchor could not be written, reconnects the third replica
-    /// until the roll call completes.
+    /// Starts the replica under test again after its process was stopped. If its anchor could not be written, it needs a roll
+    /// call with both other voters. The voter that the test normally keeps disconnected is then connected until the roll call
+    /// completes.
     async fn restart_subject(&mut self) -> StepResult {
         self.start(SUBJECT).await?;
         let asks = |running: &RunningReplica| *running.log.recovery_status().borrow() != RecoveryStatus::Whole;
@@ -390,7 +393,8 @@ impl ScriptedCluster {
 
     /// Waits until the replica under test has acknowledged every entry that it has applied.
     ///
-    /// Then records all grants again with `needed` set, because the replica must not lose them from now on.
+    /// Then records in the event file that this replica holds all grants so far, so that losing any of them later counts as a
+    /// violation.
     async fn wait_until_acknowledged(&mut self) -> StepResult {
         let applied = |stage: &Self| stage.running.get(&SUBJECT).map(|running| *running.log.applied().borrow());
         self.until("the word of the replica under test", |stage| stage.network.acknowledged() >= applied(stage)).await?;
@@ -410,8 +414,8 @@ impl ScriptedCluster {
         self.poll()
     }
 
-    /// Makes the claims in `numbers` one at a time, retrying each until it is granted. Each grant is recorded in the event file
-    /// before the next claim.
+    /// Makes one claim for each sequence number in `numbers`, in order, and retries each until it is granted. Each grant is
+    /// recorded in the test's event file before the next claim.
     async fn claim(&mut self, numbers: std::ops::Range<u64>) -> StepResult {
         for number in numbers {
             self.claim_one(number).await?;
@@ -475,8 +479,8 @@ impl Disk for DelayedDisk {
         self.disk.sync()
     }
 
-    /// Syncs the real disk at once, and reports completion after the simulated time has passed. A delayed write instead waits
-    /// before the real sync.
+    /// Syncs the real disk, and reports completion after the sync's simulated duration. If a write delay is injected into this
+    /// sync, the wait comes first, so nothing is durable until it ends.
     fn sync_in_task(&self) -> Option<BoxFuture<'_, Result<(), DiskError>>> {
         SimulatedWorld::current()?;
         Some(Box::pin(async move {

@@ -1,6 +1,7 @@
-//! Runs the replica under test through a fixed script on real files, with two peers and a simulated network and clock.
+//! Runs the replica under test through a fixed script of claims and restarts, on real files, with two other replicas and a
+//! simulated network and clock.
 //!
-//! The third replica is disconnected during the claims that the test relies on. Every quorum then needs the replica under test,
+//! One of the other replicas is disconnected while the checked claims are made. Every quorum then needs the replica under test,
 //! so each granted claim must be on its disk.
 
 use std::fmt;
@@ -18,29 +19,29 @@ use parking_lot::Mutex;
 use super::run_event::{RunEvent, RunOutcome};
 use super::scripted_cluster::ScriptedCluster;
 
-/// The floor with which the test cluster is created. Slots at or below it count as already begun.
+/// The floor with which the test cluster is created. The test claims only slots above it.
 pub const FLOOR: Slot = Slot::new(100);
-/// The three replicas of a scripted run: the replica under test, the peer that completes its quorum, and the peer that is usually
-/// disconnected.
+/// The three replicas of a disk fault test: the replica under test, the replica that completes its quorum, and a replica that is
+/// usually disconnected.
 pub const REPLICAS: [ReplicaId; 3] = [SUBJECT, HELPER, THIRD];
-/// The replica under test.
+/// The replica into whose disk the faults are injected.
 pub const SUBJECT: ReplicaId = ReplicaId::new(1);
 pub(super) const HELPER: ReplicaId = ReplicaId::new(2);
 pub(super) const THIRD: ReplicaId = ReplicaId::new(3);
 
-/// The number of log entries between snapshots, set to the minimum allowed. The log is purged once twice as many entries precede
-/// a snapshot.
+/// The number of log entries between snapshots, set to the minimum allowed. Old entries are purged once the log holds twice this
+/// many before a snapshot.
 const SNAPSHOT_EVERY: u64 = 10;
-/// The simulated time after which a scripted run counts as stuck.
+/// The simulated time after which a disk fault test counts as stuck.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 const STEP: Duration = Duration::from_secs(1);
 const SEED: u64 = 1;
 
-/// The role of the replica under test, which selects the script that is run.
+/// The role of the replica whose disk is faulty. It selects the steps that the test runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubjectRole {
-    /// The replica leads. It is stopped and restarted, is disconnected with entries that no other replica has, and restarts after
-    /// a reboot.
+    /// The replica is the leader. The test restarts its process, disconnects it while it holds entries that no other replica has,
+    /// and reboots its machine.
     Leader,
     /// The replica is a follower that is stopped and restarted.
     Follower,
@@ -48,7 +49,7 @@ pub enum SubjectRole {
     Recovering,
 }
 
-/// The directories that a scripted run uses.
+/// The directories in which the replicas of a disk fault test keep their stores and anchors.
 #[derive(Clone, Debug)]
 pub struct RunDirectories {
     /// The directory that holds the run's event file and each replica's data directory, named by replica id.
@@ -57,8 +58,8 @@ pub struct RunDirectories {
     pub memory: PathBuf,
 }
 
-/// A fault that the scripted run injects itself, without failing a system call. Its text form is `write:SYNC:MS`, `sync:SYNC:MS`
-/// or `snapshot:BYTE:BIT`.
+/// A delayed sync or a corrupted snapshot, which the test process injects itself instead of failing a system call. Its text form
+/// is `write:SYNC:MS` or `sync:SYNC:MS` (index of the sync, delay), or `snapshot:BYTE:BIT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptedFault {
     /// One log sync of the replica under test is delayed.
@@ -70,11 +71,10 @@ pub enum ScriptedFault {
 /// A delay, in simulated time, of one log sync of the replica under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delay {
-    /// The phase of the sync that is delayed.
+    /// The choice between delaying the write itself and delaying only the report that it is durable.
     pub late: DelayedPhase,
     /// The index of the delayed sync among the replica's syncs, starting at 0.
     pub sync: u64,
-    /// The length of the delay, in milliseconds.
     pub ms: u64,
 }
 
@@ -90,7 +90,6 @@ pub enum DelayedPhase {
 /// The position of one bit in an encoded snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bit {
-    /// The offset of the byte.
     pub byte: usize,
     /// The index of the bit within the byte, from 0 to 7.
     pub bit: u8,
@@ -99,9 +98,8 @@ pub struct Bit {
 /// The script that a disk fault test runs on its three replicas.
 #[derive(Clone, Copy, Debug)]
 pub enum RunScript {
-    /// The complete script of one role is run, starting with cluster creation.
+    /// The test creates a cluster and runs all steps for one role of the replica under test.
     Whole {
-        /// The role of the replica under test.
         role: SubjectRole,
         /// A delay or snapshot corruption to inject, if any.
         mishap: Option<ScriptedFault>,
@@ -111,7 +109,6 @@ pub enum RunScript {
 }
 
 impl SubjectRole {
-    /// All roles in which a replica is tested.
     pub const ALL: [Self; 3] = [Self::Leader, Self::Follower, Self::Recovering];
 
     /// Returns the role's name, as used on the command line and in the result table.
@@ -191,12 +188,10 @@ impl std::str::FromStr for SubjectRole {
 }
 
 impl RunDirectories {
-    /// Returns the data directory of `replica`.
     pub fn store(&self, replica: ReplicaId) -> PathBuf {
         self.data.join(replica.to_string())
     }
 
-    /// Returns the anchor directory of `replica`.
     pub fn anchor(&self, replica: ReplicaId) -> PathBuf {
         self.memory.join(replica.to_string())
     }
@@ -206,7 +201,6 @@ impl RunDirectories {
         self.data.join("told")
     }
 
-    /// Returns the consensus configuration of `replica`.
     pub fn config(&self, replica: ReplicaId) -> ConsensusConfig {
         let listen = std::net::SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 9000));
         let mut config = ConsensusConfig::new(self.store(replica), PathBuf::new(), replica, listen);
@@ -282,7 +276,6 @@ pub(super) fn remove_anchors(directory: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Checks whether the replica that owns `log` is the active leader.
 pub(super) fn is_active_leader(log: &SigningLog) -> bool {
     log.role().borrow().active_term().is_some()
 }

@@ -17,7 +17,7 @@ pub struct DiskFaultTally {
     /// The number of times that a replica stopped with each error message. Paths and numbers in the messages are replaced by
     /// placeholders.
     messages: BTreeMap<String, u64>,
-    /// The number of file operations at which faults can be injected, for each role.
+    /// The number of file operations at which faults can be injected, for each role in which the replica is tested.
     points: BTreeMap<SubjectRole, usize>,
 }
 
@@ -31,7 +31,6 @@ struct OutcomeCounts {
     violations: u64,
 }
 
-/// The result of one injected fault.
 #[derive(Clone, Debug)]
 pub(super) struct FaultResult {
     pub(super) role: SubjectRole,

@@ -64,7 +64,7 @@ impl ReliableNetwork {
         self.inner.lock().cut_off.remove(&replica);
     }
 
-    /// Removes the listener of `process`, so that its address becomes unreachable.
+    /// Disconnects `process` from the simulated network, so that its address becomes unreachable.
     pub(super) fn unplug(&self, process: ProcessId) {
         self.inner.lock().listening.retain(|_, listener| listener.process != process);
     }
@@ -86,7 +86,8 @@ impl ReliableNetwork {
         one == other || !cut_off.contains(&one) && !cut_off.contains(&other)
     }
 
-    /// Records that the snapshot at the end of `frame` is being sent. Returns the frame with the planned bit flipped, if any.
+    /// Records in the event file that the snapshot at the end of `frame` is being sent. Returns the frame, with one bit of the
+    /// snapshot flipped if the test injects that fault.
     fn pass_snapshot(&self, frame: &Bytes) -> Bytes {
         let start = (0..frame.len()).find(|at| ReplicatedState::decode(&frame[*at..]).is_ok());
         let mut frame = frame.to_vec();

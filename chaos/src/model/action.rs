@@ -11,60 +11,26 @@ use super::replica::ModelProcess;
 pub enum ModelAction {
     /// The process starts an election by incrementing its term and voting for itself.
     Campaign(ModelProcess),
-    /// A voter grants its vote. That gives the candidate a quorum, so it becomes leader and appends a barrier entry.
-    Vote {
-        /// The process that votes.
-        voter: ModelProcess,
-        /// The process that receives the vote.
-        candidate: ModelProcess,
-    },
+    /// A voter grants its vote. That gives the candidate a quorum, so it becomes leader and appends an empty entry for its term.
+    Vote { voter: ModelProcess, candidate: ModelProcess },
     /// The leader sends one follower its next entry, or a heartbeat, and receives the acknowledgement.
-    Append {
-        /// The leader that sends the entry.
-        leader: ModelProcess,
-        /// The follower that acknowledges the entry.
-        follower: ModelProcess,
-    },
+    Append { leader: ModelProcess, follower: ModelProcess },
     /// The leader syncs its own log entries to disk.
     Sync(ModelProcess),
     /// The leader appends a claim.
-    Claim {
-        /// The leader that appends the claim.
-        leader: ModelProcess,
-        /// The slot of the claimed duty.
-        slot: ModelSlot,
-        /// The payload that is claimed.
-        payload: ModelPayload,
-    },
+    Claim { leader: ModelProcess, slot: ModelSlot, payload: ModelPayload },
     /// The leader appends an entry that closes all slots that have begun.
     Close(ModelProcess),
     /// A follower forwards a signature that the leader has already released.
-    Gossip {
-        /// The process that forwards the signature.
-        process: ModelProcess,
-        /// The slot of the signed duty.
-        slot: ModelSlot,
-        /// The payload that was signed.
-        payload: ModelPayload,
-    },
+    Gossip { process: ModelProcess, slot: ModelSlot, payload: ModelPayload },
     /// The process is killed and restarted. The machine stays up, so the anchor in its memory survives.
     Restart(ModelProcess),
     /// The machine loses power, which erases the anchor, and the process restarts.
     PowerCut(ModelProcess),
     /// A recovering process gets one response to its roll call.
-    Ask {
-        /// The recovering process.
-        asker: ModelProcess,
-        /// The process that responds.
-        answerer: ModelProcess,
-    },
+    Ask { asker: ModelProcess, answerer: ModelProcess },
     /// An operator lets a recovering process finish its roll call although one response is missing.
-    ProceedWithout {
-        /// The recovering process.
-        asker: ModelProcess,
-        /// The voter whose response is missing.
-        missing: ModelProcess,
-    },
+    ProceedWithout { asker: ModelProcess, missing: ModelProcess },
     /// The next slot begins.
     Tick,
     /// A backup of the process's disk is taken.
@@ -77,7 +43,7 @@ pub enum ModelAction {
     RestoreAll,
     /// The process is killed and restarted on an empty disk.
     Wipe(ModelProcess),
-    /// A second process is started on a copy of A's disk.
+    /// A second process is started on a copy of the disk of voter A, as if its machine had been cloned.
     CopyA,
     /// The network address of voter A is redirected to the process that runs on a copy of A's disk.
     MoveAddress,
@@ -118,7 +84,7 @@ impl fmt::Display for ModelAction {
 }
 
 impl ModelAction {
-    /// Returns the same step with the voters B and C exchanged.
+    /// Returns the same step with the voters B and C exchanged. The checker uses this to treat mirror-image states as one.
     pub fn swapped(self) -> Self {
         match self {
             Self::Campaign(process) => Self::Campaign(process.swapped()),

@@ -23,7 +23,6 @@ pub struct CheckOutcome<A = ModelAction> {
     pub states: usize,
     /// The greatest number of steps from the initial state to any visited state.
     pub depth: usize,
-    /// The wall-clock duration of the search.
     pub elapsed: Duration,
     /// The first violation found, with the steps that lead to it.
     pub violation: Option<ModelViolation<A>>,
@@ -35,7 +34,6 @@ pub struct CheckOutcome<A = ModelAction> {
 /// A counterexample from the model checker: a violated property and a shortest sequence of steps that violates it.
 #[derive(Clone, Debug)]
 pub struct ModelViolation<A = ModelAction> {
-    /// The name of the violated property.
     pub property: &'static str,
     /// The steps from the initial state to the violation.
     pub steps: Vec<A>,
@@ -70,8 +68,8 @@ impl SymmetricModel {
         if self.protocol.world.witness { cluster } else { cluster.min(cluster.swapped()) }
     }
 
-    /// Converts the checker's steps into steps that can be replayed, by undoing the exchanges of B and C that were made to merge
-    /// symmetric states.
+    /// Converts the steps that the checker found into steps that can be replayed. To merge mirror-image states, the checker
+    /// exchanges the names of voters B and C in some states, and this undoes those exchanges.
     fn replayable_steps(&self, steps: Vec<ModelAction>) -> Vec<ModelAction> {
         let mut cluster = ModelCluster::initial();
         let mut named = Vec::new();
@@ -112,9 +110,10 @@ impl Model for SymmetricModel {
     }
 }
 
-/// Visits every state of the configuration `world` breadth first, and stops at the first violation of S1.
+/// Visits every state of the model configuration `world` breadth first, and stops at the first violation of S1 (one root per
+/// duty).
 ///
-/// A violation of S2 or S3 is reported only if S1 holds in every state.
+/// A violation of S2 (sign only what is committed) or S3 (lose no claim) is reported only if S1 holds in every state.
 pub fn exhaust(world: ModelConfig, dropped: DroppedRules) -> CheckOutcome {
     let started = Instant::now();
     let first = HasDiscoveries::AnyOf([S1].into());

@@ -6,43 +6,41 @@ use super::replica::{ModelDisk, ModelLeaderState, ModelProcess, ModelReplica, Mo
 /// The set of payloads for which a signature has left the cluster, for one slot's duty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SignedPayloads {
-    /// True if payload X was signed.
+    /// True if the first of the duty's two competing payloads was signed.
     pub x: bool,
-    /// True if payload Y was signed.
+    /// True if the second of the duty's two competing payloads was signed.
     pub y: bool,
 }
 
 /// One state of the modelled cluster. The only notion of time is the number of the current slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModelCluster {
-    /// The state of each process. The last process is the copy of A, which runs only after A's disk has been copied.
+    /// The states of the voters A, B and C, followed by that of a clone of A. The clone runs only after A's disk has been copied.
     pub replicas: [ModelReplica; super::replica::PROCESS_COUNT],
     /// The backup of each voter's disk, if one was taken.
     pub backups: [Option<ModelDisk>; VOTER_COUNT],
-    /// The current slot.
     pub now: ModelSlot,
     /// The number of payloads claimed so far for each slot's duty.
     pub claims: [u8; SLOT_COUNT],
     /// The number of disk rollbacks and wipes so far.
     pub rollbacks: u8,
-    /// The number of power cuts so far.
     pub power_cuts: u8,
     /// The payloads that have been signed, for each slot.
     pub released: [SignedPayloads; SLOT_COUNT],
     /// True if a process released a signature without having applied its claim, which violates S2.
     pub signed_unapplied: bool,
-    /// The process that is reachable at A's network address, either A or its copy.
+    /// The process that is reachable at voter A's network address, either the original A or a clone that runs on a copy of its
+    /// disk.
     pub at_address: ModelProcess,
-    /// The voters that still have a connection from the original A that was opened before A was copied.
+    /// The voters that still have a connection from the original voter A, opened before A was cloned.
     pub old_connections: Voters,
-    /// The voters that have exchanged a message with the copy of A since they last started.
+    /// The voters that have exchanged a message with the clone of voter A since they last started.
     pub heard_of_copy: Voters,
     /// The survivor from which a new cluster was created, if that has happened.
     pub survivor: Option<ModelProcess>,
 }
 
 impl SignedPayloads {
-    /// Records that `payload` was signed.
     pub fn add(&mut self, payload: ModelPayload) {
         match payload {
             ModelPayload::X => self.x = true,
@@ -61,7 +59,7 @@ impl SignedPayloads {
 }
 
 impl ModelCluster {
-    /// Returns the initial state, in which A leads term 1 and its barrier entry is on every disk.
+    /// Returns the initial state, in which voter A leads term 1, and the empty entry that starts its term is on every disk.
     pub fn initial() -> Self {
         let mut log = ModelLog::default();
         log.push(ModelEntry { term: 1, command: ModelCommand::Barrier });
@@ -89,7 +87,7 @@ impl ModelCluster {
         }
     }
 
-    /// Returns the same state with the voters B and C exchanged.
+    /// Returns the same state with the voters B and C exchanged. The checker uses this to treat mirror-image states as one.
     pub fn swapped(&self) -> Self {
         let [a, b, c, copy] = self.replicas.map(ModelReplica::swapped);
         let [of_a, of_b, of_c] = self.backups.map(|disk| disk.map(ModelDisk::swapped));
@@ -103,12 +101,10 @@ impl ModelCluster {
         }
     }
 
-    /// Returns the state of `process`.
     pub fn at(&self, process: ModelProcess) -> &ModelReplica {
         &self.replicas[process.position()]
     }
 
-    /// Returns the state of `process` for modification.
     pub fn at_mut(&mut self, process: ModelProcess) -> &mut ModelReplica {
         &mut self.replicas[process.position()]
     }

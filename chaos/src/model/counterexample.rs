@@ -14,9 +14,8 @@ use super::world::{ModelConfig, UnknownModelConfig};
 /// A replayable counterexample: a sequence of steps that violates a property when some rules are dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample<W = ModelConfig, R = ModelRule, A = ModelAction> {
-    /// The model configuration in which the steps are taken.
     pub world: W,
-    /// The rules that are dropped.
+    /// The safety rules that must be switched off for the steps to be possible.
     pub without: Vec<R>,
     /// The name of the property that is violated after the last step.
     pub violates: &'static str,
@@ -24,7 +23,6 @@ pub struct Counterexample<W = ModelConfig, R = ModelRule, A = ModelAction> {
     pub steps: Vec<A>,
 }
 
-/// An error from parsing a counterexample file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CounterexampleParseError {
     /// A required header line is missing.
@@ -50,7 +48,6 @@ pub enum CounterexampleParseError {
 pub struct ImpossibleStep<A = ModelAction> {
     /// The position of the step, starting at 1.
     pub number: usize,
-    /// The step that is not allowed.
     pub action: A,
 }
 

@@ -11,11 +11,12 @@ use super::world::ModelConfig;
 /// An experiment that drops one or two safety rules in one model configuration, with its expected result.
 #[derive(Clone, Copy, Debug)]
 pub struct RuleExperiment<W = ModelConfig, R: 'static = ModelRule> {
-    /// The rules that are dropped.
+    /// The safety rules that the experiment switches off.
     pub rules: &'static [R],
     /// The smallest model configuration that shows why the dropped rules are needed.
     pub world: W,
-    /// The property that is expected to be violated, or `None` if another rule covers for the dropped rule.
+    /// The property that is expected to be violated, or `None` if no violation is expected because another rule prevents the same
+    /// failure.
     pub violates: Option<&'static str>,
 }
 
@@ -36,7 +37,8 @@ pub(super) fn name_of<R: fmt::Display>(rules: &[R]) -> String {
 }
 
 impl RuleExperiment {
-    /// The experiments that drop each rule on its own, plus one that drops R1 and R2 together because they cover for each other.
+    /// The experiments that drop each safety rule on its own. One more drops R1 and R2 together, because either of the two keeps
+    /// the model safe without the other.
     pub const ALL: [Self; 25] = [
         breaks(&[ModelRule::WriteAhead], ModelConfig::QUIET, S1),
         breaks(&[ModelRule::NoLeaderByMemory], ModelConfig::CRASH, S3),

@@ -28,7 +28,8 @@ use super::experiment::{RuleExperiment, breaks};
 /// A replayable counterexample of the L1 publishing model.
 pub type LedgerCounterexample = Counterexample<LedgerConfig, LedgerRule, LedgerAction>;
 
-/// The experiments that drop each L1 publishing rule on its own. Each is expected to violate S4.
+/// The experiments that drop each L1 publishing rule on its own. Each is expected to violate S4, the invariant that only one
+/// attempt per nonce and one checkpoint per slot can win on L1.
 pub const EXPERIMENTS: [RuleExperiment<LedgerConfig, LedgerRule>; 5] = [
     breaks(&[LedgerRule::RecordedBeforeSent], LedgerConfig::ONE_SLOT, check::S4),
     breaks(&[LedgerRule::FeesDouble], LedgerConfig::ONE_SLOT, check::S4),

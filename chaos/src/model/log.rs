@@ -3,7 +3,6 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-/// The maximum number of entries in a modelled log.
 pub const MAX_LOG_ENTRIES: usize = 7;
 
 /// The number of slots in the model. They are numbered 1 and 2.
@@ -22,7 +21,6 @@ pub enum ModelPayload {
     Y,
 }
 
-/// The command in a log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelCommand {
     /// A new leader's first entry. Committing it also commits all earlier entries.
@@ -34,25 +32,21 @@ pub enum ModelCommand {
     Close(ModelSlot),
 }
 
-/// A log entry of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModelEntry {
-    /// The term of the leader that appended the entry.
     pub term: u8,
-    /// The command to apply.
     pub command: ModelCommand,
 }
 
 /// The term and index of a log entry, ordered as Raft compares logs. The default value represents an empty log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModelLogId {
-    /// The entry's term.
     pub term: u8,
     /// The entry's index, starting at 1.
     pub index: u8,
 }
 
-/// A log of at most [`MAX_LOG_ENTRIES`] entries.
+/// The Raft log of one modelled replica, with room for [`MAX_LOG_ENTRIES`] entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ModelLog {
     entries: [Option<ModelEntry>; MAX_LOG_ENTRIES],
@@ -67,7 +61,6 @@ pub struct ModelAppliedState {
 }
 
 impl ModelSlot {
-    /// The first slot.
     pub const FIRST: Self = Self(1);
 
     /// Returns the slots from the first slot up to and including `self`.
@@ -119,12 +112,10 @@ impl ModelEntry {
 }
 
 impl ModelLog {
-    /// Returns the number of entries.
     pub fn len(&self) -> u8 {
         self.entries.iter().take_while(|entry| entry.is_some()).fold(0, |count, _| count + 1)
     }
 
-    /// Checks whether the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries[0].is_none()
     }
@@ -144,7 +135,7 @@ impl ModelLog {
         self.entries.into_iter().take(usize::from(index)).flatten()
     }
 
-    /// Returns the term and index of the last entry.
+    /// Returns the term and index of the last entry, or zero for both if the log is empty.
     pub fn last(&self) -> ModelLogId {
         let index = self.len();
         self.get(index).map_or_else(ModelLogId::default, |entry| ModelLogId { term: entry.term, index })

@@ -36,11 +36,11 @@ pub(super) fn write_ahead(cluster: &ModelCluster) -> bool {
     !cluster.signed_unapplied
 }
 
-/// Checks invariant S3: once the leader of the highest term may grant claims, every signed duty is bound in its state or is in a
-/// closed slot.
+/// Checks invariant S3 (no claim is lost): once the leader of the highest term may grant claims, every signed duty is bound in
+/// its state or is in a closed slot.
 ///
-/// The check applies only while some other running voter is not doubtful. Without another voter the leader cannot commit
-/// anything. With only doubtful voters, it learns of their doubt before it commits.
+/// The check is skipped unless another voter is running and is not doubtful. A leader without such a voter is harmless: it either
+/// cannot commit at all, or learns from a doubtful voter that it must close slots first.
 pub(super) fn no_forgetting(protocol: &ModelProtocol, cluster: &ModelCluster) -> bool {
     let living = || ModelProcess::ALL.into_iter().filter(|process| !matches!(cluster.at(*process).phase, ProcessPhase::Gone));
     let highest = living().map(|process| cluster.at(process).disk.term).max();

@@ -18,11 +18,11 @@ use super::world::ModelConfig;
 pub struct ModelProtocol {
     /// The faults that may occur and the limits on the state space.
     pub world: ModelConfig,
-    /// The safety rules that are switched off.
     pub dropped: DroppedRules,
 }
 
-/// The type of a request between processes. It determines how the sender's identity is checked (R8).
+/// The type of a request between modelled processes. It determines whether a process that a clone has replaced can still get the
+/// request accepted (rule R8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ModelRequestKind {
     Append,
@@ -140,8 +140,8 @@ impl ModelProtocol {
         request == ModelRequestKind::Append && (cluster.old_connections.has(answerer) || unknown_connection)
     }
 
-    /// Records that two processes exchanged a message. A voter that has talked to the copy of A no longer accepts frames from the
-    /// original.
+    /// Records that two processes exchanged a message. A voter that has talked to the clone of voter A no longer accepts frames
+    /// from the original A.
     fn record_contact(&self, cluster: &mut ModelCluster, one: ModelProcess, other: ModelProcess) {
         for (process, peer) in [(one, other), (other, one)] {
             if process == ModelProcess::CopyOfA {

@@ -4,26 +4,24 @@ use std::fmt;
 
 use super::log::{ModelLog, ModelLogId, ModelPayload, ModelSlot};
 
-/// The number of voters in the model.
 pub const VOTER_COUNT: usize = 3;
 
-/// The number of processes in the model, which are the voters and a copy of voter A.
+/// The number of processes in the model: the three voters, and a clone that runs on a copy of the first voter's disk.
 pub const PROCESS_COUNT: usize = VOTER_COUNT + 1;
 
-/// The name of a process in the model. The copy of A has the same Raft id as A.
+/// The name of a process in the model, which is one of three voters or a clone of voter A. The clone has the same Raft id as A.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelProcess {
-    /// The first voter.
+    /// The voter that leads initially, and the only one that can be cloned.
     A,
-    /// The second voter.
     B,
-    /// The third voter.
+    /// The voter that is a witness in configurations that have one.
     C,
-    /// A second process on a copy of A's disk.
+    /// A second process that runs on a copy of voter A's disk, under the same Raft id.
     CopyOfA,
 }
 
-/// A set of voters.
+/// A set of the model's three voters, with one bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Voters(u8);
 
@@ -38,7 +36,7 @@ pub struct ModelDisk {
     pub led: bool,
     /// The log, including entries that are not yet synced (see [`ModelReplica::synced`]).
     pub log: ModelLog,
-    /// The restrictions that remain from the replica's last roll call.
+    /// The limits on campaigning and granting that the replica's last roll call imposed, and that still apply.
     pub restrictions: RollCallRestrictions,
 }
 
@@ -47,12 +45,11 @@ pub struct ModelDisk {
 pub struct RollCallRestrictions {
     /// The newest log entry reported in the roll call. The replica may not campaign until its log is at least this recent.
     pub awaited: ModelLogId,
-    /// The slot up to which claims may have been lost. A leader that learns of this doubt must close the slot before it grants
-    /// any claim.
+    /// The slot up to which claims may have been lost, if any. A leader that learns of it must close all slots up to it before
+    /// granting any claim.
     pub doubt: Option<ModelSlot>,
 }
 
-/// The lifecycle phase of a modelled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProcessPhase {
     /// The process is recovering and waits for responses to its roll call.
@@ -66,27 +63,24 @@ pub enum ProcessPhase {
 /// The roll call responses that a recovering process has collected since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModelRollCall {
-    /// The voters that have responded.
     pub responded: Voters,
     /// The highest term among the responses.
     pub term: u8,
-    /// The most recent last log entry among the responses.
+    /// The last entry of the most up-to-date log among the voters that responded.
     pub last: ModelLogId,
     /// True if one of the responding voters may also have lost entries.
     pub doubt: bool,
 }
 
-/// The Raft role of a modelled process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelRole {
-    /// The process is a follower.
     Follower,
     /// The process has started an election and voted for itself.
     Candidate {
-        /// The highest doubtful slot reported by the candidate's voters. It is used only if the rule `DoubtIsAdopted` is dropped.
+        /// The highest slot up to which the candidate's voters may have lost claims. It is kept here, in memory, only if the rule
+        /// `DoubtIsAdopted` is dropped, and is otherwise stored on disk.
         doubt: Option<ModelSlot>,
     },
-    /// The process is the leader.
     Leader(ModelLeaderState),
 }
 
@@ -95,44 +89,42 @@ pub enum ModelRole {
 pub struct ModelLeaderState {
     /// The highest log index known to match the leader's log, for each voter.
     pub matched: [u8; VOTER_COUNT],
-    /// The highest doubtful slot reported to the leader in its term. It is used only if the rule `DoubtIsAdopted` is dropped.
+    /// The highest slot up to which the leader's voters and followers may have lost claims. It is kept here, in memory, only if
+    /// the rule `DoubtIsAdopted` is dropped, and is otherwise stored on disk.
     pub doubt: Option<ModelSlot>,
 }
 
-/// A claim request that waits for its log entry to be applied. The model tracks it only if R3 is dropped.
+/// A claim request that waits for its log entry to be applied. The model tracks it only if rule R3 is dropped. That rule requires
+/// every grant to come from the process's own applied state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WaitingClaim {
     /// The log index at which the claim was appended.
     pub index: u8,
-    /// The slot of the claimed duty.
     pub slot: ModelSlot,
-    /// The payload that was claimed.
     pub payload: ModelPayload,
 }
 
 /// The state of one modelled process and its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ModelReplica {
-    /// The replica's term, vote, log and roll call restrictions.
     pub disk: ModelDisk,
     /// The number of log entries that are synced and would survive a crash.
     pub synced: u8,
     /// The index of the last applied log entry.
     pub applied: u8,
-    /// The process's lifecycle phase and Raft role.
     pub phase: ProcessPhase,
     /// The claim request that is waiting for a response from this process, if any.
     pub waiter: Option<WaitingClaim>,
 }
 
 impl ModelProcess {
-    /// All processes, including the copy of A.
+    /// The three voters and the clone of voter A.
     pub const ALL: [Self; PROCESS_COUNT] = [Self::A, Self::B, Self::C, Self::CopyOfA];
 
-    /// The three voters, without the copy of A.
+    /// The three voters, without the clone of voter A.
     pub const VOTERS: [Self; VOTER_COUNT] = [Self::A, Self::B, Self::C];
 
-    /// Returns the voter whose Raft id this process uses. The copy of A maps to A.
+    /// Returns the voter whose Raft id this process uses. That is the process itself, except that the clone of voter A returns A.
     pub fn voter(self) -> Self {
         match self {
             Self::CopyOfA => Self::A,
@@ -140,7 +132,8 @@ impl ModelProcess {
         }
     }
 
-    /// Returns C for B and B for C, and any other process unchanged.
+    /// Exchanges the voters B and C, and returns any other process unchanged. The checker uses this to treat mirror-image states
+    /// as one.
     pub fn swapped(self) -> Self {
         match self {
             Self::B => Self::C,
@@ -154,7 +147,7 @@ impl ModelProcess {
         self as usize
     }
 
-    /// Parses a process name: `A`, `B`, `C`, or `A2` for the copy of A.
+    /// Parses a process name: `A`, `B` or `C` for a voter, or `A2` for the clone of voter A.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|process| process.to_string() == text)
     }
@@ -177,7 +170,7 @@ impl Voters {
         self.0 |= 1 << process.voter().position();
     }
 
-    /// Returns the same set with the voters B and C exchanged.
+    /// Returns the same set with the voters B and C exchanged. The checker uses this to treat mirror-image states as one.
     pub fn swapped(self) -> Self {
         Self(self.0 & 1 | (self.0 & 2) << 1 | (self.0 & 4) >> 1)
     }
@@ -192,21 +185,22 @@ impl Voters {
         self.0 & (1 << process.voter().position()) != 0
     }
 
-    /// Returns the number of voters in the set.
     pub fn count(self) -> u32 {
         self.0.count_ones()
     }
 }
 
 impl ModelDisk {
-    /// Returns the same disk with a vote for B changed to C, and the reverse.
+    /// Returns the same disk with a vote for voter B changed to voter C, and the reverse. The checker uses this to treat
+    /// mirror-image states as one.
     pub fn swapped(self) -> Self {
         Self { vote: self.vote.map(ModelProcess::swapped), ..self }
     }
 }
 
 impl ModelReplica {
-    /// Returns the same state with all references to the voters B and C exchanged.
+    /// Returns the same state with all references to the voters B and C exchanged. The checker uses this to treat mirror-image
+    /// states as one.
     pub fn swapped(self) -> Self {
         let phase = match self.phase {
             ProcessPhase::InRollCall(call) => {

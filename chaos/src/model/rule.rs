@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// One safety rule, or a part of one, that the model follows unless it is dropped.
+/// A safety rule of the signing log, or a part of such a rule. The model can switch each off to show why it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelRule {
     /// A duty is signed only after its claim is committed and applied.
@@ -24,14 +24,16 @@ pub enum ModelRule {
     SilentWhileAsking,
     /// A roll call in a cluster of three waits for both other voters, not just one of them (R6).
     AskAllOthers,
-    /// After a roll call, a replica raises its term to the highest reported term and votes for no other replica in that term
-    /// (R6).
+    /// After a roll call, a replica raises its term to the highest term that the other voters reported. It votes for no other
+    /// replica in that term, because it may have voted there and lost the record (R6).
     NoVoteInTermHeard,
     /// Until a replica holds the newest entry reported in its roll call, it votes only for candidates that hold it (R6).
     VoteOnlyForTheHeard,
-    /// A replica that is still catching up after its roll call reports in other roll calls that it may have lost entries (R6).
+    /// A replica whose log has not caught up since its own roll call counts as having possibly lost entries when it responds to
+    /// another replica's roll call (R6).
     CatchingUpIsDoubt,
-    /// The restrictions that a roll call puts on a replica survive its next restart (R6).
+    /// The limits on voting and granting that a roll call puts on a replica are stored on disk, so they survive its next restart
+    /// (R6).
     PromiseIsKept,
     /// If a roll call cannot rule out a lost claim, the current slot is closed before any claim is granted (R7).
     CloseOnDoubt,
@@ -58,7 +60,7 @@ pub enum ModelRule {
     RecoverCloses,
 }
 
-/// A set of rules that are dropped.
+/// The set of safety rules that are switched off in the model, with one bit for each rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DroppedRules(u32);
 
@@ -121,7 +123,6 @@ impl ModelRule {
         }
     }
 
-    /// Returns a one-sentence description of the rule.
     pub fn text(self) -> &'static str {
         match self {
             Self::WriteAhead => "Sign only what is committed and applied",

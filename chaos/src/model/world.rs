@@ -91,7 +91,8 @@ impl ModelConfig {
         Self::WITNESS,
     ];
 
-    /// The `TWO_DISKS` configuration with three terms, which are needed to exercise how doubt spreads between replicas.
+    /// The `TWO_DISKS` configuration, in which two disks lose data, extended to three Raft terms. Three terms are needed to test
+    /// how a doubtful replica makes other replicas doubtful.
     pub const TWO_DISKS_THREE_TERMS: Self = ModelConfig { name: "two-disks-three-terms", terms: 3, ..Self::TWO_DISKS };
 
     /// The larger configurations, which take minutes to check. `chaos model --full` runs them.

@@ -18,7 +18,6 @@ pub(crate) struct Artifacts {
     binaries: BTreeMap<(String, String), TestBinary>,
 }
 
-/// One compiled test binary.
 pub(crate) struct TestBinary {
     pub(crate) executable: PathBuf,
     /// The package's directory, which cargo would use as the working directory.
@@ -81,7 +80,6 @@ impl Artifacts {
         Ok(Self { binaries })
     }
 
-    /// Returns the test binary of `suite`.
     pub(crate) fn binary(&self, suite: Suite) -> anyhow::Result<&TestBinary> {
         let (kind, name) = suite.target();
         self.binaries.get(&(kind.to_owned(), name.to_owned())).with_context(|| format!("cargo built no tests of {kind} {name}"))

@@ -17,10 +17,11 @@ pub(crate) struct Exhibit {
 /// The mechanism by which a fault is planted in the program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Planting {
-    /// The fault is compiled in and switched on at run time. This suits crates that take minutes to build.
+    /// The fault is compiled into test builds and switched on at run time. Unlike a patch, this needs no rebuild, which suits
+    /// crates that take minutes to build.
     Switch(Fault),
-    /// The fault is a patch file, given by its name and a description of what goes wrong. The guard's faults are patches, so that
-    /// its source contains only the real rules.
+    /// The fault is a patch file that is applied to the source. The fields are its name and a description of what goes wrong.
+    /// Faults in the guard are planted this way, so that the guard's source contains no fault switches.
     Patch(&'static str, &'static str),
 }
 

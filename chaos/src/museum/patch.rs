@@ -11,10 +11,12 @@ use anyhow::{Context, ensure};
 use super::artifacts::Artifacts;
 use super::exhibit::{Catcher, Exhibit, Planting};
 
-/// The folders that a patch may change.
+/// The top-level folders of the repository that a planted fault's patch may change. They are copied before patching, so that the
+/// checkout stays untouched.
 const COPIED: [&str; 2] = ["slashing-guard", "consensus"];
 
-/// A workspace with copies of the folders in [`COPIED`]. Everything else in it links to the checkout.
+/// A temporary cargo workspace in which a planted fault's patch is applied and built. The folders listed in [`COPIED`] are
+/// copies, and everything else links to the checkout.
 pub(crate) struct PatchedWorkspace {
     source: PathBuf,
     target: PathBuf,
@@ -40,7 +42,7 @@ impl PatchedWorkspace {
         Ok(Self { source, target: directory.join("target"), _lock: lock })
     }
 
-    /// Copies the folders from the checkout again, and applies one patch.
+    /// Replaces the workspace's patchable folders with fresh copies from the checkout, and applies the patch called `name`.
     pub(crate) fn patch(&self, name: &str) -> anyhow::Result<()> {
         for folder in COPIED {
             remove(&self.source.join(folder))?;
@@ -55,7 +57,7 @@ impl PatchedWorkspace {
         self.run(&mut git).map(drop).with_context(|| format!("make chaos/patches/{name}.patch anew, with `git diff`"))
     }
 
-    /// Builds the tests that must catch the exhibit's patch. The next build overwrites them.
+    /// Applies the exhibit's patch and builds the tests that must catch it. The next call overwrites the test binaries.
     pub(crate) fn build(&self, exhibit: &Exhibit) -> anyhow::Result<Artifacts> {
         self.patch(exhibit.fault.name())?;
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -81,8 +83,8 @@ impl PatchedWorkspace {
     }
 }
 
-/// Returns true for a patch of `ollin-consensus`, whose first build takes minutes. Quick and sampled runs leave these patches
-/// out.
+/// Returns true if the fault is a patch of `ollin-consensus`, whose first build takes minutes. `chaos museum` skips these faults
+/// with `--quick` or `--sample`.
 pub(crate) fn needs_long_build(exhibit: &Exhibit) -> bool {
     matches!(exhibit.fault, Planting::Patch(..)) && exhibit.place.starts_with("consensus/")
 }

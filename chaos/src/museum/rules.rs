@@ -1,5 +1,5 @@
-//! Builds the table that lists, for each safety rule, the scripted histories that show why it is needed and the planted faults
-//! that break it.
+//! Builds a Markdown table of the safety rules. Each row lists the files in `chaos/histories` whose steps show why the rule is
+//! needed, and the planted faults that break the rule.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,8 +10,8 @@ use anyhow::Context;
 use super::catalogue::CATALOGUE;
 use super::exhibit::{Catcher, Exhibit};
 
-/// The subdirectories that hold scripted histories. In order, they belong to the signing log model, the L1 model and the state
-/// machine.
+/// The subdirectories of `chaos/histories`, whose files list steps that show why a safety rule is needed. In order, they belong
+/// to the signing log model, the L1 model and the state machine's tests.
 const HISTORY_DIRECTORIES: [&str; 3] = ["", "l1/", "state/"];
 
 /// Returns the Markdown table rows, one for each safety rule and one for each invariant that a planted fault breaks.
@@ -23,7 +23,8 @@ pub(crate) fn rows() -> anyhow::Result<Vec<String>> {
     Ok(rules.map(|rule| row(&rule, &histories)).collect())
 }
 
-/// Formats the table row of one rule. If the rule has no scripted history, the row lists the tests that catch its faults instead.
+/// Formats the table row of one safety rule, with links to the files in `histories` that show why it is needed, and the planted
+/// faults that break it. If there is no such file, the row lists the tests that catch those faults instead.
 fn row(rule: &str, histories: &[(String, String)]) -> String {
     let exhibits: Vec<&Exhibit> = CATALOGUE.iter().filter(|exhibit| exhibit.rule == rule).collect();
     let prefix = format!("{}-", rule.to_lowercase());
@@ -38,7 +39,7 @@ fn row(rule: &str, histories: &[(String, String)]) -> String {
     format!("| {rule} | {shown} | {} |", faults.join(", "))
 }
 
-/// Returns the name and a Markdown link of every scripted history, ordered by file name.
+/// Returns the name and a Markdown link of every counterexample and test script in `chaos/histories`, ordered by file name.
 fn histories() -> anyhow::Result<Vec<(String, String)>> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let mut files = BTreeSet::new();

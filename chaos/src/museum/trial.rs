@@ -10,10 +10,9 @@ use tokio::process::Command;
 use super::artifacts::Artifacts;
 use super::exhibit::{Catcher, Seeds};
 
-/// The time limit for one test or simulation, because a planted fault may make it hang. The tests' own timeouts are 30 s for each
-/// wait.
+/// The time limit for one test or simulation, which is needed because a planted fault may make it hang. It is well above the 30 s
+/// after which a single wait inside a test fails by itself.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(100);
-/// The maximum number of lines shown from a test's output.
 const MAX_SHOWN_LINES: usize = 12;
 
 /// The raw result of running one test or simulation.

@@ -80,8 +80,8 @@ impl SubmittedPayloads {
         Some(checkpoint)
     }
 
-    /// Returns the payload to claim for a duty that follows the checkpoint. A bound or already submitted payload is reused before
-    /// a new payload is built.
+    /// Returns the payload to claim for an attestation or a bundle. A payload that is already bound or was already submitted is
+    /// reused, and otherwise a new payload is built.
     fn of(&mut self, log: &SigningLog, duty: Duty) -> Option<DutyPayload> {
         self.later.retain(|drafted, _| drafted.slot == duty.slot);
         let bound = log.bound(&duty).and_then(|bound| bound.payload);
@@ -131,8 +131,8 @@ pub(super) async fn run_replica(site: Arc<ProcessContext>, plug: SimulatedWire) 
 
 /// Creates the cluster, retrying until all replicas are available or the cluster already exists.
 ///
-/// The floor is the current slot at each try. All disks may have been rolled back to before an earlier creation, and that floor
-/// covers everything signed since then.
+/// Each try uses the current slot as the floor. If all disks were rolled back to before an earlier creation, the new floor thus
+/// covers every slot that the earlier cluster may have signed in.
 async fn create(site: Arc<ProcessContext>, log: SigningLog) {
     let rollup = Address::repeat_byte(0xcc);
     loop {
@@ -168,7 +168,8 @@ impl ProcessContext {
         self.recorder.record(world().elapsed(), event);
     }
 
-    /// Records a `DiskRestored` event once this machine's disk holds every vote and entry that its clones had acknowledged.
+    /// Records a `DiskRestored` event once this machine's disk holds every vote and log entry that clones of the machine had
+    /// acknowledged under its Raft id.
     ///
     /// The disk can catch up because the leader's log contains the entries that the clones acknowledged, and a later vote
     /// supersedes their votes.

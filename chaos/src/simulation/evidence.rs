@@ -10,7 +10,8 @@ use parking_lot::Mutex;
 
 use super::trace::{DurabilityEvidence, HostId};
 
-/// A registry of the simulated disks, by Raft id. Clones of this value share the same registry.
+/// A registry of the simulated disks by Raft id, used to count on how many disks a claim is durable. Clones of this value share
+/// the same registry.
 #[derive(Clone, Default)]
 pub(super) struct DiskRegistry {
     stores: Arc<Mutex<BTreeMap<u64, RegisteredStore>>>,
@@ -20,7 +21,7 @@ pub(super) struct DiskRegistry {
 struct RegisteredStore {
     /// The disks in use under this Raft id. There are several while a cloned machine runs beside the original.
     disks: BTreeMap<HostId, MemoryDisk>,
-    /// The disks that a fault removed, with the contents that they had at that moment.
+    /// The disks that were used under this Raft id until a fault replaced them, with the contents that they had at that moment.
     taken: Vec<MemoryDisk>,
 }
 
@@ -30,7 +31,8 @@ impl DiskRegistry {
         self.stores.lock().entry(raft_id).or_default().disks.insert(host, disk);
     }
 
-    /// Records that a fault removed the disk of `host`. Its old contents still count as evidence.
+    /// Records that a fault replaced the disk of `host`. The old disk still counts when checking whether a claim was durable on a
+    /// quorum.
     pub(super) fn record_removal(&self, host: HostId) {
         for store in self.stores.lock().values_mut() {
             store.taken.extend(store.disks.remove(&host));
@@ -39,8 +41,8 @@ impl DiskRegistry {
 
     /// Counts the voters whose disks durably hold `root` in a log entry or snapshot, and returns that count with the quorum size.
     ///
-    /// For a joint membership, the voter set that is furthest from its quorum is reported. Among several `memberships`, the
-    /// membership that is closest to its quorum is reported.
+    /// `memberships` lists the Raft configurations that may have committed the claim, and the result is for the one that comes
+    /// closest to a quorum. A joint configuration needs a quorum in both voter sets, so its weaker set counts.
     pub(super) fn evidence(&self, root: &SigningRoot, memberships: &[Vec<BTreeSet<u64>>], applied: bool) -> DurabilityEvidence {
         let stores = self.stores.lock();
         let holds = |id: &&u64| stores.get(id).is_some_and(|store| store.holds(root));

@@ -27,14 +27,15 @@ pub enum SimulatedFault {
     WrongClock { host: HostId, by_ms: i64 },
     /// All machines lose power at once.
     PowerCut { kept: usize, down: Duration },
-    /// A machine restarts with its disk rolled back to its contents of `by` ago.
+    /// A machine restarts with its disk rolled back in time by the duration `by`.
     RolledBack { host: HostId, by: Duration, down: Duration, power: Power },
-    /// All machines lose power and restart with their disks as they were `by` ago, as if restored from one backup.
+    /// All machines lose power and restart with their disks rolled back in time by the duration `by`, as if restored from one
+    /// backup.
     AllRolledBack { by: Duration, down: Duration },
     /// A machine restarts with an empty disk.
     Wiped { host: HostId, down: Duration, power: Power },
-    /// A clone starts on another machine from the host's disk as it was `by` ago, takes over the host's address, and runs for
-    /// `lives`.
+    /// A clone of `host` starts on another machine, takes over the host's address, and runs for the duration `lives`. Its disk is
+    /// a copy of the host's disk, rolled back in time by the duration `by`.
     ///
     /// If `paused` is set, the original is paused meanwhile and resumes that long after the clone stops.
     Cloned { host: HostId, by: Duration, lives: Duration, paused: Option<Duration> },

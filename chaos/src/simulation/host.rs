@@ -18,14 +18,14 @@ use super::trace::HostId;
 
 /// The number of the slot in which a simulated run starts.
 const FIRST_SLOT: u64 = 100;
-/// Length of a slot.
+/// The length of a rollup slot in the simulation.
 pub(super) const SLOT: Duration = Duration::from_secs(1);
 /// The length of an L1 slot. Building for a rollup slot starts this long before that slot.
 pub(super) const L1_SLOT: Duration = Duration::from_millis(250);
 /// The number of past disk images that each machine keeps for rollback faults.
 const MAX_BACKUPS: usize = 24;
 
-/// The vote and log position that a disk's contents commit a replica to, or `None` if the contents cannot be opened.
+/// The Raft vote and last log position that a disk holds, or `None` if its store cannot be opened.
 type AcknowledgedState = Option<DurableState>;
 
 /// A record of the data that a disk lost when a fault replaced its contents.
@@ -33,12 +33,12 @@ type AcknowledgedState = Option<DurableState>;
 struct DiskLoss {
     /// The vote and log position that the replica had acknowledged before the fault.
     promised: AcknowledgedState,
-    /// The vote and log position in the contents that the fault removed.
+    /// The vote and log position that the disk held just before the fault replaced its contents.
     held: AcknowledgedState,
-    /// The vote and log position in the replacement contents.
+    /// The vote and log position that the disk holds after the fault replaced its contents.
     given: AcknowledgedState,
-    /// The last process that was active on the removed contents. Contents that do not list this process come from a different
-    /// history of the store.
+    /// The last process that was active on the disk before the fault replaced its contents. If new contents do not list this
+    /// process among the store's past starts, they come from a different history of the store.
     process: Option<u64>,
 }
 
@@ -57,9 +57,9 @@ pub(super) struct SimulatedHost {
     /// Past images of the disk's durable contents, with the time of each, oldest first.
     pub(super) backups: VecDeque<(Duration, DiskImage)>,
     pub(super) halted: bool,
-    /// The disk's initial contents.
     pub(super) initial_image: DiskImage,
-    /// The data that the disk has lost. It is set while the disk's contents differ from what the machine's last process left.
+    /// The acknowledged data that the disk lost when a fault replaced its contents. It is `None` while the disk holds what the
+    /// machine's last process left on it.
     loss: Option<DiskLoss>,
     /// The votes and log positions that stopped clones of this machine had acknowledged. They are kept until this machine's disk
     /// has caught up.
@@ -132,7 +132,7 @@ impl SimulatedHost {
         self.backups.push_back((at, self.disk.image()));
     }
 
-    /// Returns the disk's contents from `by` ago, or the oldest backup if none is that old.
+    /// Returns the disk's contents as they were at the time `now - by`, or the oldest backup if none is that old.
     pub(super) fn backup(&self, now: Duration, by: Duration) -> DiskImage {
         let then = now.saturating_sub(by);
         let kept = self.backups.iter().rev().find(|(at, _)| *at <= then).or(self.backups.front());
@@ -233,7 +233,7 @@ pub(super) fn start_of(slot: Slot) -> Duration {
     SLOT * u32::try_from(slot.get().saturating_sub(FIRST_SLOT)).unwrap_or(u32::MAX)
 }
 
-/// Returns the first slot of the run. All slots up to it have begun by the time the cluster is created.
+/// Returns the slot in which a simulated run starts. All slots up to it have begun by the time the cluster is created.
 pub(super) fn floor() -> Slot {
     Slot::new(FIRST_SLOT)
 }
@@ -243,7 +243,7 @@ pub(super) fn schedule() -> Schedule {
     Schedule { genesis_time: 0, slot_duration: ms(SLOT), epoch_duration: 32, ethereum_slot_duration: ms(L1_SLOT) }
 }
 
-/// Converts a time since the start of the run into a timestamp in the units of [`schedule`].
+/// Converts a time since the start of the run into a timestamp of the simulated rollup's [`schedule`], which counts milliseconds.
 pub(super) fn timestamp(time: Duration) -> u64 {
     schedule().slot_start(Slot::new(FIRST_SLOT)).saturating_add(ms(time))
 }

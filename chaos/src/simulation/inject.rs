@@ -11,7 +11,7 @@ use super::trace::{HostId, SimulationEvent};
 
 /// The disk contents with which a machine restarts after a fault.
 enum ReplacementContents {
-    /// The disk is restored to its contents of this long ago.
+    /// The disk is rolled back in time by this duration.
     Backup(Duration),
     Nothing,
 }

@@ -37,7 +37,7 @@ struct Inner {
     pool: BTreeMap<u64, SimulatedL1Transaction>,
     /// The active problem with each machine's L1 connection, if it has one.
     trouble: BTreeMap<HostId, L1EndpointFault>,
-    /// The number of blocks ever produced, including reorged blocks. It gives every block a unique hash.
+    /// The number of blocks ever produced, including reorged blocks. Block hashes are derived from it, so that each is unique.
     made: u64,
     /// The percentage of transactions that are lost on the way to the pool or in it.
     dropped_percent: u64,
@@ -68,7 +68,7 @@ pub enum L1EndpointFault {
     Lags(u64),
     /// The endpoint falsely reports every block as final.
     AllFinal,
-    /// The endpoint falsely reports the publisher's open nonce as spent.
+    /// The endpoint falsely reports that the nonce of the publisher's pending transaction has been spent.
     AllSpent,
     /// The endpoint does not respond.
     Gone,
@@ -177,10 +177,11 @@ impl SimulatedL1 {
         Some(SimulatedL1Head { number, at: inner.block(number)?.at })
     }
 
-    /// Returns the publisher's transaction count as the endpoint of `host` reports it.
+    /// Returns the publisher's transaction count as the L1 endpoint of `host` reports it, or `None` if the endpoint does not
+    /// respond.
     ///
-    /// A faulty endpoint misreports the count only after the first transaction was mined. In production all endpoints must agree
-    /// on a publisher's first nonce, but a simulated host has only one endpoint.
+    /// A faulty endpoint reports a wrong count only after the publisher's first transaction was mined. This stands in for the
+    /// production rule that all endpoints must agree on the first nonce, as a simulated host has only one endpoint.
     pub(super) fn transaction_count(&self, host: HostId) -> Option<u64> {
         let inner = self.inner.lock();
         let height = inner.seen_by(host)?;
@@ -281,7 +282,8 @@ pub(crate) fn pays_twice(new: &RecordedAttempt, held: &RecordedAttempt) -> bool 
     fees(new).into_iter().zip(fees(held)).all(|(new, held)| new >= held.saturating_mul(2))
 }
 
-/// Returns a hash that depends only on `attempt`, because every replica builds the same transaction from the same attempt.
+/// Returns the simulated hash of the transaction for `attempt`. It depends only on the attempt, because every replica builds the
+/// same transaction from the same attempt.
 pub(super) fn transaction_hash(attempt: &RecordedAttempt) -> B256 {
     keccak256(format!("{attempt:?}"))
 }

@@ -23,8 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The times for which a problem must last before it changes a replica's fitness class. They are scaled down because a simulated
 /// slot lasts one second, not over a minute.
 const PATIENCE: DebounceDelays = DebounceDelays { unable_ms: 300, other_ms: 1_000 };
-/// The duration, in milliseconds, that one L1 block counts for when judging how far a replica lags. It is scaled because a
-/// simulated slot has only four L1 blocks.
+/// The duration, in milliseconds, that the fitness rules assume for one L1 block when they judge how far a replica lags behind
+/// L1. It is larger than the simulated block time, because a simulated slot has only four L1 blocks.
 const L1_SLOT_MS: u64 = 6_000;
 /// The sync duration, in milliseconds, above which a disk counts as slow.
 const SYNC_LIMIT_MS: u32 = 100;

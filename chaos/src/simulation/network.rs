@@ -27,7 +27,8 @@ pub(super) struct SimulatedNetwork {
 }
 
 struct Inner {
-    /// The listeners at each address. The most recently added listener receives the frames.
+    /// The processes that listen at each address. If a clone shares an address with the original, the one that started listening
+    /// last receives the frames.
     listening: BTreeMap<String, Vec<SimulatedListener>>,
     /// The addresses of machines that are switched off. A frame sent there is lost silently instead of being refused.
     dark: BTreeSet<String>,
@@ -180,7 +181,8 @@ impl SimulatedNetwork {
     }
 }
 
-/// Dispatches a frame to the receiving process's handler by route, as the production listener does.
+/// Passes a frame to the receiving process's handler for its kind of message, as the production listener does, and returns the
+/// response.
 async fn answer(server: Arc<dyn Handler>, sender: Fingerprint, (route, frame): (WireRoute, Bytes)) -> Option<Bytes> {
     match route {
         WireRoute::Admission => Some(server.testify(&sender)),

@@ -69,8 +69,8 @@ impl OperatorView {
 }
 
 impl SimulatedOperator {
-    /// Retries a membership request on random replicas until it succeeds. The chosen replica may not know the leader, or may be
-    /// killed.
+    /// Sends a membership request to randomly chosen replicas until it succeeds. Retries are needed because a replica may not
+    /// know the leader, or may be killed meanwhile.
     async fn request(&self, order: MemberRequest) {
         if let Some(replica) = leaving(&order) {
             self.desk.leaving.lock().insert(replica);

@@ -1,4 +1,5 @@
-//! Builds dummy duty payloads for the simulation. The guard accepts them as valid, and each variant has a different signing root.
+//! Builds dummy duty payloads for the simulation. The guard accepts them as valid, and a `variant` number gives one duty several
+//! payloads with different signing roots.
 
 use alloy_primitives::{Address, B256};
 use ollin_guard::{Duty, DutyKind};
@@ -11,7 +12,7 @@ use ollin_protocol::propose::ProposeArgs;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, Slot};
 
-/// The one attester of a simulated cluster.
+/// The address of the simulated cluster's only attester.
 pub(crate) const ATTESTER: Address = Address::repeat_byte(0xa1);
 
 /// The duties of a proposer's slot, in the order in which they are claimed.

@@ -26,7 +26,6 @@ pub struct SimulationOptions {
 /// The schedule of faults for one simulated run, with the run's machines and timing parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimulationPlan {
-    /// The machines of the cluster.
     pub hosts: Vec<HostId>,
     /// The faults with their start times, in chronological order.
     pub faults: Vec<(Duration, SimulatedFault)>,
@@ -36,12 +35,12 @@ pub struct SimulationPlan {
     pub latency: Duration,
     /// The Raft heartbeat interval and election timeouts.
     pub timers: RaftTimers,
-    /// The factor by which `timers` exceeds the timers of a single-region cluster.
+    /// The factor by which this run's Raft timers are longer than those of the `one-region` timer profile.
     pub timer_scale: u32,
 }
 
-/// The machines whose disks may lose durable data in a run. Most oracles apply in full only while at most one of the three disks
-/// has lost data.
+/// The machines whose disks a run's faults may roll back, copy or wipe. The oracles relax some checks once more than one of the
+/// three disks has lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LossyDisks {
     Nobody,

@@ -24,15 +24,17 @@ use super::trace::SimulationEvent;
 
 /// The interval between iterations of the publisher's loop.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of loop iterations between calls to `settle`, which tracks mined attempts and advances the watermark.
+/// The number of iterations of the publisher's loop between calls to `settle`, which tracks mined attempts and advances the
+/// watermark.
 const POLLS_PER_SETTLE: u64 = 5;
 /// The timeout of a log command, after which its outcome is unknown.
 const COMMAND_TIMEOUT: Duration = Duration::from_millis(400);
-/// The L1 time after which an attempt that has not been mined is replaced with higher fees.
+/// The time, measured by L1's block timestamps, after which an attempt that has not been mined is replaced with higher fees.
 const STALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// The maximum number of attempts for one slot at one nonce.
 const MAX_ATTEMPTS: usize = 4;
-/// The number of polls that may find none of our receipts for a spent nonce before it is recorded as spent by someone else.
+/// The number of polls after which a spent nonce is recorded as spent by someone else, if none of our attempts at that nonce has
+/// a receipt.
 const FOREIGN_SPEND_AFTER_POLLS: u32 = 30;
 const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 
@@ -44,9 +46,9 @@ pub(super) struct SimulatedPublisher {
     sent_at: BTreeMap<(u64, u32), u64>,
     unresolved: u32,
     polls: u64,
-    /// The slot up to which this process last had the log drop payloads.
+    /// The slot up to which the signing log has dropped its payloads at this process's last request.
     dropped: Option<Slot>,
-    /// The slot to which this process last had the log raise the watermark.
+    /// The slot to which the signing log has raised its watermark at this process's last request.
     raised: Option<Slot>,
 }
 
@@ -168,7 +170,8 @@ impl SimulatedPublisher {
         }));
     }
 
-    /// Reopens a nonce that the log treats as spent although L1 reports it as unspent. L1 would otherwise mine no later nonce.
+    /// Records in the signing log that `nonce` is unspent again, if the log treats it as spent but all L1 endpoints report it as
+    /// unspent. Otherwise the publisher would skip that nonce, and L1 could mine no later transaction.
     async fn close_gap(&self, state: &PublisherState, nonce: u64) -> Result<(), SimulatedPublishError> {
         let is_followed = state.mined.iter().any(|mined| mined.nonce == nonce);
         if !is_followed && self.site.l1.is_unspent_for_all(nonce) {
@@ -196,8 +199,8 @@ impl SimulatedPublisher {
         Ok(())
     }
 
-    /// Tracks mined attempts until they are final, and resolves open nonces that L1 has spent. Then drops the payloads of
-    /// finalized slots and raises the watermark.
+    /// Updates the attempt ledger from L1, by recording which attempts were mined and which of those are final. Then drops the
+    /// payloads of finalized slots and raises the watermark.
     async fn settle(&mut self) -> Result<(), SimulatedPublishError> {
         let (l1, host) = (self.site.l1.clone(), self.site.host);
         let count = l1.transaction_count(host).ok_or(SimulatedPublishError::L1Gone)?;

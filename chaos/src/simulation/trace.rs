@@ -18,69 +18,142 @@ use super::fault::SimulatedFault;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostId(pub u64);
 
-/// An event in a simulated run, with its time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimedEvent {
     /// The simulated time since the start of the run.
     pub at: Duration,
-    /// The event that occurred.
     pub event: SimulationEvent,
 }
 
-/// An event in a simulated run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SimulationEvent {
-    /// A process was started.
-    Started { host: HostId, replica: ReplicaId },
-    /// A process opened its store under `raft_id`. `memory` is its recovery status before any roll call.
-    Opened { host: HostId, raft_id: u64, memory: RecoveryStatus },
-    /// A process's recovery status changed to `memory`.
-    Memory { host: HostId, memory: RecoveryStatus },
+    Started {
+        host: HostId,
+        replica: ReplicaId,
+    },
+    /// A process opened its store under `raft_id`. `memory` is its recovery status at that moment, which shows whether it needs a
+    /// roll call.
+    Opened {
+        host: HostId,
+        raft_id: u64,
+        memory: RecoveryStatus,
+    },
+    /// A process's recovery status (recovering, doubtful or whole) changed to `memory`.
+    Memory {
+        host: HostId,
+        memory: RecoveryStatus,
+    },
     /// A fault made a machine's disk lose data that had been durable.
-    DiskLostData { host: HostId, replica: ReplicaId },
+    DiskLostData {
+        host: HostId,
+        replica: ReplicaId,
+    },
     /// A clone of this machine stopped after acknowledging votes or entries that the machine's own disk lacks. The machine cannot
     /// detect that locally.
-    CloneWasAhead { host: HostId, replica: ReplicaId },
+    CloneWasAhead {
+        host: HostId,
+        replica: ReplicaId,
+    },
     /// A machine's disk again holds all acknowledged data, because its contents were restored or it has caught up with its clone.
-    DiskRestored { host: HostId, replica: ReplicaId },
+    DiskRestored {
+        host: HostId,
+        replica: ReplicaId,
+    },
     /// A process failed to start or exited on its own.
-    Stopped { host: HostId, reason: String },
+    Stopped {
+        host: HostId,
+        reason: String,
+    },
     /// A fault killed a process, and `lost_batches` unsynced write batches were lost.
-    Killed { host: HostId, lost_batches: usize },
-    /// A task of a process panicked.
-    Panicked { host: HostId, message: String },
+    Killed {
+        host: HostId,
+        lost_batches: usize,
+    },
+    Panicked {
+        host: HostId,
+        message: String,
+    },
     /// A replica halted and will grant no more claims.
-    Halted { host: HostId, reason: String },
-    /// A fault was injected.
+    Halted {
+        host: HostId,
+        reason: String,
+    },
     FaultInjected(SimulatedFault),
     /// All faults were repaired, and no more will be injected.
     Healed,
-    /// A replica's role changed.
-    Role { host: HostId, replica: ReplicaId, role: Role },
-    /// A replica released a signature, `took` after it submitted the claim.
-    Signed { host: HostId, replica: ReplicaId, duty: Duty, root: SigningRoot, took: Duration, evidence: DurabilityEvidence },
+    Role {
+        host: HostId,
+        replica: ReplicaId,
+        role: Role,
+    },
+    /// A replica released a signature. `took` is the time since it submitted the claim.
+    Signed {
+        host: HostId,
+        replica: ReplicaId,
+        duty: Duty,
+        root: SigningRoot,
+        took: Duration,
+        evidence: DurabilityEvidence,
+    },
     /// A replica's assessment of its own fitness to lead changed to `class`.
-    Class { host: HostId, replica: ReplicaId, class: FitnessClass },
+    Class {
+        host: HostId,
+        replica: ReplicaId,
+        class: FitnessClass,
+    },
     /// A leader of fitness class `own` started a hand-over to replica `to`, whose class is `class`.
-    HandsOver { host: HostId, own: FitnessClass, to: ReplicaId, class: FitnessClass },
+    HandsOver {
+        host: HostId,
+        own: FitnessClass,
+        to: ReplicaId,
+        class: FitnessClass,
+    },
     /// An operator started to remove a replica from the cluster.
-    Leaving { replica: ReplicaId },
+    Leaving {
+        replica: ReplicaId,
+    },
     /// An operator's membership request succeeded or was refused.
-    Ordered { order: MemberRequest, is_done: bool, answer: String },
+    Ordered {
+        order: MemberRequest,
+        is_done: bool,
+        answer: String,
+    },
     /// A replica sent a transaction to L1.
-    Sent { host: HostId, attempt: RecordedAttempt },
+    Sent {
+        host: HostId,
+        attempt: RecordedAttempt,
+    },
     /// L1 has included a transaction.
-    Included { attempt: RecordedAttempt },
+    Included {
+        attempt: RecordedAttempt,
+    },
     /// A claim was refused or failed.
-    NotGranted { host: HostId, duty: Duty, why: String },
+    NotGranted {
+        host: HostId,
+        duty: Duty,
+        why: String,
+    },
     /// A periodic sample of a replica's applied state was taken.
-    Sampled { host: HostId, state: StateSample },
-    /// The run ended with these duties bound in the leader's state. The leader grants no claims unless `phase` is open.
-    Final { host: HostId, phase: SetupPhase, bound: Vec<(Duty, SigningRoot)>, lines: SlotLimits },
+    Sampled {
+        host: HostId,
+        state: StateSample,
+    },
+    /// The run ended with these duties bound in the leader's state. `phase` shows whether the cluster was open or still sealed,
+    /// and `lines` holds its floor, watermark and closed slot.
+    Final {
+        host: HostId,
+        phase: SetupPhase,
+        bound: Vec<(Duty, SigningRoot)>,
+        lines: SlotLimits,
+    },
     /// The run ended with the checkpoints of these slots on L1.
-    Landed { slots: Vec<Slot> },
+    Landed {
+        slots: Vec<Slot>,
+    },
     /// The simulation stopped early because of a livelock.
-    Stuck { reason: String },
+    Stuck {
+        reason: String,
+    },
 }
 
 /// The state of a claim at the moment when its signature was released, which is used to check invariant S2.
@@ -123,9 +196,10 @@ pub struct SimulationTrace {
     pub frame_hash: u64,
     /// The number of frames delivered.
     pub frame_count: u64,
-    /// The factor by which the run's Raft timers exceed those of a single-region cluster. A value of 0 counts as 1.
+    /// The factor by which the run's Raft timers are longer than those of the `one-region` timer profile. A value of 0 counts as
+    /// 1.
     pub timer_scale: u32,
-    /// The total time for which all machines were suspended during the faults. Event times do not include it.
+    /// The total time for which faults suspended all machines at once. The times of the events do not include it.
     pub slept: Duration,
 }
 
@@ -155,7 +229,7 @@ impl TraceRecorder {
         self.story.lock().events.push(TimedEvent { at, event });
     }
 
-    /// Mixes a delivered frame into the hash (FNV-1a over words).
+    /// Counts a delivered network frame and mixes it into the trace's running hash of all frames (FNV-1a over 8-byte words).
     pub(super) fn frame(&self, at: Duration, from: HostId, to: HostId, bytes: &[u8]) {
         const PRIME: u64 = 0x0100_0000_01b3;
         let mut story = self.story.lock();

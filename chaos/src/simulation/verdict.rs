@@ -67,7 +67,8 @@ pub enum SimulationViolation {
     /// The bundle sent to L1 differs from the bundle that was signed, which violates S4.
     #[error("S4: the bundle that {host} sends at {at:?} for {duty} is not the one that was signed")]
     OtherBundle { duty: Duty, host: HostId, at: Duration },
-    /// A slot's checkpoint did not reach L1 although all faults had been repaired, which violates the liveness property V2.
+    /// A slot's checkpoint did not reach L1 although all faults had been repaired. This violates V2, the requirement that a
+    /// repaired cluster completes its slots again.
     #[error("V2: everything is whole, and L1 holds no checkpoint of slot {slot}")]
     NotLanded { slot: Slot },
     /// Two replicas applied the same log entries but have different states, which violates S5.
@@ -79,27 +80,31 @@ pub enum SimulationViolation {
     /// Two machines acted as leader in the same term, so some replica voted twice, which violates S6.
     #[error("S6: {first} and {second}, at {at:?}, act in the same term {term}: somebody has voted twice")]
     TwoLeaders { term: Term, first: HostId, second: HostId, at: Duration },
-    /// A replica whose disk had lost data acted before completing a roll call, which violates S6.
+    /// A replica whose disk had lost data led, signed or skipped recovery before it completed a roll call, which violates S6.
     #[error("S6: {host}, whose disk was taken away at {struck_at:?}, has not heard all others when, at {at:?}, {what}")]
     Amnesia { host: HostId, struck_at: Duration, at: Duration, what: &'static str },
-    /// No new leader became active in time after the leader died, although no other fault was active. This violates the liveness
-    /// property V1.
+    /// No new leader became active in time after the leader died, although no other fault was active. This violates V1, the time
+    /// limit for a failover.
     #[error("V1: after the death of the leader on {host} at {at:?} nobody acted within {limit:?}, and nothing else was wrong")]
     NoSuccessor { host: HostId, at: Duration, limit: Duration },
-    /// No bundle was signed for a slot although all faults had been repaired, which violates the liveness property V2.
+    /// No bundle was signed for a slot although all faults had been repaired. This violates V2, the requirement that a repaired
+    /// cluster completes its slots again.
     #[error("V2: everything is whole, and slot {slot} has no signed bundle")]
     StuckSlot { slot: Slot },
-    /// A replica halted or panicked although its disk had lost no data, which violates the liveness property V2.
+    /// A replica halted or panicked although its disk had lost no data. This violates V2, under which only lost data may stop a
+    /// replica.
     #[error("V2: {host} stopped for good at {at:?} although no disk had lied: {reason}")]
     StoppedForGood { host: HostId, at: Duration, reason: String },
-    /// A leader that was unable to work kept leading for too long while a fit replica was available, which violates the liveness
-    /// property V3.
+    /// A leader that was unable to work kept leading for too long while a fit replica was available. This violates V3, the
+    /// requirement that leadership moves to a fitter replica.
     #[error("V3: {host} leads and cannot work a slot since {since:?}, another one could, and nothing moved within {limit:?}")]
     UnfitLeader { host: HostId, since: Duration, limit: Duration },
-    /// A leader handed over to a replica whose fitness class was no better than its own, which violates the liveness property V3.
+    /// A leader handed over to a replica whose fitness class was no better than its own. This violates V3, under which leadership
+    /// moves only to a fitter replica.
     #[error("V3: {host}, which is {own}, hands over at {at:?} to replica {to}, which is {class}")]
     HandedDown { host: HostId, at: Duration, own: FitnessClass, to: ReplicaId, class: FitnessClass },
-    /// There were more fitness-based hand-overs than the leader policy allows, which violates the liveness property V3.
+    /// There were more fitness-based hand-overs than the leader policy allows. This violates V3, under which leadership must not
+    /// move back and forth.
     #[error("V3: leadership went to and fro: {count} hand-overs by fitness")]
     LeadershipFlapped { count: usize },
     /// The simulation itself stopped making progress.

@@ -1,4 +1,5 @@
-//! Tests the oracles on `gossip` lines. Replica 3 is a follower that has no keystore line of its own.
+//! Tests the oracles on outlet records with gossiped signatures. In these tests, replica 3 is a follower that gossips the
+//! leader's signatures and signs nothing itself.
 
 use alloy_primitives::B256;
 use ollin_chaos::invariant::{gossip_in_window, one_root};
@@ -17,8 +18,8 @@ fn gossip(replica: u64, time_ms: u64, root: B256) -> Value {
     line
 }
 
-/// Returns the valid baseline run with one more line, in which the follower gossips an attestation of `root` at `time_ms`. The
-/// leader's keystore released its attestation at 120 ms.
+/// Returns a valid test run plus one outlet record line, in which a follower gossips an attestation of `root` at `time_ms`. In
+/// that run, the leader's keystore releases its attestation at 120 ms.
 fn with_follower(time_ms: u64, root: B256) -> DoctoredRun {
     let mut run = DoctoredRun::clean();
     run.files.insert(0, ("follower.jsonl", vec![gossip(3, time_ms, root)]));

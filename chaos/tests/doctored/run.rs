@@ -45,19 +45,19 @@ impl DoctoredRun {
         Self { files, facts: vec![fact()], wakes: vec![], signer: SignerKind::Deterministic }
     }
 
-    /// Adds a line at the end of a replica's file.
+    /// Appends `line` to the outlet record of `replica`, which counts from 1.
     pub(crate) fn with(mut self, replica: usize, line: Value) -> Self {
         self.files[replica - 1].1.push(line);
         self
     }
 
-    /// Changes one field of one line.
+    /// Sets `field` to `value` in one line of a replica's outlet record. `replica` and `line` both count from 1.
     pub(crate) fn edited(mut self, replica: usize, line: usize, field: &str, value: Value) -> Self {
         self.files[replica - 1].1[line - 1][field] = value;
         self
     }
 
-    /// Removes every line for which `gone` returns true.
+    /// Removes every line for which `gone` returns true from all outlet records.
     pub(crate) fn without(mut self, gone: impl Fn(&Value) -> bool) -> Self {
         self.files.iter_mut().for_each(|(_, lines)| lines.retain(|line| !gone(line)));
         self
@@ -93,7 +93,8 @@ pub(crate) fn bundle_root() -> B256 {
     eip191_hash_message(BUNDLE_DIGEST)
 }
 
-/// Returns a `keystore` line whose signature depends only on `root`, as with a deterministic signer.
+/// Returns an outlet record line for a signature that left a keystore. The signature bytes depend only on `root`, as with a
+/// deterministic signer.
 pub(crate) fn signature(replica: u64, time_ms: u64, kind: &str, root: B256) -> Value {
     let bytes = format!("{root}{}1b", &root.to_string()[2..]);
     let index = (kind == "block_proposal").then_some(0);

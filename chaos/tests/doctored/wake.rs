@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use crate::run::*;
 
-/// Returns the violations of a run in which replica 1 is paused after its last line, resumes at 300 ms, and writes `line`.
+/// Returns the violations in an otherwise valid run in which replica 1 is paused, resumes at 300 ms, and then appends `line` to
+/// its outlet record.
 fn woken(line: Value) -> Vec<Violation> {
     woken_until(line, None)
 }

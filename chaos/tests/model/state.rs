@@ -13,7 +13,7 @@ use crate::history::files;
 const ATTESTERS: [(&str, Address); 2] = [("A", Address::repeat_byte(0xaa)), ("B", Address::repeat_byte(0xbb))];
 const ROOTS: [(&str, SigningRoot); 2] =
     [("X", SigningRoot::new(B256::repeat_byte(0x11))), ("Y", SigningRoot::new(B256::repeat_byte(0x22)))];
-/// The signatures that the scripts refer to by name, each identified by its `r` value.
+/// The signatures that the test scripts can use, as pairs of the name in a script and the signature's ECDSA `r` value.
 const SIGNATURES: [(&str, B256); 2] = [("S1", B256::repeat_byte(0x31)), ("S2", B256::repeat_byte(0x32))];
 
 #[test]
@@ -52,13 +52,15 @@ fn attestation(attester: &str, number: &str) -> Option<Duty> {
     Some(Duty { slot: slot(number)?, kind: DutyKind::Attestation, attester: named(&ATTESTERS, attester)? })
 }
 
-/// Parses a `signature of ATTESTER SLOT` line into the duty whose recorded signature it queries.
+/// Parses a test script's query `signature of ATTESTER SLOT`, and returns the attestation duty whose recorded signature it asks
+/// for.
 fn question(text: &str) -> Option<Duty> {
     let (attester, number) = text.strip_prefix("signature of ")?.split_once(' ')?;
     attestation(attester, number)
 }
 
-/// Parses a script command and returns its encoded bytes. A claim's payload defaults to the name of its root.
+/// Parses one command of a test script into the bytes of a log entry. If a claim names no payload, the name of its root is used
+/// as the payload.
 fn command(text: &str) -> Option<Vec<u8>> {
     let words: Vec<&str> = text.split(' ').collect();
     let command = match words.as_slice() {

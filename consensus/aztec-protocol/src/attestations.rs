@@ -11,8 +11,8 @@ use crate::units::SigningRoot;
 
 const SIGNATURE_BYTES: usize = 65;
 const ADDRESS_BYTES: usize = 20;
-/// The maximum number of entries that `CommitteeAttestations::signatures` reads. It is five times the largest committee of any
-/// known rollup.
+/// The maximum number of entries that `CommitteeAttestations::signatures` reads from packed attestations, which bounds its work
+/// on untrusted calldata. It is five times the largest committee of any known rollup.
 const MAX_ENTRIES_READ: usize = 256;
 
 /// The domain separator for the message in which the proposer signs the attestations and their signers. Source: npm @aztec/stdlib
@@ -52,11 +52,7 @@ pub enum AttestationsError {
     Entries { found: usize, expected: usize },
     /// A member's signature is malformed.
     #[error("signature of member {index}: {source}")]
-    Signature {
-        /// The member's index in the committee.
-        index: usize,
-        source: SignatureError,
-    },
+    Signature { index: usize, source: SignatureError },
 }
 
 /// The reason that a checkpoint's attestations are invalid. Only the first fault in committee order is reported.
@@ -73,14 +69,14 @@ pub enum AttestationFault {
     Invalid {
         /// The entry's index in the committee, which the invalidation call on L1 takes as an argument.
         index: usize,
-        /// The address of the committee member at that index.
+        /// The address of the committee member to whom the entry should belong.
         expected: Address,
     },
     /// The signatures are valid, but do not come from more than two thirds of the committee.
     #[error("{have} signatures, {needed} needed")]
     Insufficient {
         have: usize,
-        /// The number of signatures that the committee must provide, from [`required_signatures`].
+        /// The minimum number of signatures for a committee of this size (see [`required_signatures`]).
         needed: usize,
     },
 }

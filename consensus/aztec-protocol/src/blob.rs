@@ -22,16 +22,13 @@ use alloy_primitives::B256;
 use crate::field::{FIELD_BYTES, FieldError, Fr};
 use crate::hash::{SpongeFull, sha256_to_field};
 
-/// The size of a blob in bytes.
 pub const BLOB_BYTES: usize = 131_072;
 
-/// The number of field elements in a blob.
 pub const FIELDS_PER_BLOB: usize = 4096;
 
 /// The maximum number of blobs in a checkpoint. Source: npm @aztec/constants 4.1.2, `BLOBS_PER_CHECKPOINT`.
 pub const MAX_BLOBS: usize = 6;
 
-/// The size of a KZG commitment in bytes.
 const COMMITMENT_BYTES: usize = 48;
 
 /// One EIP-4844 blob. Each Aztec field element occupies one 32-byte blob element, in big-endian order.
@@ -57,7 +54,8 @@ pub enum BlobCodecError {
         index: usize,
         source: FieldError,
     },
-    /// The blob count at the start of `blobInput` does not match the length of the commitments that follow.
+    /// In the `blobInput` argument of the rollup's `propose` function, the leading blob count does not match the length of the
+    /// commitments that follow.
     #[error("the blob input declares {count} blobs, which does not match its length of {found} bytes")]
     Input { count: usize, found: usize },
     /// The blob fields end in the middle of an item.

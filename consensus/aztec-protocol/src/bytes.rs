@@ -7,11 +7,11 @@ use crate::field::{FieldError, Fr};
 /// A cursor over untrusted bytes. Every read is bounds-checked.
 pub(crate) struct ByteReader<'a> {
     rest: &'a [u8],
-    /// True if any non-zero flag value is read as 1, which is how the official decoders behave.
+    /// True if a boolean may be encoded as any non-zero value, as the official decoders allow. Otherwise only 0 and 1 are
+    /// accepted.
     pub(crate) is_tolerant: bool,
 }
 
-/// An error from reading a serialized value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ByteReadError {
     /// The buffer ended early.
@@ -45,7 +45,7 @@ impl<'a> ByteReader<'a> {
         self.rest.is_empty()
     }
 
-    /// Reads a length or a count of four bytes, and refuses one above `limit`.
+    /// Reads a four-byte length or count, and fails if it exceeds `limit`.
     pub(crate) fn count(&mut self, limit: usize) -> Result<usize, ByteReadError> {
         let count = usize::try_from(self.u32()?).unwrap_or(usize::MAX);
         if count > limit { Err(ByteReadError::TooMany { count, limit }) } else { Ok(count) }
@@ -103,7 +103,7 @@ pub(crate) fn wire_u32(number: u64) -> [u8; 4] {
     u32::try_from(number).unwrap_or(u32::MAX).to_be_bytes()
 }
 
-/// Writes a length or a count in four bytes.
+/// Encodes a length or count as four big-endian bytes.
 pub(crate) fn wire_count(count: usize) -> [u8; 4] {
     u32::try_from(count).unwrap_or(u32::MAX).to_be_bytes()
 }

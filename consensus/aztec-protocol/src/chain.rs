@@ -16,9 +16,9 @@ pub use checkpoint::{BuiltBlock, BuiltCheckpoint, CheckpointInputs};
 pub use content::BlockContent;
 pub use error::CheckpointBuildError;
 
-/// The state of the chain's Merkle trees that is needed to build the next block. The archive tree (of block hashes) and the
-/// L1-to-L2 message tree are stored as frontiers, which is enough to append leaves. Only the root and size are stored for the
-/// trees that transactions write.
+/// The state of the chain's Merkle trees that is needed to build the next block. For the archive tree and the L1-to-L2 message
+/// tree it keeps the rightmost path, which is enough to append leaves. For the note hash, nullifier and public data trees it
+/// keeps only the root and size.
 ///
 /// Between blocks, the archive has one more leaf than there are blocks, and the message tree has 1024 leaves per checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,14 +29,15 @@ pub struct ChainState {
 }
 
 impl ChainState {
-    /// Returns the state before the first block, for a rollup without prefilled public data.
+    /// Returns the state before the first block, for a rollup on which no accounts are funded at genesis.
     ///
     /// Source: npm @aztec/constants 4.1.2, `GENESIS_ARCHIVE_ROOT`; npm @aztec/world-state 4.1.2.
     pub fn genesis() -> Self {
         Self::genesis_with(genesis_partial_state())
     }
 
-    /// Returns the state before the first block, with the given initial trees. Use this for a rollup with prefilled public data.
+    /// Returns the state before the first block, with the given note hash, nullifier and public data trees. Use this for a rollup
+    /// on which accounts are funded at genesis.
     pub fn genesis_with(partial: PartialState) -> Self {
         let messages = Frontier::new(MESSAGE_TREE_HEIGHT);
         let state = StateReference { l1_to_l2_message: messages.snapshot(), partial };
@@ -60,12 +61,11 @@ impl ChainState {
         &self.partial
     }
 
-    /// Returns the roots and sizes of all four state trees.
+    /// Returns the roots and sizes of the L1-to-L2 message, note hash, nullifier and public data trees.
     pub fn state_reference(&self) -> StateReference {
         StateReference { l1_to_l2_message: self.messages(), partial: self.partial }
     }
 
-    /// Returns the number of the next block.
     pub fn next_block(&self) -> BlockNumber {
         BlockNumber::new(self.archive.size())
     }

@@ -9,9 +9,7 @@ use crate::units::{Epoch, Slot};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a committee of {size} cannot be drawn from {validators} validators")]
 pub struct SampleTooLarge {
-    /// The requested committee size.
     pub size: usize,
-    /// The number of validators in the set.
     pub validators: usize,
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// The size of a field element in bytes. It is the same in serialized buffers, blobs and ABI words.
 pub const FIELD_BYTES: usize = 32;
 
-/// The modulus p, big-endian.
+/// The modulus of the BN254 scalar field, as big-endian bytes.
 const MODULUS: [u8; FIELD_BYTES] = [
     0x30, 0x64, 0x4e, 0x72, 0xe1, 0x31, 0xa0, 0x29, 0xb8, 0x50, 0x45, 0xb6, 0x81, 0x81, 0x58, 0x5d, 0x28, 0x33, 0xe8, 0x48, 0x79,
     0xb9, 0x70, 0x91, 0x43, 0xe1, 0xf5, 0x93, 0xf0, 0x00, 0x00, 0x01,
@@ -18,9 +18,11 @@ const MODULUS: [u8; FIELD_BYTES] = [
 
 /// An element of the BN254 scalar field, always below the modulus.
 ///
-/// Ordered as the integer. Serialised as `0x` and 64 hex digits in readable formats, else as 32 raw bytes.
+/// Elements are ordered by their integer values. Serde writes them as `0x` and 64 hex digits in human-readable formats, and as 32
+/// raw bytes otherwise.
 ///
-/// Source: npm @aztec/foundation 4.1.2, `src/curves/bn254/field.ts` (a value that is not below p is an error, never reduced).
+/// Source: npm @aztec/foundation 4.1.2, `src/curves/bn254/field.ts` (a value that is not below the modulus is an error, never
+/// reduced).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fr([u8; FIELD_BYTES]);
 
@@ -39,27 +41,25 @@ pub enum FieldError {
 }
 
 impl Fr {
-    /// The additive identity.
     pub const ZERO: Self = Self([0; FIELD_BYTES]);
 
-    /// Reads a big-endian integer.
+    /// Parses a field element from 32 big-endian bytes.
     ///
     /// # Errors
-    /// [`FieldError::NotCanonical`] at p or above.
+    /// [`FieldError::NotCanonical`] if the value is not below the field modulus.
     pub fn from_be_bytes(bytes: &[u8; FIELD_BYTES]) -> Result<Self, FieldError> {
         if *bytes < MODULUS { Ok(Self(*bytes)) } else { Err(FieldError::NotCanonical(*bytes)) }
     }
 
-    /// Reads a big-endian integer of exactly 32 bytes.
+    /// Parses a field element from a slice of exactly 32 big-endian bytes.
     ///
     /// # Errors
-    /// [`FieldError::Length`] for another length, [`FieldError::NotCanonical`] at p or above.
+    /// [`FieldError::Length`] for another length, [`FieldError::NotCanonical`] if the value is not below the field modulus.
     pub fn try_from_slice(bytes: &[u8]) -> Result<Self, FieldError> {
         let array: &[u8; FIELD_BYTES] = bytes.try_into().map_err(|_| FieldError::Length(bytes.len()))?;
         Self::from_be_bytes(array)
     }
 
-    /// Converts a `u64` to a field element.
     pub const fn from_u64(number: u64) -> Self {
         let tail = number.to_be_bytes();
         let mut bytes = [0; FIELD_BYTES];
@@ -71,7 +71,6 @@ impl Fr {
         Self(bytes)
     }
 
-    /// Converts a `u128`, such as a gas fee, to a field element.
     pub fn from_u128(number: u128) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         bytes[16..].copy_from_slice(&number.to_be_bytes());
@@ -85,12 +84,10 @@ impl Fr {
         Self(bytes)
     }
 
-    /// Returns the canonical big-endian bytes.
     pub const fn to_be_bytes(&self) -> [u8; FIELD_BYTES] {
         self.0
     }
 
-    /// Checks whether the element is zero.
     pub fn is_zero(&self) -> bool {
         *self == Self::ZERO
     }
@@ -100,7 +97,6 @@ impl Fr {
         u64::try_from(self.to_u256()).ok()
     }
 
-    /// Returns the value as a 256-bit integer.
     pub fn to_u256(&self) -> U256 {
         U256::from_be_bytes(self.0)
     }
@@ -113,7 +109,7 @@ impl Fr {
     /// Converts a 256-bit integer to a field element.
     ///
     /// # Errors
-    /// [`FieldError::NotCanonical`] at p or above.
+    /// [`FieldError::NotCanonical`] if the value is not below the field modulus.
     pub fn from_u256(number: U256) -> Result<Self, FieldError> {
         Self::from_be_bytes(&number.to_be_bytes())
     }
@@ -134,7 +130,6 @@ impl Fr {
         ark_bn254::Fr::from_bigint(BigInt::new(limbs)).expect("an Fr is below the modulus")
     }
 
-    /// Converts an element back from the `ark_bn254` type.
     pub(crate) fn from_ark(element: ark_bn254::Fr) -> Self {
         let mut bytes = [0; FIELD_BYTES];
         for (chunk, limb) in bytes.chunks_exact_mut(8).zip(element.into_bigint().0.iter().rev()) {

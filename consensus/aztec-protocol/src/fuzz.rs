@@ -42,8 +42,8 @@ fn each(file: &str, section: &str, read: impl Fn(&Value) -> Vec<u8>) -> Vec<Vec<
     section.as_array().unwrap().iter().map(read).collect()
 }
 
-/// Converts arbitrary bytes to field elements. A value above the modulus has its top bits cleared, so that most inputs reach the
-/// decoder under test.
+/// Converts arbitrary bytes to field elements. A value above the modulus has its top bits cleared instead of being rejected, so
+/// that most fuzz inputs reach the decoder under test.
 fn fields(bytes: &[u8]) -> Vec<Fr> {
     let read = |word: &[u8; FIELD_BYTES]| {
         let mut word = *word;

@@ -110,8 +110,8 @@ impl Genesis {
     }
 
     /// Finds the genesis state whose archive root is `root`, and the settings that produce it. Tries `given` first, and then
-    /// every combination of the two flags, with and without the given addresses. The root commits to every leaf, so a matching
-    /// guess is correct.
+    /// every combination of `test_accounts` and `sponsored_fpc`, with and without the `prefund_addresses` of `given`. The root
+    /// commits to every leaf, so a matching guess is correct.
     pub fn find_by_root(root: Fr, given: &GenesisSettings) -> Option<(Self, GenesisSettings)> {
         let guesses =
             [given.prefund_addresses.as_slice(), &[]].into_iter().flat_map(|addresses| {
@@ -124,8 +124,8 @@ impl Genesis {
             .find_map(|settings| Some((Self::new(&settings).ok().filter(|genesis| genesis.archive.root == root)?, settings)))
     }
 
-    /// Builds the genesis state with the given public data. `prefilled` must have fewer than 128 entries, and its keys must be
-    /// greater than those of the padding leaves.
+    /// Builds the genesis state whose public data tree holds `prefilled`. The tree is filled up to 128 leaves with padding keys
+    /// 0, 1, 2 and so on, so `prefilled` must have fewer than 128 entries, and keys above those.
     fn from_public_data(prefilled: &BTreeMap<Fr, Fr>) -> Self {
         let padding = |count: usize| (0..).map(Fr::from_u64).take(count);
         let nullifiers: Vec<_> = padding(GENESIS_LEAVES).map(|key| (key, None)).collect();
@@ -157,7 +157,7 @@ impl Genesis {
         &self.public_data
     }
 
-    /// Returns the roots and sizes of the four state trees.
+    /// Returns the roots and sizes of the L1-to-L2 message, note hash, nullifier and public data trees at genesis.
     pub const fn state(&self) -> &StateReference {
         &self.state
     }

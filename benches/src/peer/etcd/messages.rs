@@ -24,7 +24,8 @@ pub(super) struct TxnRequest {
     success: Option<RequestOp>,
 }
 
-/// A condition of a transaction. The omitted fields have defaults that mean "the key's version equals".
+/// A condition in an etcd transaction, which holds if the key's version equals `version`. The protobuf fields that select the
+/// comparison are omitted, because their defaults select this one.
 #[derive(Message)]
 struct Compare {
     #[prost(bytes = "vec", tag = "3")]

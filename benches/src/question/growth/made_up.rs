@@ -1,5 +1,5 @@
-//! Writes RocksDB table files of synthetic rows, to make an archive large. A third of the bytes are nullifiers, and the rest are
-//! transaction effects.
+//! Writes RocksDB table files of synthetic rows, to make an archiver's database large. A third of the bytes are nullifiers, and
+//! the rest are transaction effects.
 //!
 //! The keys are spread over the whole key range, so that the lookups of real transactions fall between them.
 
@@ -12,23 +12,25 @@ use ollin_protocol::hash::sha256_pair;
 use ollin_world_state::{column_families, sample, table_options};
 use rocksdb::{DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, IngestExternalFileOptions, Options, SstFileWriter};
 
-/// The size of one table file. It matches the files that RocksDB writes itself.
+/// The size of each generated RocksDB table file. It matches the files that RocksDB writes itself.
 const FILE_BYTES: u64 = 64 << 20;
 /// Approximate size on disk of a nullifier's row.
 const NULLIFIER_ROW_BYTES: u64 = 87;
 /// The size of one transfer's stored effects, in bytes.
 const EFFECT_BYTES: usize = 45 * 32;
-/// The first byte of the archive's keys for transaction effects. The transaction hash and ten bytes for its position in the chain
-/// follow.
+/// The prefix byte of the database keys under which the archiver stores transaction effects. The rest of such a key is the
+/// transaction hash and ten bytes for the transaction's position in the chain.
 const EFFECT_TABLE: u8 = b'e';
-/// The number of leaves in the nullifier tree at genesis. The synthetic rows reuse the indices of these leaves.
+/// The number of leaves in the nullifier tree at genesis. Each synthetic nullifier row gets a leaf index below this number, so
+/// that it refers to a leaf that exists.
 const GENESIS_LEAVES: u64 = 128;
 
 /// The generated table files, grouped by RocksDB column family.
 pub(super) struct Tables([(&'static str, Vec<PathBuf>); 2]);
 
 impl Tables {
-    /// Adds the files to the archive of a stopped replica, by hard links.
+    /// Adds the table files to the archiver database in the directory `archive`, as hard links. The replica that owns the
+    /// database must be stopped.
     pub(super) fn add_to(&self, archive: &Path) -> Result<()> {
         let db = DB::open_cf_descriptors(&Options::default(), archive, column_families(&table_options(1 << 20)))?;
         let mut options = IngestExternalFileOptions::default();

@@ -10,7 +10,6 @@ use crate::model::action::UnknownStep;
 pub enum LedgerReplica {
     /// The replica that leads initially.
     A,
-    /// The second replica.
     B,
     /// The third replica, used only in configurations with three replicas.
     C,
@@ -23,7 +22,8 @@ pub enum LedgerAction {
     Lead(LedgerReplica),
     /// The leader prepares an attempt for sending. It either records a new attempt or reuses the newest recorded attempt.
     Publish(LedgerReplica),
-    /// A replica prepares an attempt for sending without recording it in the log.
+    /// A replica prepares an attempt for sending without recording it in the log. This is possible only if the rule
+    /// `RecordedBeforeSent` is dropped.
     Hurry(LedgerReplica),
     /// The attempt that a replica has prepared reaches L1's transaction pool, after an arbitrary delay.
     Send(LedgerReplica),
@@ -31,7 +31,8 @@ pub enum LedgerAction {
     Crash(LedgerReplica),
     /// The leader records in the log that a nonce was mined, reorged or finalized on L1.
     Learn,
-    /// A single L1 endpoint reports that someone else has spent the open nonce, and the leader records that without confirmation.
+    /// A single L1 endpoint reports that someone else has spent the nonce of a pending attempt, and the leader records that
+    /// without confirmation.
     Believe,
     /// L1 mines a block with the pooled transaction at the publisher's next nonce.
     Mine,
@@ -46,7 +47,6 @@ pub enum LedgerAction {
 }
 
 impl LedgerReplica {
-    /// All three replicas.
     pub const ALL: [Self; 3] = [Self::A, Self::B, Self::C];
 }
 

@@ -69,7 +69,8 @@ impl LedgerProtocol {
         Ok(!end.has_one_live_attempt())
     }
 
-    /// Runs one iteration of the leader's publisher for the current slot. Returns `None` if it prepares no attempt.
+    /// Runs one iteration of the leader's publisher for the current slot. Returns the state in which `replica` holds an attempt
+    /// ready to send, or `None` if it is not the leader or has nothing to send.
     fn publish(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
         if state.leader != replica || state.l1.has_landed(state.now) {
             return None;
@@ -90,11 +91,13 @@ impl LedgerProtocol {
         }
     }
 
-    /// Calls the production publisher's `decide` with the facts of the modelled state.
+    /// Asks the production publisher's `decide` function what to do next in the modelled state.
     ///
-    /// A sent attempt always counts as old enough to be replaced, because waiting is modelled by not taking this step. If a rule
-    /// about spent nonces is dropped, the comparison with L1's transaction count is disabled too, because that comparison alone
-    /// would preserve S4.
+    /// A sent attempt always counts as old enough to be replaced, because the model represents waiting by taking other steps
+    /// first.
+    ///
+    /// `decide` also notices when the log treats a nonce as spent although L1 does not. That check is disabled if `NoSingleWord`
+    /// or `MinedIsNotFinal` is dropped, because it would hide the violation that the dropped rule prevents.
     fn decide(&self, state: &LedgerState, known: &PublisherState, is_sent: bool) -> decide::PublishAction {
         let slot_start = state.now.get() * SLOT_SECONDS;
         let looks_again = self.keeps(LedgerRule::NoSingleWord) && self.keeps(LedgerRule::MinedIsNotFinal);
@@ -136,10 +139,11 @@ impl LedgerProtocol {
         ledger.open_attempt(PUBLISHER, nonce, number).map(|attempt| self.as_sent(*attempt))
     }
 
-    /// Returns `attempt` as it is sent to L1.
+    /// Returns `attempt` as it is sent to L1. It is unchanged unless the rule `FeesDouble` is dropped, in which case it gets the
+    /// fees of a first attempt.
     ///
-    /// The real ledger refuses an attempt that does not double the fees. Dropping `FeesDouble` is therefore modelled by sending
-    /// lower fees than were recorded.
+    /// The fees are lowered here, and not when the attempt is recorded, because the real ledger refuses an attempt that does not
+    /// double them.
     fn as_sent(&self, mut attempt: RecordedAttempt) -> RecordedAttempt {
         if !self.keeps(LedgerRule::FeesDouble)
             && let Ok(fees) = next_fees(&MARKET, &[], &FeeCaps::default())
@@ -149,8 +153,8 @@ impl LedgerProtocol {
         attempt
     }
 
-    /// Prepares an attempt without recording it, as a replica that assumes it leads might. This is possible only if
-    /// `RecordedBeforeSent` is dropped.
+    /// Prepares an attempt for sending without recording it in the log, as a replica might that wrongly assumes it leads. Returns
+    /// `None` unless the rule `RecordedBeforeSent` is dropped.
     fn prepare_unrecorded(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
         if self.keeps(LedgerRule::RecordedBeforeSent) {
             return None;
@@ -177,7 +181,8 @@ impl LedgerProtocol {
         Some(next)
     }
 
-    /// Records in the ledger the first L1 event that it lacks: a nonce that was mined, reorged or finalized.
+    /// Records in the attempt ledger the first change on L1 that the ledger does not show yet: a nonce that was mined, reorged or
+    /// finalized.
     fn record_l1_outcome(&self, state: &LedgerState) -> Option<LedgerState> {
         let (publisher, count) = (PUBLISHER, state.l1.transaction_count());
         let known = state.ledger.publisher(publisher);

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::model::rule::UnknownRule;
 
-/// One safety rule, or a part of one, that the model follows unless it is dropped.
+/// A safety rule for publishing to L1, or a part of such a rule. The model can switch each off to show why it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LedgerRule {
     /// An attempt is in the log before it is sent (R20).
@@ -36,7 +36,6 @@ impl LedgerRule {
         }
     }
 
-    /// Returns a one-sentence description of the rule.
     pub fn text(self) -> &'static str {
         match self {
             Self::RecordedBeforeSent => "An attempt is in the log before it is sent (R20)",

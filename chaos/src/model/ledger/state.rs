@@ -11,7 +11,6 @@ use super::action::LedgerReplica;
 use super::l1::ModelL1;
 use crate::model::cluster::SignedPayloads;
 
-/// The address of the model's only publisher.
 pub(super) const PUBLISHER: Address = Address::repeat_byte(0xb2);
 
 /// One state of the L1 publishing model: the ledger in the log, the attempts that replicas have prepared, and L1.
@@ -47,8 +46,8 @@ impl LedgerState {
         }
     }
 
-    /// Checks invariant S4. The newest recorded attempt must win in the pool, each slot must have one checkpoint, and an attempt
-    /// that missed its slot must not block later attempts.
+    /// Checks invariant S4. The newest recorded attempt at a nonce must win in L1's pool, at most one checkpoint may be sent per
+    /// slot, and an attempt that missed its slot must not block later attempts.
     ///
     /// Sending an unrecorded attempt is detected through its effect, which is that it can beat a recorded attempt in the pool.
     pub fn has_one_live_attempt(&self) -> bool {

@@ -12,7 +12,7 @@ pub struct LedgerConfig {
     pub name: &'static str,
     /// The number of replicas that can become leader.
     pub replicas: usize,
-    /// The number of slots. Each slot uses at most one nonce, plus one for every reorg.
+    /// The number of slots that the model covers. Each slot uses at most one of the publisher's nonces, plus one for every reorg.
     pub slots: u64,
     /// The maximum number of attempts for one slot while its transaction is pending.
     pub attempts: usize,

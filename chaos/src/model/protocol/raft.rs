@@ -56,9 +56,11 @@ impl ModelProtocol {
         self.become_leader(next, candidate, doubt)
     }
 
-    /// Makes `process` adopt the doubt `heard` from a voter or follower, by storing it on disk before relying on that replica.
+    /// Makes the candidate or leader `process` doubtful when it relies on a doubtful replica. `heard` is the slot up to which
+    /// that replica may have lost claims, and is stored on the disk of `process`.
     ///
-    /// If `DoubtIsAdopted` is dropped, the doubt is only merged into the returned value, which lasts for the current term.
+    /// Returns the doubt that `process` keeps in memory for the current term. That is `known`, merged with `heard` only if the
+    /// rule `DoubtIsAdopted` is dropped, in which case nothing is stored.
     fn adopt_doubt(
         &self,
         next: &mut ModelCluster,
@@ -75,8 +77,8 @@ impl ModelProtocol {
         known
     }
 
-    /// Copies the doubt of a candidate or leader to the replica that votes for or follows it. The leader's log may depend on the
-    /// vote of a replica that lost entries.
+    /// Makes the replica `to` doubtful if it votes for or follows the doubtful replica `from`. This is needed because `from` may
+    /// have won its election with the vote of a replica that lost entries.
     fn propagate_doubt(&self, next: &mut ModelCluster, from: ModelProcess, to: ModelProcess) {
         if self.keeps(ModelRule::FollowersDoubtToo) {
             let heard = next.at(from).disk.restrictions.doubt;
@@ -86,7 +88,7 @@ impl ModelProtocol {
         }
     }
 
-    /// Makes a candidate that has won a quorum the leader, and appends its barrier entry.
+    /// Makes a candidate that has won a quorum the leader, and appends the empty entry that starts its term.
     fn become_leader(&self, mut next: ModelCluster, process: ModelProcess, doubt: Option<ModelSlot>) -> Option<ModelCluster> {
         let replica = next.at_mut(process);
         replica.disk.led = true;

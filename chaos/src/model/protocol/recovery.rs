@@ -24,8 +24,8 @@ impl ModelProtocol {
         self.activate(replica);
     }
 
-    /// Makes the replica an active follower. If R1 is dropped and its disk shows that it was leader, it resumes as leader
-    /// instead.
+    /// Lets the replica take part in Raft as a follower. If rule R1 (no leadership without a new election) is dropped and its
+    /// disk shows that it was leader, it resumes as leader instead.
     fn activate(&self, replica: &mut ModelReplica) {
         let resumes = !self.keeps(ModelRule::NoLeaderByMemory) && replica.disk.led;
         let lead = ModelLeaderState { matched: [0; VOTER_COUNT], doubt: None };
@@ -90,8 +90,8 @@ impl ModelProtocol {
         }
     }
 
-    /// Completes a roll call and makes the replica active. It stores the newest entry that it must catch up to, and any doubt
-    /// that the roll call raised.
+    /// Completes a roll call and lets `asker` take part in Raft again. Its disk records the newest log entry that the other
+    /// voters reported, which it must catch up to, and the slot up to which claims may have been lost.
     fn finish_roll_call(&self, next: &mut ModelCluster, asker: ModelProcess, call: ModelRollCall) {
         let now = next.now;
         let replica = next.at_mut(asker);
@@ -110,8 +110,8 @@ impl ModelProtocol {
         self.clear_met_restrictions(next, asker);
     }
 
-    /// Clears the restrictions from a roll call once they are satisfied. The awaited entry is cleared when the log has caught up,
-    /// and the doubt when its slot is closed.
+    /// Lifts the restrictions that a roll call put on `process` once they are met. It stops waiting for entries when its log has
+    /// caught up, and stops being doubtful when the slots in which claims may have been lost are closed.
     pub(super) fn clear_met_restrictions(&self, next: &mut ModelCluster, process: ModelProcess) {
         let applied = next.applied(process);
         let replica = next.at_mut(process);

@@ -11,16 +11,16 @@ impl ModelProtocol {
         !(self.world.witness && process == ModelProcess::C)
     }
 
-    /// Returns the highest slot that `leader` must still close before it grants any claim, or `None` if `closed` already covers
-    /// its doubt.
+    /// Returns the slot up to which `leader` must close before it grants any claim, because claims up to that slot may have been
+    /// lost. Returns `None` if there is no such slot above `closed`.
     fn open_doubt(&self, cluster: &ModelCluster, leader: ModelProcess, closed: Option<ModelSlot>) -> Option<ModelSlot> {
         let replica = cluster.at(leader);
         let doubt = replica.leader_state()?.doubt.max(replica.disk.restrictions.doubt);
         doubt.filter(|_| doubt > closed)
     }
 
-    /// Checks whether `process` may grant claims. It must be a leader with keys that has applied an entry of its own term and has
-    /// no unresolved doubt.
+    /// Checks whether `process` may grant claims. It must be a leader with keys, must have applied an entry of its own term, and
+    /// must have closed all slots in which claims may have been lost.
     pub(in crate::model) fn may_grant(&self, cluster: &ModelCluster, process: ModelProcess) -> bool {
         let replica = cluster.at(process);
         let applied_own = replica.disk.log.get(replica.applied).is_some_and(|entry| entry.term == replica.disk.term);
@@ -72,8 +72,8 @@ impl ModelProtocol {
 
     /// Releases every signature that some process is allowed to release in this state.
     ///
-    /// Signing as early as possible also covers a paused process that uses its grant later. The set of released signatures only
-    /// grows, and no safety rule reads it.
+    /// The model signs as early as possible. This also covers a paused process that uses its grant later, because a signature
+    /// stays released forever and no process's behaviour depends on it.
     pub(super) fn sign_all(&self, next: &mut ModelCluster) {
         let slots = || self.last_slot().up_to();
         for process in ModelProcess::ALL.into_iter().filter(|process| self.has_keys(*process)) {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::SimulationViolation;
 use crate::simulation::trace::{SimulationEvent, SimulationTrace};
 
-/// Compares the sampled states of all machines, using the log's hash chain to identify the applied entries.
+/// Checks that replicas that applied the same log entries have the same state, by comparing the samples taken from all machines.
 ///
-/// Equal hash chains must always give equal states. Equal indices must give equal hash chains, until so many disks have lost data
-/// that a quorum may have lost the end of the log.
+/// Two samples with the same log hash must always have the same state hash. Two samples at the same log index must also have the
+/// same log hash, unless so many disks have lost data that a quorum may have lost the end of the log.
 pub fn determinism(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let end = story.quorum_lost_data_at().unwrap_or(Duration::MAX);
     let (mut states, mut histories) = (BTreeMap::new(), BTreeMap::new());

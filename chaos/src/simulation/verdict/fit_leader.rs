@@ -1,4 +1,5 @@
-//! Checks the liveness property V3: leadership moves to a fitter replica when needed, and does not flap.
+//! Checks that leadership moves to a fitter replica when needed, and does not move back and forth. `docs/testing.md` calls this
+//! property V3.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::simulation::trace::{HostId, SimulationEvent, SimulationTrace};
 
 /// The maximum time for which a replica that is unable to work may keep leading while a fit replica is available.
 ///
-/// The leader's own assessment already includes a grace period. This limit only has to cover the exchange of reports, the
+/// It is counted from when the leader classes itself as unable, so it only has to cover the exchange of health reports, the
 /// hand-over and the successor's first poll.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 

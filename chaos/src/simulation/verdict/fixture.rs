@@ -35,7 +35,7 @@ pub(super) fn signed(host: u64, slot: u64, root_byte: u8) -> SimulationEvent {
     signed_with(host, slot, root_byte, DurabilityEvidence { durable: 2, quorum: 2, applied: true })
 }
 
-/// Returns a `Signed` event whose signature was released `waited` after its claim.
+/// Returns a `Signed` event for a signature that was released after its claim had been pending for the duration `waited`.
 pub(super) fn signed_after(host: u64, slot: u64, root_byte: u8, waited: Duration) -> SimulationEvent {
     let mut event = signed(host, slot, root_byte);
     if let SimulationEvent::Signed { took, .. } = &mut event {

@@ -18,7 +18,7 @@ struct DamagedHost {
     raft_id: Option<u64>,
     /// True if the machine's current process has finished its roll call.
     roll_call_done: bool,
-    /// True if the machine can detect the loss from its own anchor.
+    /// True if the machine can detect from its own anchor that its disk has lost data.
     locally_detectable: bool,
     /// True if a process has completed a roll call and recovered the lost data. Later processes may then start without a roll
     /// call.

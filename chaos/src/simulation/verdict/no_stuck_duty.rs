@@ -1,4 +1,5 @@
-//! Checks the liveness property V2: no duty stays blocked waiting for a dead process.
+//! Checks that the cluster completes its slots again once all faults are repaired, so that no duty stays blocked by a dead
+//! process. `docs/testing.md` calls this property V2.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,8 +19,8 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Checks that every slot is completed once the faults are repaired, and that no replica halts or panics unless its disk has lost
 /// data.
 ///
-/// The checks stop applying once a second replica has lost data, because those two replicas may have been all that remained of a
-/// quorum.
+/// The checks stop applying once a second replica has lost data, because the two together may have been the only quorum that held
+/// some entries.
 pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
     let forgetful: BTreeSet<HostId> = story
         .events
@@ -72,9 +73,10 @@ pub fn no_stuck_duty(story: &SimulationTrace) -> Vec<SimulationViolation> {
     findings
 }
 
-/// Checks whether the cluster can make progress without an operator although one replica has lost data.
+/// Checks whether the undamaged replicas can make progress without an operator, although the machine in `forgetful` has lost
+/// data.
 ///
-/// That requires that the membership was not changed, and that no other replica is waiting for the damaged replica in a roll call
+/// They can if the membership was not changed, and none of them is waiting for the damaged replica to respond to a roll call
 /// (safety rule R6).
 fn others_suffice(story: &SimulationTrace, forgetful: &BTreeSet<HostId>) -> bool {
     let Some(healed) = healed(story) else { return false };

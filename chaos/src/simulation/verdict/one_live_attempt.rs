@@ -53,7 +53,7 @@ pub fn one_live_attempt(story: &SimulationTrace) -> Vec<SimulationViolation> {
     findings
 }
 
-/// Returns the first root signed for each duty, regardless of whether it was signed before or after a bundle was sent.
+/// Returns the first root that was signed for each duty. Signatures made after a quorum may have lost data are left out.
 fn signed_roots(story: &SimulationTrace) -> BTreeMap<Duty, SigningRoot> {
     let end = story.quorum_lost_data_at();
     let mut roots = BTreeMap::new();

@@ -20,8 +20,8 @@ type Weight = [u8; WEIGHT_BYTES];
 
 /// Checks whether every blob matches the commitment paired with it.
 ///
-/// Also returns `false` for an empty list, or if a blob is all zeros, which never happens in a checkpoint. After `false`, check
-/// the blobs individually with [`Blob::commitment`].
+/// Returns `false` on a mismatch, but also for an empty list or an all-zero blob, which never occurs in a checkpoint. After
+/// `false`, check the blobs individually with [`Blob::commitment`].
 pub fn commitments_match(pairs: &[(&Blob, BlobCommitment)]) -> bool {
     let points: Result<Vec<G1Point>, _> =
         pairs.iter().map(|(_, commitment)| G1Point::key_validate(commitment.as_bytes())).collect();
@@ -43,8 +43,8 @@ fn weights(pairs: &[(&Blob, BlobCommitment)]) -> Vec<Weight> {
     (0..).map(weight).take(pairs.len()).collect()
 }
 
-/// Returns the weighted sum of the blobs, or `None` if an element is not below the BLS12-381 modulus. Such a blob has no
-/// commitment, but modular reduction would make its sum equal to that of a valid blob.
+/// Returns the weighted sum of the blobs, or `None` if an element is not below the BLS12-381 modulus. A blob with such an element
+/// is invalid, and must be rejected here because the modular sum would hide that.
 fn weighted_sum(pairs: &[(&Blob, BlobCommitment)], weights: &[Weight]) -> Option<Blob> {
     // Each product has at most 383 bits, so the 512-bit sums need to be reduced only once, at the end.
     let mut sums = vec![U512::ZERO; FIELDS_PER_BLOB];

@@ -14,11 +14,11 @@ pub struct BlockEnd {
     pub state: BlockEndState,
     /// The root of the archive tree before the block.
     pub last_archive_root: Fr,
-    /// Root of the note hash tree.
+    /// The root of the note hash tree after the block.
     pub note_hash_root: Fr,
-    /// Root of the nullifier tree.
+    /// The root of the nullifier tree after the block.
     pub nullifier_root: Fr,
-    /// Root of the public data tree.
+    /// The root of the public data tree after the block.
     pub public_data_root: Fr,
     /// The root of the L1-to-L2 message tree. Only the first block of a checkpoint has this field.
     pub l1_to_l2_message_root: Option<Fr>,
@@ -36,14 +36,12 @@ pub struct DecodedBlock {
 /// A checkpoint as decoded from blob fields. It has at least one block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodedCheckpoint {
-    /// The blocks, in order.
     pub blocks: Vec<DecodedBlock>,
     /// The number of blob fields in the checkpoint, including the end marker and excluding the padding.
     pub num_fields: u32,
 }
 
 impl DecodedBlock {
-    /// Returns the block number.
     pub const fn number(&self) -> BlockNumber {
         self.end.marker.block_number
     }
@@ -89,7 +87,8 @@ impl BlockEnd {
     }
 }
 
-/// Encodes the end of a block as blob fields. There are seven fields if the message tree root is present, and otherwise six.
+/// Encodes the markers and tree roots that follow a block's transactions as blob fields. There are seven fields if `end` has the
+/// root of the L1-to-L2 message tree, and otherwise six.
 ///
 /// # Errors
 /// [`BlobCodecError::TooLarge`] if a number does not fit its marker.

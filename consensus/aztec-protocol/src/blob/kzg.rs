@@ -8,7 +8,8 @@ use sha2::{Digest, Sha256};
 
 use super::{BLOB_BYTES, Blob, BlobCodecError, COMMITMENT_BYTES};
 
-/// The precomputation level of the KZG library, which is off. The tables speed up only cell proofs, and take 100 MB.
+/// The precomputation level of the KZG library, where 0 turns it off. Precomputed tables would take 100 MB, and speed up only the
+/// proofs for data availability sampling (cell proofs).
 const PRECOMPUTE: u64 = 0;
 
 /// Version byte of a versioned hash. Source: EIP-4844.
@@ -27,12 +28,10 @@ impl BlobCommitment {
         Self(point)
     };
 
-    /// Wraps the bytes of a commitment.
     pub const fn new(bytes: [u8; COMMITMENT_BYTES]) -> Self {
         Self(bytes)
     }
 
-    /// Returns the commitment's 48 bytes.
     pub const fn as_bytes(&self) -> &[u8; COMMITMENT_BYTES] {
         &self.0
     }
@@ -67,7 +66,7 @@ impl Blob {
     /// Computes the EIP-4844 versioned hash that identifies the blob on L1.
     ///
     /// # Errors
-    /// The same as for [`Self::commitment`].
+    /// [`BlobCodecError::Kzg`] for an element that is not below the BLS12-381 scalar modulus.
     pub fn versioned_hash(&self) -> Result<B256, BlobCodecError> {
         Ok(self.commitment()?.versioned_hash())
     }

@@ -16,21 +16,16 @@ const CHECKPOINT_END_PREFIX: u64 = 2_355_328_067;
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/tx_start_marker.ts`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TxStartMarker {
-    /// The number of blob fields of the transaction, including this marker. The official decoder does not check it against the
-    /// other counts.
+    /// The number of blob fields that the transaction occupies, including this marker. The official decoder does not check that
+    /// it agrees with the marker's counts of note hashes, logs and so on.
     pub num_blob_fields: u32,
     /// The code for the parts of the transaction that reverted: 0 for none, 1 for the application logic, 2 for the teardown, 3
     /// for both.
     pub revert_code: u8,
-    /// Number of note hashes.
     pub num_note_hashes: u16,
-    /// Number of nullifiers.
     pub num_nullifiers: u16,
-    /// Number of messages to L1.
     pub num_l2_to_l1_messages: u16,
-    /// Number of public data writes.
     pub num_public_data_writes: u16,
-    /// Number of private logs.
     pub num_private_logs: u16,
     /// The total number of fields in all private logs, excluding their length prefixes. The official decoder does not check it.
     pub private_logs_length: u16,
@@ -55,7 +50,6 @@ impl std::fmt::Display for TxStartMarker {
 /// Source: npm @aztec/blob-lib 4.1.2, `src/encoding/block_end_marker.ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockEndMarker {
-    /// The number of transactions in the block.
     pub num_txs: u16,
     /// The block number, which must fit in 32 bits.
     pub block_number: BlockNumber,

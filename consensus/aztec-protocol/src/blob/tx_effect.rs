@@ -25,9 +25,7 @@ pub struct TxEffect {
     /// The code for the parts of the transaction that reverted: 0 for none, 1 for the application logic, 2 for the teardown, 3
     /// for both.
     pub revert_code: u8,
-    /// Hash of the transaction.
     pub tx_hash: Fr,
-    /// The fee that the transaction paid.
     pub transaction_fee: Fr,
     /// The new note hashes. None of them may be zero.
     pub note_hashes: Vec<Fr>,
@@ -35,38 +33,31 @@ pub struct TxEffect {
     pub nullifiers: Vec<Fr>,
     /// The hashes of the messages sent to L1. None of them may be zero.
     pub l2_to_l1_messages: Vec<Fr>,
-    /// Public data writes.
     pub public_data_writes: Vec<PublicDataWrite>,
     /// The private logs, each as the fields that were emitted, without padding.
     pub private_logs: Vec<Vec<Fr>>,
-    /// Public logs.
     pub public_logs: Vec<PublicLog>,
-    /// Contract class logs, at most one.
+    /// The logs that publish a contract class's code. A transaction has at most one.
     pub contract_class_logs: Vec<ContractClassLog>,
 }
 
-/// A write to the public data tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PublicDataWrite {
     /// The key of the leaf in the public data tree.
     pub leaf_slot: Fr,
-    /// The new value of the leaf.
     pub value: Fr,
 }
 
 /// A log emitted by a public function.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicLog {
-    /// The address of the contract that emitted the log.
     pub contract_address: Fr,
-    /// The content of the log.
     pub fields: Vec<Fr>,
 }
 
 /// A contract class's code, published as a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContractClassLog {
-    /// The address of the contract that emitted the log.
     pub contract_address: Fr,
     /// The content of the log, without padding.
     pub fields: Vec<Fr>,

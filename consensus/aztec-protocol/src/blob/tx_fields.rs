@@ -11,17 +11,11 @@ use crate::field::Fr;
 pub struct TxFields {
     /// The start marker, exactly as it appears in the blob.
     pub marker: TxStartMarker,
-    /// Hash of the transaction.
     pub tx_hash: Fr,
-    /// The fee that the transaction paid.
     pub transaction_fee: Fr,
-    /// Note hashes.
     pub note_hashes: Vec<Fr>,
-    /// Nullifiers.
     pub nullifiers: Vec<Fr>,
-    /// Hashes of messages to L1.
     pub l2_to_l1_messages: Vec<Fr>,
-    /// Public data writes.
     pub public_data_writes: Vec<PublicDataWrite>,
     /// The private logs, each as the fields that were emitted, without padding.
     pub private_logs: Vec<Vec<Fr>>,
@@ -107,7 +101,6 @@ fn take<'a>(fields: &'a [Fr], wanted: usize, what: &'static str) -> Result<(&'a 
     fields.split_at_checked(wanted).ok_or(BlobCodecError::Truncated { what, wanted, left: fields.len() })
 }
 
-/// Converts a count to a field element.
 pub(super) fn count_to_field(count: usize) -> Fr {
     Fr::from_u64(u64::try_from(count).unwrap_or(u64::MAX))
 }

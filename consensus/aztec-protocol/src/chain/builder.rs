@@ -31,7 +31,7 @@ pub struct CheckpointBuilder {
     last_archive_root: Fr,
     /// The state after the most recently added block, including this checkpoint's L1-to-L2 messages.
     state: ChainState,
-    /// The cached snapshots of the message and archive trees in `state`. Computing either takes about thirty hashes.
+    /// The root and size of the L1-to-L2 message tree, cached because computing the root takes about thirty hashes.
     messages: TreeSnapshot,
     archive: TreeSnapshot,
     sponge: SpongeBlob,
@@ -179,7 +179,8 @@ impl CheckpointBuilder {
         if u128::from(mana) > limit { Err(CheckpointBuildError::Mana { block, mana, limit }) } else { Ok(mana) }
     }
 
-    /// Builds the block's header, with `sponge_blob_hash` left as zero for the caller to fill in.
+    /// Builds the block's header. Its `sponge_blob_hash`, the running hash over the checkpoint's blob fields, is left as zero for
+    /// the caller to fill in.
     fn header(&self, block: BlockNumber, content: &BlockContent) -> BlockHeader {
         BlockHeader {
             last_archive: self.archive,

@@ -11,28 +11,24 @@ use crate::units::{BlockNumber, CheckpointNumber, Slot};
 /// The inputs to a checkpoint, apart from the content of its blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckpointInputs {
-    /// L1 chain id.
     pub chain_id: u64,
-    /// The rollup's version.
     pub rollup_version: u64,
-    /// Number of the checkpoint.
     pub checkpoint: CheckpointNumber,
-    /// The number of the checkpoint's first block.
     pub first_block: BlockNumber,
     /// The slot in which the checkpoint is proposed.
     pub slot: Slot,
     /// The start time of the slot, in Unix seconds.
     pub timestamp: u64,
-    /// L1 recipient of rewards.
+    /// The L1 address that receives the checkpoint's rewards.
     pub coinbase: Address,
-    /// L2 recipient of fees.
+    /// The L2 address that receives fees.
     pub fee_recipient: Fr,
     /// The gas prices for all blocks of the checkpoint.
     pub gas_fees: GasFees,
     /// The limit on the total mana of all blocks. It is `None` when rebuilding a checkpoint that is already on L1, because the
     /// rollup contract has checked the limit.
     pub mana_limit: Option<u128>,
-    /// The checkpoint's messages from L1, unpadded.
+    /// The checkpoint's L1-to-L2 messages, without the zeros that pad them to a full subtree.
     pub messages: Vec<Fr>,
     /// The out hashes (Merkle roots over the messages to L1) of the epoch's earlier checkpoints, in order.
     pub previous_out_hashes: Vec<Fr>,
@@ -41,13 +37,11 @@ pub struct CheckpointInputs {
 /// A block that was added to a checkpoint, with the header and hashes computed from its content and its position in the chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuiltBlock {
-    /// The block's header.
     pub header: BlockHeader,
     /// The hash of the header, which is also the block's leaf in the archive tree.
     pub hash: Fr,
     /// The root and size of the archive tree after this block.
     pub archive: TreeSnapshot,
-    /// The number of transactions in the block.
     pub num_txs: u16,
 }
 
@@ -58,7 +52,6 @@ pub struct BuiltCheckpoint {
     pub earlier_blocks: Vec<BuiltBlock>,
     /// The last block. It is stored separately because every checkpoint has at least one block.
     pub last_block: BuiltBlock,
-    /// The checkpoint's header.
     pub header: CheckpointHeader,
     /// All field elements of the checkpoint's blobs, without padding.
     pub blob_fields: Vec<Fr>,
@@ -73,7 +66,8 @@ pub struct BuiltCheckpoint {
 }
 
 impl CheckpointInputs {
-    /// Returns the global variables for one of the checkpoint's blocks. Only the block number differs between blocks.
+    /// Returns the global variables (chain, slot, time, fees and their recipients) for the header of one of the checkpoint's
+    /// blocks. Only the block number differs between blocks.
     pub(super) fn global_variables(&self, block_number: BlockNumber) -> GlobalVariables {
         GlobalVariables {
             chain_id: Fr::from_u64(self.chain_id),

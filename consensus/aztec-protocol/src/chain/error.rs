@@ -16,9 +16,10 @@ pub enum CheckpointBuildError {
     Order {
         block: BlockNumber,
         checkpoint: CheckpointNumber,
-        /// The number of blocks in the state's archive tree, excluding genesis.
+        /// The number of blocks in the state on which the checkpoint was to be built, excluding genesis.
         blocks: u64,
-        /// The number of checkpoints whose messages are in the state's L1-to-L2 message tree.
+        /// The number of checkpoints in the state on which the checkpoint was to be built, derived from the size of its L1-to-L2
+        /// message tree.
         checkpoints: u64,
     },
     /// A tree is full.
@@ -59,7 +60,7 @@ pub enum CheckpointBuildError {
         block: BlockNumber,
         tree: &'static str,
         found: TreeSnapshot,
-        /// The root and size expected from the tree before the block and the number of transactions.
+        /// The root and size that the tree should have, given its state before the block and the block's number of transactions.
         expected: TreeSnapshot,
     },
 }

@@ -14,8 +14,8 @@ use crate::tx::Tx;
 use crate::units::DutyKind;
 use crate::units::{BlockIndex, SigningRoot};
 
-/// The domain separators that start each kind of signed message. They prevent a signature for one kind from being valid for
-/// another kind.
+/// The domain separator that starts the signed message of a block proposal. Each kind of message has its own, so that a signature
+/// for one kind is not valid for another.
 const BLOCK_PROPOSAL: u32 = 0;
 const CHECKPOINT_ATTESTATION: u64 = 1;
 const CHECKPOINT_PROPOSAL: u32 = 3;
@@ -24,8 +24,7 @@ const SIGNED_TXS: u32 = 4;
 /// The protocol family, chain and rollup for which signing roots are computed. This type computes the signing roots of all gossip
 /// messages.
 ///
-/// Signed messages of 4.x include neither the chain id nor the rollup address. Later families sign both, so callers already pass
-/// them.
+/// The 4.x family signs neither the chain id nor the rollup address. They are stored anyway, because later families sign both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SigningDomain {
     family: Family,
@@ -39,12 +38,10 @@ impl SigningDomain {
         Self { family: Family::V4, chain_id, rollup }
     }
 
-    /// Returns the L1 chain id.
     pub const fn chain_id(&self) -> u64 {
         self.chain_id
     }
 
-    /// Returns the rollup's address.
     pub const fn rollup(&self) -> Address {
         self.rollup
     }

@@ -37,7 +37,8 @@ fn after(state: &PartialState, transactions: u32) -> PartialState {
     PartialState { note_hash: grown(state.note_hash), nullifier: grown(state.nullifier), public_data: state.public_data }
 }
 
-/// Returns a block with one transaction that occupies `fields` blob fields, not counting the block-end fields.
+/// Returns a block with one transaction that occupies `fields` blob fields. The markers and tree roots at the end of the block
+/// are not counted.
 fn block_of(state: &PartialState, fields: usize) -> BlockContent {
     let log = PublicLog { contract_address: Fr::from_u64(1), fields: vec![Fr::from_u64(2); fields - 6] };
     let effect = TxEffect { nullifiers: vec![Fr::from_u64(3)], public_logs: vec![log], ..TxEffect::default() };
