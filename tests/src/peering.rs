@@ -37,7 +37,6 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(40);
 pub const SUB_SLOTS: [(&str, &str); 2] = [("SEQ_BLOCK_DURATION_MS", "2000"), ("SEQ_L1_PUBLISHING_TIME_ALLOWANCE_IN_SLOT", "3")];
 
 alloy::sol! {
-    #[allow(missing_docs)]
     function getProposerAt(uint256 timestamp) external returns (address);
 }
 

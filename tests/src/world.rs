@@ -58,6 +58,7 @@ pub struct World {
     directory: PathBuf,
     ready_ms: u64,
     wakes: Vec<Wake>,
+    /// The L1 accounts from which validators outside this cluster publish their checkpoints.
     pub(crate) other_publishers: Vec<alloy::primitives::Address>,
     created: serde_json::Value,
 }

@@ -8,7 +8,7 @@ use crate::attestations::{AttestationFault, CommitteeAttestations};
 use crate::units::CheckpointNumber;
 
 mod abi {
-    #![allow(missing_docs, unreachable_pub, reason = "generated")]
+    #![allow(unreachable_pub, reason = "generated")]
     alloy_sol_types::sol! {
         struct CommitteeAttestations { bytes signatureIndices; bytes signaturesOrAddresses; }
         function invalidateBadAttestation(

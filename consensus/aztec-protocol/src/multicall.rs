@@ -11,7 +11,7 @@ use alloy_sol_types::{SolCall, SolValue};
 pub const MULTICALL3: Address = address!("cA11bde05977b3631167028862bE2a173976CA11");
 
 mod abi {
-    #![allow(missing_docs, unreachable_pub, reason = "generated")]
+    #![allow(unreachable_pub, reason = "generated")]
     alloy_sol_types::sol! {
         struct Call3 { address target; bool allowFailure; bytes callData; }
         function aggregate3(Call3[] calls);

@@ -20,7 +20,7 @@ pub const MAX_FEE_ASSET_PRICE_MODIFIER: i64 = 100;
 pub const PROPOSE_SELECTOR: [u8; 4] = abi::proposeCall::SELECTOR;
 
 mod abi {
-    #![allow(missing_docs, unreachable_pub, clippy::too_many_arguments, reason = "generated")]
+    #![allow(unreachable_pub, clippy::too_many_arguments, reason = "generated")]
     alloy_sol_types::sol! {
         struct GasFees { uint128 feePerDaGas; uint128 feePerL2Gas; }
         struct ProposedHeader {

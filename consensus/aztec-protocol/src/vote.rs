@@ -12,7 +12,7 @@ use crate::units::{SigningRoot, Slot};
 const MESSAGE_BYTES: usize = 66;
 
 mod abi {
-    #![allow(missing_docs, unreachable_pub, reason = "generated")]
+    #![allow(unreachable_pub, reason = "generated")]
     alloy_sol_types::sol! {
         struct Signal { address payload; uint256 slot; address instance; }
         struct Vote { bytes votes; uint256 slot; }

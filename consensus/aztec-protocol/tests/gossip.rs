@@ -5,7 +5,7 @@
 #[path = "fixture/compact.rs"]
 #[allow(unreachable_pub, reason = "shared by the vector tests")]
 mod compact;
-#[allow(dead_code, unreachable_pub, missing_docs, reason = "shared by the vector tests, none of which needs all of it")]
+#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
 mod fixture;
 
 use alloy_primitives::Address;

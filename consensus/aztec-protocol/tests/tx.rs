@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a driver of vectors: a panic is its verdict")]
 
-#[allow(dead_code, unreachable_pub, missing_docs, reason = "shared by the vector tests, none of which needs all of it")]
+#[allow(dead_code, unreachable_pub, reason = "shared by the vector tests, none of which needs all of it")]
 mod fixture;
 
 #[allow(unreachable_pub, reason = "shared by the tests of transactions")]

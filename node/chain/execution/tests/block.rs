@@ -2,7 +2,7 @@
 //! each limit.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
-#![allow(dead_code, unreachable_pub, missing_docs, reason = "helpers of other crates' tests, of which not all is needed")]
+#![allow(dead_code, unreachable_pub, reason = "helpers of other crates' tests, of which not all is needed")]
 
 #[path = "../../../../consensus/aztec-protocol/tests/fixture/compact.rs"]
 mod compact;

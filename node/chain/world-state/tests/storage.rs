@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic is the verdict")]
 
-#[allow(dead_code, unreachable_pub, missing_docs, reason = "shared by the tests, none of which needs all of it")]
+#[allow(dead_code, unreachable_pub, reason = "shared by the tests, none of which needs all of it")]
 mod database;
 
 use std::sync::Arc;

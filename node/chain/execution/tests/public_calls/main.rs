@@ -1,7 +1,7 @@
 //! Tests transactions with public calls on a real world state.
 
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
-#![allow(dead_code, unreachable_pub, missing_docs, reason = "helpers of other crates' tests, of which not all is needed")]
+#![allow(dead_code, unreachable_pub, reason = "helpers of other crates' tests, of which not all is needed")]
 
 #[path = "../../../world-state/tests/database/mod.rs"]
 mod database;
