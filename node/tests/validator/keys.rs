@@ -78,7 +78,7 @@ async fn a_refusal_changes_no_file_and_leaves_none() {
     host.refused(&new("--staker-output taken/keystore.json"), "exists").await;
     host.refused(&new("--staker-output keys/staker.json"), "beside_keystore").await;
     for (words, fault) in
-        [("junk junk", "2 words"), (&WORDS.replace("junk", "junky"), "place 12"), (&"junk ".repeat(12), "checksum")]
+        [("junk junk", "2 words"), (&WORDS.replace("junk", "junky"), "position 12"), (&"junk ".repeat(12), "checksum")]
     {
         host.write("words", words);
         host.refused(&new("--count 1 --from-mnemonic words"), "content").await.assert_contains(fault).assert_omits("junk");

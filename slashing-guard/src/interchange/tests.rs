@@ -267,7 +267,7 @@ fn another_version_is_refused_by_name_whatever_else_it_holds() {
 fn a_file_that_no_export_writes_is_refused_even_under_a_right_checksum() {
     let text = exported(&released()).to_json();
     let refusals = [
-        (forged(&text, "\"stop_line\": 30", "\"stop_line\": 29"), "stop line 29"),
+        (forged(&text, "\"stop_line\": 30", "\"stop_line\": 29"), "stop line is 29"),
         (forged(&text, "\"slot\": 20", "\"slot\": 31"), "above its attester's stop line"),
         (forged(&text, "\"checkpoint_proposal\"", "\"slashing_vote\""), "listed twice"),
         (forged(&text, "\"index\": 3,", ""), "index"),

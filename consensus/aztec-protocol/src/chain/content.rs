@@ -85,9 +85,9 @@ mod tests {
             BlockContent::try_from(block).unwrap_err().to_string()
         };
         let fields = refusal(|block| block.transactions[0].marker.num_blob_fields -= 1);
-        assert!(fields.contains("transaction 0 of block 0") && fields.contains("num_blob_fields: 8"), "{fields}");
+        assert!(fields.contains("transaction 0 of block 0") && fields.contains("declares (8 fields"), "{fields}");
         let logs = refusal(|block| block.transactions[0].marker.private_logs_length += 1);
-        assert!(logs.contains("private_logs_length: 4"), "{logs}");
+        assert!(logs.contains("private logs of 4 fields"), "{logs}");
     }
 
     #[test]

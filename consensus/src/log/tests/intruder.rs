@@ -198,7 +198,7 @@ async fn a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_thre
         assert!(matches!(error, TransportCallError::Refused { refused: FrameRefusal::Diverged { index: 1, .. }, .. }), "{error}");
     }
     let reason = first.view().halted.unwrap();
-    assert!(reason.contains("[2, 3]"), "{reason}");
+    assert!(reason.contains("contradict it: 2, 3)"), "{reason}");
     drop(first);
     cluster.shutdown().await;
 }

@@ -25,7 +25,7 @@ pub(super) async fn run_scenario(setup: &mut CompanionScenario<'_>) -> Result<()
     for (what, bytes, words) in [
         ("a frame over 64 KiB", frame(b'Q', &vec![0; 64 << 10])[..5].to_vec(), "at most 65536"),
         ("a statement without its end", [parse.clone(), frame(b'H', &[])].concat(), "within 5 s"),
-        ("a frame that the replicas cannot read", [frame(b'B', b"no end"), frame(b'S', &[])].concat(), "no frame"),
+        ("a frame that the replicas cannot read", [frame(b'B', b"no end"), frame(b'S', &[])].concat(), "not a valid frame"),
     ] {
         let mut connection = PgTestClient::open(access).await?;
         connection.send(&bytes).await?;

@@ -48,7 +48,11 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
             |it| *it == MissCause::NothingToBuild,
             "SEQ_MIN_TX_PER_BLOCK"
         ),
-        sequencer(ReplicaSetup { always_late: true, ..manner() }, |it| *it == MissCause::Late, "TooLateToStart"),
+        sequencer(
+            ReplicaSetup { always_late: true, ..manner() },
+            |it| *it == MissCause::Late,
+            "the deadline for starting the slot"
+        ),
         sequencer(ReplicaSetup { handing_over: true, ..manner() }, |it| *it == MissCause::HandingOver, "leadership"),
         sequencer(
             ReplicaSetup { slots_to_floor: 100, ..manner() },
