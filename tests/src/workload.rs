@@ -54,7 +54,8 @@ pub struct TxRun {
     pub processor_us: u64,
 }
 
-/// The effect and gas of a transaction that can be included in a block.
+/// The effect that executing a transaction produced, and the gas that it used. Only a transaction whose execution did not fail
+/// has this result.
 #[derive(Debug, PartialEq, Eq)]
 pub struct IncludedTx {
     pub effect: TxEffect,

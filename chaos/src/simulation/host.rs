@@ -79,7 +79,7 @@ pub(super) enum DiskReplacement {
     Unchanged,
     /// The new contents lack some acknowledged vote or entry.
     LostData,
-    /// The new contents restore all acknowledged votes and entries, some of which had been lost.
+    /// The old disk contents lacked a vote or entry that the replica had acknowledged, and the new contents have all of them.
     RestoredData,
 }
 

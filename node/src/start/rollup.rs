@@ -75,8 +75,9 @@ impl RollupConnector {
         })
     }
 
-    /// Waits until the process must restart to read the right rollup. If `read` is `None`, that is when L1 becomes usable.
-    /// Otherwise it is when the log is bound to a rollup other than `read`.
+    /// Waits until the process must restart, which is the only way to change its rollup because it selects one only at startup.
+    /// `read` is the rollup that it selected, or `None` if L1 was not usable then. With `None`, this returns once L1 is usable.
+    /// Otherwise it returns only if the signing log turns out to be bound to a different rollup.
     pub(super) async fn wait_until_restart_needed(&self, log: &SigningLog, read: Option<RollupId>) {
         let Some(read) = read else { return self.until_l1_answers(log).await };
         // Wait for the binding, because a replica that joins a cluster receives it only through replication.

@@ -50,7 +50,8 @@ pub enum InvalidReason {
     /// A setup call targets a function that only its own contract may call, but comes from another address.
     #[error("Setup only_self function called with incorrect msg_sender")]
     SetupSender,
-    /// A setup call hides its caller, but the function requires a visible caller.
+    /// A setup call has the null `msg_sender`, which a private function passes to keep its contract's address secret. The allow
+    /// list forbids that value for the called function.
     #[error("Setup function called with null msg sender")]
     SetupNullSender,
     /// The transaction's anchor block, whose state its private functions read, is not in the chain.

@@ -59,7 +59,8 @@ fn list(failures: &[EndpointFailure]) -> String {
 }
 
 impl PoolExhausted {
-    /// Extracts a `PoolExhausted` from the alloy transport error that wraps it.
+    /// Returns the `PoolExhausted` inside an alloy transport error, if there is one. Alloy erases the error's type, and callers
+    /// need it to distinguish an unreachable L1 from other transport errors.
     pub(crate) fn of(kind: &TransportErrorKind) -> Option<Self> {
         kind.as_custom().and_then(|error| error.downcast_ref::<Self>()).cloned()
     }

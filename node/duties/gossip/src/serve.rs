@@ -17,7 +17,8 @@ use tokio::sync::mpsc;
 
 use crate::gossip::{Gossip, GossipState};
 
-/// The maximum number of transactions in one response to a peer.
+/// The maximum number of transactions in one response to a peer. A transaction has at most 512 KiB, so this limits the
+/// transactions in a response to 8 MiB. This node's requests for a block's missing transactions use the same batch size.
 pub(crate) const MAX_BODIES_PER_RESPONSE: usize = 16;
 /// The maximum number of peer requests that are handled concurrently.
 const MAX_CONCURRENT_REQUESTS: usize = 4;

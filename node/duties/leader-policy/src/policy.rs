@@ -49,7 +49,8 @@ pub struct LeaderPolicyParts {
     pub reports: HealthReports,
     /// The handles to L1. This is `None` on a witness that does not read L1, and before L1 has first responded.
     pub chain: Option<ChainHandles>,
-    /// True if this replica is a witness, which holds no keys.
+    /// True if this replica is a witness. A witness without L1 never skips an election in favour of a fitter replica, because it
+    /// may be the only replica with the whole log.
     pub is_witness: bool,
     /// The data directory, whose disk is monitored for free space.
     pub data_directory: PathBuf,

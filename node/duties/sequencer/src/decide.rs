@@ -1,4 +1,5 @@
-//! Decides whether to start, finish or leave a slot. The decision is a pure function of the facts about the slot.
+//! Decides whether the sequencer starts building a slot, continues from the slot's claims in the log, waits, or does no more work
+//! on the slot. The decision is a pure function of [`SlotFacts`], such as the elapsed time and what is already claimed.
 
 use std::time::Duration;
 
