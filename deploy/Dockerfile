@@ -1,12 +1,17 @@
 # The image of a replica, and that of the development L1 for the demo.
 #
-#   docker build -f deploy/Dockerfile -t ollin .                        builds everything inside (needs the crates registry)
-#   docker build -f deploy/Dockerfile --target prebuilt --build-arg BINARIES=bin -t ollin DIR    takes DIR/bin/ollin, built on this host
-#   docker build -f deploy/Dockerfile --target dev-l1 --build-arg ...                            likewise; ./deploy/demo has the arguments
+#   docker build -f deploy/Dockerfile -t ollin .                        builds everything inside (needs the crates and npm registries)
+#   docker build -f deploy/Dockerfile --target prebuilt --build-arg BINARIES=bin --build-arg BB=bb -t ollin DIR
+#                                                                       takes DIR/bin/ollin, built on this host, and DIR/bb, a copy of
+#                                                                       the directory that deploy/setup/bb prints
+#   docker build -f deploy/Dockerfile --target dev-l1 --build-arg ...   likewise; ./deploy/demo has the arguments
 #
 # The classic builder, the only one that Debian 12 has, runs every stage up to the target. So those that take what was built outside stand
-# before `builder` (they need no network), and their folders default to one that is in every checkout: then nobody uses what they make.
-ARG RUNTIME_IMAGE=debian:bookworm-slim
+# first (they need no network), and their folders default to ones that are in every checkout: then nobody uses what they make.
+#
+# The proof verifier bb needs glibc 2.39, which Debian 12 does not have.
+ARG RUNTIME_IMAGE=debian:trixie-slim
+ARG NODE_IMAGE=node:24-bookworm-slim
 ARG RUST_IMAGE=rust:1.95-slim-bookworm
 
 FROM ${RUNTIME_IMAGE} AS base
@@ -34,6 +39,9 @@ CMD ["start", "--node", "--archiver", "--sequencer", "--network", "local"]
 
 FROM base AS prebuilt
 ARG BINARIES=deploy/setup
+# Without this argument the image is still built, but has no bb.
+ARG BB=${BINARIES}
+COPY ${BB}/ /usr/lib/ollin/
 COPY ${BINARIES}/ /usr/local/bin/
 
 # Keys of this chain are public: it is for the demo and for tests.
@@ -51,6 +59,10 @@ HEALTHCHECK --interval=2s --timeout=3s --retries=5 --start-period=60s CMD ["bash
 ENTRYPOINT ["ollin-dev-l1"]
 CMD ["--profile", "demo", "--funded", "test-accounts", "--listen", "0.0.0.0", "--out", "/tmp/l1.json"]
 
+FROM ${NODE_IMAGE} AS bb
+COPY deploy/setup/bb deploy/setup/bb.copyright deploy/setup/npm-into /setup/
+RUN directory=$(/setup/bb) && mv "$directory" /out
+
 FROM ${RUST_IMAGE} AS builder
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends build-essential clang libclang-dev pkg-config \
@@ -62,4 +74,5 @@ RUN ROCKSDB_OPTIMIZE=2 deploy/setup/rocksdb > /tmp/rocksdb \
     && install -D -t /out target/dist/ollin
 
 FROM base AS runtime
+COPY --from=bb /out/ /usr/lib/ollin/
 COPY --from=builder /out/ollin /usr/local/bin/ollin
