@@ -1,0 +1,111 @@
+//! Tests the verifier with a script that fails in place of `bb`. The scenario `proofs` runs the real program.
+
+use futures::future::join_all;
+use futures::poll;
+use tempfile::TempDir;
+
+use super::*;
+use crate::call::tests::recorded_transactions;
+
+struct FaultyBb(TempDir);
+
+impl FaultyBb {
+    fn new(behaviour: &str) -> Self {
+        let bb = Self(tempfile::tempdir().unwrap());
+        bb.behave(behaviour);
+        bb
+    }
+
+    fn behave(&self, behaviour: &str) {
+        std::fs::write(self.0.path().join("behaviour"), behaviour).unwrap();
+    }
+
+    async fn start(&self) -> Result<Verifier, VerifierError> {
+        let binary = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/faulty-bb");
+        let config = VerifierConfig { binary, processes: 1, threads: 1, timeout: Duration::from_secs(60) };
+        Verifier::start(config, &self.0.path().join("bb")).await
+    }
+}
+
+fn transaction() -> Tx {
+    recorded_transactions().remove(0)
+}
+
+/// Makes the last self-test too old to confirm a refusal.
+async fn age_self_test(verifier: &Verifier) {
+    verifier.0.passed.lock().await.at -= CONFIRMATION_MAX_AGE;
+}
+
+#[tokio::test]
+async fn a_bb_that_fails_the_self_test_ends_the_start_with_the_reason() {
+    for (behaviour, reason) in [
+        ("accepts-everything", "accepts an invalid proof"),
+        ("refuses-everything", "refuses a valid proof"),
+        ("other-version", "version 5.0.0, expected 4.1.2"),
+        ("missing", "exit status: 127"),
+    ] {
+        let error = FaultyBb::new(behaviour).start().await.unwrap_err().to_string();
+        assert!(error.contains(reason), "{behaviour}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_is_not_remembered_and_every_result_is_counted() {
+    let (bb, tx) = (FaultyBb::new("invalid"), transaction());
+    let verifier = bb.start().await.unwrap();
+    assert_eq!(verifier.verify(&tx, ProofSource::Wallet).await.unwrap(), ProofVerdict::Invalid);
+    bb.behave("valid");
+    assert_eq!(verifier.verify(&tx, ProofSource::Wallet).await.unwrap(), ProofVerdict::Valid);
+    bb.behave("dies");
+    assert!(matches!(verifier.verify(&tx, ProofSource::Wallet).await, Err(VerifierError::Failed { .. })));
+    assert_eq!(verifier.status(), VerifierStatus { accepted: 1, refused: 1, unanswered: 1, fault: None });
+}
+
+#[tokio::test]
+async fn a_bb_that_breaks_later_gives_no_verdict_until_a_self_test_passes() {
+    for behaviour in ["refuses-everything", "missing"] {
+        let (bb, tx) = (FaultyBb::new("valid"), transaction());
+        let verifier = bb.start().await.unwrap();
+        age_self_test(&verifier).await;
+        bb.behave(behaviour);
+        assert!(matches!(verifier.verify(&tx, ProofSource::Peer).await, Err(VerifierError::OutOfOrder { .. })), "{behaviour}");
+        bb.behave("valid");
+        assert!(verifier.verify(&tx, ProofSource::Peer).await.is_err());
+        verifier.refresh_self_test(&mut *verifier.0.passed.lock().await, SELF_TEST_INTERVAL).await.unwrap();
+        assert_eq!(verifier.verify(&tx, ProofSource::Peer).await.unwrap(), ProofVerdict::Valid);
+    }
+}
+
+#[tokio::test]
+async fn points_that_are_lost_before_or_during_a_call_are_restored_and_refuse_no_valid_proof() {
+    let (bb, tx) = (FaultyBb::new("loses-points"), transaction());
+    let verifier = bb.start().await.unwrap();
+    assert_eq!(verifier.verify(&tx, ProofSource::Block).await.unwrap(), ProofVerdict::Valid);
+    std::fs::remove_dir_all(bb.0.path().join("bb")).unwrap();
+    assert_eq!(verifier.verify(&tx, ProofSource::Block).await.unwrap(), ProofVerdict::Valid);
+}
+
+#[tokio::test]
+async fn a_bb_that_hangs_is_killed_and_gives_no_verdict() {
+    let bb = FaultyBb::new("hangs");
+    let mut verifier = bb.start().await.unwrap();
+    Arc::get_mut(&mut verifier.0).unwrap().bb.config.timeout = Duration::from_millis(100);
+    assert!(verifier.verify(&transaction(), ProofSource::Block).await.unwrap_err().to_string().contains("did not finish"));
+}
+
+#[tokio::test]
+async fn the_queue_of_wallets_is_bounded_and_a_block_goes_before_it() {
+    let (bb, tx) = (FaultyBb::new("valid"), transaction());
+    let verifier = bb.start().await.unwrap();
+    let mut wallets: Vec<_> = (0..MAX_WALLET_PROOFS).map(|_| Box::pin(verifier.verify(&tx, ProofSource::Wallet))).collect();
+    for wallet in &mut wallets {
+        assert!(poll!(wallet).is_pending());
+    }
+    assert!(matches!(verifier.verify(&tx, ProofSource::Wallet).await, Err(VerifierError::Busy)));
+    tokio::select! {
+        biased;
+        verdict = verifier.verify(&tx, ProofSource::Block) => assert_eq!(verdict.unwrap(), ProofVerdict::Valid),
+        _ = join_all(wallets) => panic!("the block waited for all wallets"),
+    }
+    assert_eq!(verifier.status().accepted, 2, "only the proof that was already running went before the block's");
+}
