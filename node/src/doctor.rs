@@ -58,6 +58,7 @@ fn settings(config: NodeConfig) -> DoctorSettings {
         admin: config.rpc.admin,
         external_ip: config.external_ip,
         p2p: config.p2p.as_ref().map(p2p),
+        verifier: config.proofs.map(|proofs| proofs.verifier),
     }
 }
 

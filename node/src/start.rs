@@ -51,6 +51,7 @@ struct StartupResources {
     ports: Option<Ports>,
     http: HttpPorts,
     p2p: Option<P2pResources>,
+    verifier: Option<ollin_verifier::Verifier>,
 }
 
 /// The progress of the first connection to L1 at the time when the signing log is opened.
@@ -89,6 +90,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
         http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
         p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,
+        verifier: crate::transactions::start_verifier(&config).await?,
     };
     let look = if store.exists() {
         FirstL1Connection::Pending
@@ -163,12 +165,12 @@ impl ReplicaRuntime {
         reached: Option<&ConnectedRollup>,
         reports: HealthReports,
     ) -> anyhow::Result<ShutdownHandles> {
-        let StartupResources { outlets, keystore, ports, http, p2p } = equipment;
+        let StartupResources { outlets, keystore, ports, http, p2p, verifier } = equipment;
         let keystore_warnings = keystore.actionable_warnings();
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports);
         let (missed, building) = match &chain {
-            Some(chain) => self.engines().spawn_duty_tasks(chain, &leading, p2p.as_ref())?,
+            Some(chain) => self.engines().spawn_duty_tasks(chain, &leading, p2p.as_ref(), verifier)?,
             None => (missed::empty_feed(self.log.replica()), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
@@ -201,7 +203,7 @@ impl ReplicaRuntime {
         // Exit if Raft stops. A full replica's other tasks would fail too, but a witness has none, and its lost vote must not
         // go unnoticed.
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
-        let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1)));
+        let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
         let commands = http.serve(views, config, tasks, shutdown);
         let sources = admin::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip };

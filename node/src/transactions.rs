@@ -10,11 +10,8 @@ use ollin_consensus::SigningLog;
 use ollin_l1::L1;
 use ollin_mempool::{Mempool, Pool, PoolSync};
 use ollin_rpc::ChainApi;
-use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
-
-/// True if the node verifies transactions' proofs, which Ollin cannot do yet. The value is reported to wallets, which skip
-/// proving when it is false.
-pub(crate) const PROOFS_CHECKED: bool = false;
+use ollin_schema::view::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
+use ollin_verifier::{Verifier, VerifierStatus};
 
 /// The transaction pool, the block executor, and the JSON-RPC API on top of the pool and the archive.
 #[derive(Clone)]
@@ -31,9 +28,10 @@ impl Transactions {
         archiver: &ArchiverHandle,
         log: &SigningLog,
         config: &NodeConfig,
+        verifier: Option<Verifier>,
     ) -> anyhow::Result<(Self, PoolSync)> {
         let archiver = archiver.clone();
-        let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone())
+        let pool = Pool::open(&config.data_directory.join("pool"), l1.clone(), archiver.clone(), config.pool.clone(), verifier)
             .context("the pool")?;
         let (mempool, exchange) = PoolSync::connect(pool, log);
         let executor = Executor::new(archiver.clone(), mempool.clone());
@@ -65,7 +63,18 @@ impl Transactions {
             rehearsed_by: block.rehearsed_by,
         });
         let pool = PoolSection { pending: pool.pending, bytes: pool.bytes, oldest_ms };
-        TransactionsSection { proofs_checked: PROOFS_CHECKED, pool, state, last_block, last_executed }
+        let proofs = self.verifier_status().map(|status| ProofsSection {
+            accepted: status.accepted,
+            refused: status.refused,
+            unanswered: status.unanswered,
+            verifier_works: status.fault.is_none(),
+        });
+        TransactionsSection { proofs_checked: proofs.is_some(), proofs, pool, state, last_block, last_executed }
+    }
+
+    /// Returns the status of the proof verifier, or `None` if proofs are not verified.
+    pub(crate) fn verifier_status(&self) -> Option<VerifierStatus> {
+        self.mempool.pool().verifier().map(Verifier::status)
     }
 
     fn state(&self) -> Option<StateSection> {
@@ -80,6 +89,13 @@ impl Transactions {
             messages: trees.l1_to_l2_message.root.to_word(),
         })
     }
+}
+
+/// Starts the proof verifier, if the settings ask for one.
+pub(crate) async fn start_verifier(config: &NodeConfig) -> anyhow::Result<Option<Verifier>> {
+    let Some(proofs) = &config.proofs else { return Ok(None) };
+    let verifier = Verifier::start(proofs.verifier.clone(), &config.data_directory.join("bb")).await;
+    verifier.map(Some).context("proofs cannot be verified: set BB_BINARY_PATH to a bb 4.1.2 that runs here (see docs/install.md)")
 }
 
 pub(crate) fn gauge(name: &'static str, value: impl TryInto<u32>) {

@@ -19,6 +19,7 @@ use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
+use ollin_verifier::Verifier;
 use tokio_util::sync::CancellationToken;
 
 use super::p2p::P2pResources;
@@ -92,6 +93,7 @@ impl Engines<'_> {
         chain: &ChainHandles,
         leading: &LeaderPolicyHandle,
         p2p: Option<&P2pResources>,
+        verifier: Option<Verifier>,
     ) -> anyhow::Result<(MissedFeed, Option<BlockBuildingHandles>)> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let sources = missed::RecorderSources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
@@ -109,7 +111,11 @@ impl Engines<'_> {
         spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
         Ok((
             missed,
-            chain.archiver.as_ref().map(|archiver| self.spawn_building_tasks(chain, (l1, archiver), reports, p2p)).transpose()?,
+            chain
+                .archiver
+                .as_ref()
+                .map(|archiver| self.spawn_building_tasks(chain, (l1, archiver), reports, p2p, verifier))
+                .transpose()?,
         ))
     }
 
@@ -119,8 +125,16 @@ impl Engines<'_> {
         (l1, archiver): (&L1, &ArchiverHandle),
         reports: missed::MissReporters,
         p2p: Option<&P2pResources>,
+        verifier: Option<Verifier>,
     ) -> anyhow::Result<BlockBuildingHandles> {
-        let (transactions, exchange) = Transactions::open(l1, archiver, self.log, self.config)?;
+        if let Some(verifier) = verifier.clone() {
+            spawn(
+                self.tasks,
+                "self-tests of the verifier",
+                ok(self.shutdown.clone().run_until_cancelled_owned(verifier.monitor())),
+            );
+        }
+        let (transactions, exchange) = Transactions::open(l1, archiver, self.log, self.config, verifier)?;
         let (executor, keystore) = (transactions.executor.clone(), || Arc::clone(&chain.keystore));
         let gossip =
             p2p.map(|p2p| self.join_network(p2p, (l1, archiver), keystore(), transactions.mempool.clone())).transpose()?;

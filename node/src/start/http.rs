@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::task::{Tasks, ok, spawn};
 use crate::p2p::P2pStatusView;
 use crate::status::Feeds;
-use crate::transactions::{PROOFS_CHECKED, Transactions};
+use crate::transactions::Transactions;
 
 /// The version of the official node that this node reports to clients.
 const AZTEC_VERSION: &str = "4.1.2";
@@ -100,7 +100,7 @@ impl HttpPorts {
     }
 }
 
-pub(super) fn describe(l1: &L1, around: &RelatedContracts) -> NodeDescription {
+pub(super) fn describe(l1: &L1, around: &RelatedContracts, config: &NodeConfig) -> NodeDescription {
     let (constants, contracts) = (l1.constants(), l1.contracts());
     let version = VersionHeaders {
         package_version: AZTEC_VERSION.to_owned(),
@@ -131,7 +131,7 @@ pub(super) fn describe(l1: &L1, around: &RelatedContracts) -> NodeDescription {
             ..L1ContractAddresses::default()
         },
         protocol_contract_addresses: ProtocolContractAddresses::default(),
-        real_proofs: PROOFS_CHECKED,
+        real_proofs: config.proofs.as_ref().is_some_and(|proofs| proofs.is_announced),
     };
     NodeDescription { info: Arc::new(node_info), version }
 }

@@ -5,9 +5,13 @@ use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase}
 use ollin_guard::Duty;
 use ollin_leader_policy::signers::SigningFaults;
 use ollin_schema::view::{L1Section, StatusWarning};
+use ollin_verifier::VerifierStatus;
 
 use super::StatusFeed;
+use crate::transactions::Transactions;
 
+/// The number of refused proofs, without a single accepted one, from which the status warns.
+const SUSPICIOUS_REFUSALS: u64 = 20;
 /// The publisher balance below which the status warns. It is 0.1 ether, the minimum that the operators' guide recommends.
 const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 
@@ -68,6 +72,20 @@ impl StatusFeed {
         if self.sources.started_without_l1 {
             let does = "this replica votes, and does nothing else until it answers";
             warn("l1_missing", format!("L1 has not been usable since the start: {does}. See the log for the reason"));
+        }
+        match self.sources.transactions.as_ref().and_then(Transactions::verifier_status) {
+            // The reason may name files, and warnings are public.
+            Some(VerifierStatus { fault: Some(_), .. }) => {
+                warn(
+                    "verifier",
+                    "the proof verifier is broken, so this replica accepts no new transaction: see its log".to_owned(),
+                );
+            }
+            Some(VerifierStatus { accepted: 0, refused: refused @ SUSPICIOUS_REFUSALS.., .. }) => {
+                let remedy = "check that wallets make real proofs of 4.1.2";
+                warn("proofs_refused", format!("the verifier has refused {refused} proofs and accepted none: {remedy}"));
+            }
+            Some(_) | None => {}
         }
         for code in &self.sources.keystore_warnings {
             warn(code, "the keystore's files need attention: see this replica's startup log for details".to_owned());

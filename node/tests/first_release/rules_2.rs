@@ -192,7 +192,7 @@ async fn the_pools_hold_the_pending_transactions_and_the_bodies_of_the_mined_one
     let pending: Vec<Tx> = read_json(&kept, "pending.json");
     for (replica, mined_bodies) in WITH_CHAIN.into_iter().zip(MINED_BODIES) {
         let (l1, archive) = open_archive(&kept, replica).await;
-        let pool = Pool::open(&kept.data(replica).join("pool"), l1, archive.clone(), PoolConfig::default()).unwrap();
+        let pool = Pool::open(&kept.data(replica).join("pool"), l1, archive.clone(), PoolConfig::default(), None).unwrap();
         assert_eq!((pool.summary().pending, pool.summary().bytes), (3, 301_545), "the pool was begun anew");
         let bodies: Vec<Tx> = pool.pending().into_iter().filter_map(|hash| pool.body(hash)).collect();
         assert!(bodies == pending, "replica {replica} has other pending transactions, or has them in another order");

@@ -30,7 +30,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     if let Some(last) = testnet.arguments.last_mut() {
         *last = "testnet".into();
     }
-    check_refused("network testnet", testnet, &["cannot yet check proofs on testnet"], &mut outcome).await?;
+    check_refused("network testnet", testnet, &["this version cannot build blocks on testnet"], &mut outcome).await?;
     let member = world.replicas().last().context("no replicas")?;
     let data = member.directory().join("data").display().to_string();
     check_refused(

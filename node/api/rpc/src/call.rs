@@ -107,7 +107,10 @@ impl From<PoolError> for MethodError {
         {
             return Self::Refused(error.to_string());
         }
-        tracing::warn!(%error, "a request cannot be answered");
+        // The verifier logs its own faults, and a line for each wallet in a full queue would flood the log.
+        if !matches!(error, PoolError::Verifier(_)) {
+            tracing::warn!(%error, "a request cannot be answered");
+        }
         Self::Unavailable
     }
 }

@@ -109,6 +109,9 @@ pub enum InvalidReason {
     /// because it does not verify proofs. Official nodes have no such reason.
     #[error("No proof can exist for this tx: {0}")]
     Unprovable(String),
+    /// The verifier refused the transaction's proof.
+    #[error("Invalid proof")]
+    Proof,
 }
 
 /// All the reasons why a transaction is invalid, in the official node's order. The list is empty for a valid transaction.

@@ -70,6 +70,9 @@ pub enum PoolError {
     /// wallet should send it again.
     #[error("This replica could hand the tx to no other: send it again, or to another replica")]
     NotHandedOver,
+    /// The verifier gave no verdict on the transaction's proof.
+    #[error("the proof cannot be verified now: {0}")]
+    Verifier(#[from] ollin_verifier::VerifierError),
     /// A blocking task was interrupted because the process is shutting down.
     #[error("the work was interrupted: {0}")]
     Interrupted(#[from] tokio::task::JoinError),

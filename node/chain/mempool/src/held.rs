@@ -8,7 +8,7 @@ use crate::entry::TxMetadata;
 use crate::error::PoolError;
 use crate::index::{PoolChange, TxSource};
 use crate::pool::{Pool, now_ms};
-use crate::stateless::CheckedTx;
+use crate::proof::VerifiedTx;
 
 impl Pool {
     /// Protects the transactions that a block of `slot` lists from being evicted or dropped until that slot is over.
@@ -21,7 +21,7 @@ impl Pool {
     ///
     /// # Errors
     /// [`PoolError::Store`].
-    pub fn hold(&self, slot: Slot, transactions: &[CheckedTx]) -> Result<(), PoolError> {
+    pub fn hold(&self, slot: Slot, transactions: &[VerifiedTx]) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
         let new: Vec<&Tx> = transactions
             .iter()

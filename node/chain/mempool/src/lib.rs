@@ -21,8 +21,8 @@
 //! - A mined transaction returns to the pool if its block leaves the chain before it is final.
 //! - Everything that the pool stores is bounded in number and size.
 //!
-//! Proofs are not checked. Official nodes do not check them either on the `local` network, which is the only network that this
-//! version joins.
+//! With a [`Verifier`], the pool stores only transactions whose proof this replica, or another replica that verifies proofs, has
+//! accepted. The `proof` module enforces this.
 
 mod entry;
 mod error;
@@ -34,6 +34,7 @@ mod message;
 mod pending;
 mod pool;
 mod pool_sync;
+mod proof;
 mod stateless;
 mod store;
 
@@ -41,6 +42,8 @@ pub use error::{PoolError, PoolRefusal};
 pub use index::{MAX_PENDING, PoolConfig, PoolStatus, PoolSummary, TxCandidate};
 pub use mempool::Mempool;
 pub use ollin_execution::{AllowList, ValidatorLimits};
+pub use ollin_verifier::{ProofSource, Verifier};
 pub use pool::Pool;
 pub use pool_sync::PoolSync;
+pub use proof::VerifiedTx;
 pub use stateless::{BadBody, CheckedTx};

@@ -11,16 +11,19 @@ use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
 use ollin_consensus::{Role, ServiceLink};
 use ollin_execution::{InvalidReasons, MAX_TRANSACTIONS};
+use ollin_link::Service;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_verifier::ProofSource;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Mutex, Semaphore, broadcast, mpsc, watch};
 use tokio::time::timeout;
 
 use crate::error::{PoolError, PoolRefusal};
-use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest};
+use crate::message::{BodiesResponse, MAX_BODIES_PER_RESPONSE, POOL, PoolRequest, VERIFYING_POOL};
 use crate::pool::{AddOutcome, Pool};
+use crate::proof::{VerificationLocks, VerifiedTx};
 use crate::stateless::CheckedTx;
 
 /// The time for which a wallet's submission waits for the remaining replicas, once one other replica has accepted the
@@ -48,6 +51,7 @@ pub struct Mempool {
     /// block production.
     wallets: Arc<Semaphore>,
     announcements: broadcast::Sender<TxHash>,
+    pub(crate) verification_locks: Arc<VerificationLocks>,
 }
 
 impl Mempool {
@@ -58,7 +62,16 @@ impl Mempool {
         failed: mpsc::Sender<Vec<(TxHash, String)>>,
     ) -> Self {
         let (wallets, announcements) = (Arc::new(Semaphore::new(1)), broadcast::Sender::new(ANNOUNCEMENT_QUEUE_CAPACITY));
-        Self { pool: Arc::new(pool), link, role, failed, fees: Arc::default(), wallets, announcements }
+        Self {
+            pool: Arc::new(pool),
+            link,
+            role,
+            failed,
+            fees: Arc::default(),
+            wallets,
+            announcements,
+            verification_locks: Arc::default(),
+        }
     }
 
     /// Subscribes to the hashes of new transactions that wallets submit to this replica. Transactions submitted to other replicas
@@ -81,11 +94,16 @@ impl Mempool {
         let hash = tx.hash;
         let submit = |pool: &Pool, tx: &Tx, fees| {
             let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
-            Ok(pool
-                .submit(tx, fees)?
-                .map(|taken| (taken, (!is_mined).then(|| POOL.encode(&PoolRequest::Offer(tx.to_bytes().into()))))))
+            Ok(pool.submit(tx, fees)?.map(|taken| (taken, (!is_mined).then(|| PoolRequest::Offer(tx.to_bytes().into())))))
         };
-        let taken = self.run_validation(tx, submit).await?;
+        let taken = match self.verified_copy(tx).await? {
+            Ok(tx) => self.run_validation(tx, submit).await?,
+            // A wallet that missed the response sends its transaction again, and by then it may be mined.
+            Err(_) if self.blocking(move |pool| Ok(pool.archiver.block_of(hash)?.is_some())).await? => {
+                Ok((AddOutcome::Known, None))
+            }
+            Err(reasons) => Err(PoolRefusal::Invalid(reasons)),
+        };
         metrics::counter!("ollin_pool_sent_total", "result" => if taken.is_ok() { "accepted" } else { "refused" }).increment(1);
         let Ok((newness, Some(offer))) = &taken else { return Ok(taken.map(drop)) };
         let is_handed_over = self.replicate(offer).await;
@@ -109,6 +127,14 @@ impl Mempool {
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated.
     pub async fn check(&self, tx: Tx) -> Result<InvalidReasons, PoolError> {
+        Ok(self.check_without_proof(tx.clone()).await?.and(self.check_proof(&tx, ProofSource::Wallet).await?))
+    }
+
+    /// Validates a transaction like [`Self::check`], but leaves out its proof. A simulated transaction has none.
+    ///
+    /// # Errors
+    /// [`PoolError`] if the transaction could not be validated.
+    pub async fn check_without_proof(&self, tx: Tx) -> Result<InvalidReasons, PoolError> {
         self.run_validation(tx, Pool::check).await
     }
 
@@ -182,43 +208,77 @@ impl Mempool {
         }
     }
 
-    fn fetch_from_all(&self, hashes: &[TxHash]) -> impl Stream<Item = CheckedTx> + Send {
+    fn fetch_from_all(&self, hashes: &[TxHash]) -> impl Stream<Item = VerifiedTx> + Send {
         let mut fetches = Vec::new();
         for replica in self.link.replicas() {
-            fetches.push(self.fetch(replica, hashes.to_vec()).boxed());
+            fetches.push(self.fetch(replica, hashes.to_vec(), ProofSource::Block).filter_map(|(_, tx)| async { tx }).boxed());
         }
         stream::select_all(fetches)
     }
 
-    /// Fetches transactions from one replica in batches, and checks their hash and form. The stream ends at the first request
-    /// that fails.
-    pub(crate) fn fetch(&self, replica: ReplicaId, hashes: Vec<TxHash>) -> impl Stream<Item = CheckedTx> + Send {
+    /// Fetches transactions from one replica in batches, and checks their hash and form. If that replica verifies no proofs, they are
+    /// verified here, and a hash comes with `None` unless its proof is valid. The stream ends at the first request that fails.
+    pub(crate) fn fetch(
+        &self,
+        replica: ReplicaId,
+        hashes: Vec<TxHash>,
+        source: ProofSource,
+    ) -> impl Stream<Item = (TxHash, Option<VerifiedTx>)> + Send {
         let next = move |mut asked: Vec<TxHash>| async move {
             asked.first()?;
             let rest = asked.split_off(asked.len().min(MAX_BODIES_PER_RESPONSE));
-            let bodies: BodiesResponse = self.ask(replica, &PoolRequest::Bodies(asked.clone())).await?;
+            let (bodies, service): (BodiesResponse, _) =
+                self.ask_about_bodies(replica, &PoolRequest::Bodies(asked.clone())).await?;
             let read = move |pool: &Pool| {
                 let read = bodies.into_iter().flatten().filter_map(|bytes| read_body(pool, replica, &bytes));
                 Ok(read.filter(|tx| asked.contains(&tx.hash)).collect::<Vec<_>>())
             };
-            Some((stream::iter(self.blocking(read).await.ok()?), rest))
+            let verify = move |tx: CheckedTx| async move { (tx.hash, self.verify_from_replica(tx, service, source).await) };
+            Some((stream::iter(self.blocking(read).await.ok()?).then(verify), rest))
         };
         stream::unfold(hashes, next).flatten()
     }
 
+    /// Verifies the proof of another replica's transaction, unless the version of `service` shows that the sender has done so.
+    pub(crate) async fn verify_from_replica(&self, tx: CheckedTx, service: Service, source: ProofSource) -> Option<VerifiedTx> {
+        if service == VERIFYING_POOL {
+            return Some(VerifiedTx::by_other_replica(tx));
+        }
+        self.verify(tx, source).await.ok().flatten()
+    }
+
+    /// Returns the versions of the pool service that this replica speaks, the preferred one first.
+    pub(crate) fn services(&self) -> &'static [Service] {
+        if self.pool.verifier().is_some() { &[VERIFYING_POOL, POOL] } else { &[POOL] }
+    }
+
     pub(crate) async fn ask<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
-        let answer = self.link.ask(replica, &POOL.encode(request), RESPONSE_TIMEOUT).await;
-        POOL.decode(
+        self.ask_in(POOL, replica, request).await
+    }
+
+    /// Sends a request that offers or fetches transactions, and returns the response with the version that the replica spoke.
+    async fn ask_about_bodies<T: DeserializeOwned>(&self, replica: ReplicaId, request: &PoolRequest) -> Option<(T, Service)> {
+        for service in self.services() {
+            if let Some(response) = self.ask_in(*service, replica, request).await {
+                return Some((response, *service));
+            }
+        }
+        None
+    }
+
+    async fn ask_in<T: DeserializeOwned>(&self, service: Service, replica: ReplicaId, request: &PoolRequest) -> Option<T> {
+        let answer = self.link.ask(replica, &service.encode(request), RESPONSE_TIMEOUT).await;
+        service.decode(
             &answer.inspect_err(|error| tracing::debug!(%replica, %error, "a pool request to another replica failed")).ok()?,
         )
     }
 
-    /// Offers an encoded transaction to all other replicas, and returns true if at least one replica accepted it.
-    async fn replicate(&self, offer: &[u8]) -> bool {
+    /// Offers a transaction to all other replicas, and returns true if at least one replica accepted it.
+    async fn replicate(&self, offer: &PoolRequest) -> bool {
         let mut answers: FuturesUnordered<_> =
-            self.link.replicas().into_iter().map(|replica| self.link.ask(replica, offer, RESPONSE_TIMEOUT)).collect();
+            self.link.replicas().into_iter().map(|replica| self.ask_about_bodies::<bool>(replica, offer)).collect();
         while let Some(answer) = answers.next().await {
-            if answer.is_ok_and(|bytes| POOL.decode(&bytes) == Some(true)) {
+            if matches!(answer, Some((true, _))) {
                 drop(timeout(SLOW_REPLICA_TIMEOUT, answers.count()).await);
                 return true;
             }

@@ -6,6 +6,9 @@ use ollin_protocol::tx::TxHash;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const POOL: Service = Service { number: 1, version: 1, audience: Audience::FullMembers, queue: 64 };
+/// Version 2 of the service has the same messages, but only replicas that verify proofs speak it. A transaction that arrives in this
+/// version therefore needs no second verification.
+pub(crate) const VERIFYING_POOL: Service = Service { version: 2, ..POOL };
 
 /// The maximum number of transaction bodies in one response, which limits the response to 4 MiB.
 pub(crate) const MAX_BODIES_PER_RESPONSE: usize = 8;

@@ -15,6 +15,7 @@ use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::Slot;
+use ollin_verifier::Verifier;
 use ollin_world_state::StateView;
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 
@@ -22,8 +23,9 @@ use crate::entry::TxMetadata;
 use crate::error::{PoolError, PoolRefusal};
 use crate::follow::FollowedChain;
 use crate::index::{Index, PoolChange, PoolConfig, PoolStatus, PoolSummary, TxCandidate, TxSource};
+use crate::proof::VerifiedTx;
 use crate::stateless::{BadBody, CheckedTx, StatelessValidator};
-use crate::store::PoolStore;
+use crate::store::{PoolStore, Proofs};
 
 /// This replica's local transaction pool. Methods that read transaction bodies or change the pool block on disk IO. All other
 /// methods use only memory.
@@ -37,6 +39,7 @@ pub struct Pool {
     store: PoolStore,
     config: PoolConfig,
     runtime: Arc<ExecutionRuntime>,
+    verifier: Option<Verifier>,
     pub(crate) form: StatelessValidator,
     pub(crate) archiver: ArchiverHandle,
     pub(crate) l1: L1,
@@ -60,13 +63,20 @@ pub(crate) struct NextBlockContext {
 }
 
 impl Pool {
-    /// Opens the pool in `directory`, or creates it.
+    /// Opens the pool in `directory`, or creates it. With a `verifier`, the pool stores only transactions with valid proofs.
     ///
     /// # Errors
     /// [`PoolError::Store`].
-    pub fn open(directory: &Path, l1: L1, archiver: ArchiverHandle, config: PoolConfig) -> Result<Self, PoolError> {
+    pub fn open(
+        directory: &Path,
+        l1: L1,
+        archiver: ArchiverHandle,
+        config: PoolConfig,
+        verifier: Option<Verifier>,
+    ) -> Result<Self, PoolError> {
         let form = StatelessValidator { chain_id: l1.constants().chain_id, rollup_version: l1.constants().rollup_version };
-        let (store, entries) = PoolStore::open(directory, form)?;
+        let (store, entries) =
+            PoolStore::open(directory, form, if verifier.is_some() { Proofs::Verified } else { Proofs::Unverified })?;
         let mut index = Index::default();
         for mut entry in entries {
             let (hash, block) = (entry.hash, archiver.block_of(entry.hash)?);
@@ -88,12 +98,17 @@ impl Pool {
             }
         }
         let runtime = ExecutionRuntime::new(archiver.clone(), config.allow_list.clone());
-        Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, form, archiver, l1 })
+        Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, verifier, form, archiver, l1 })
     }
 
     /// Returns the execution runtime with which the pool validates transactions. Blocks must be executed with the same runtime.
     pub fn runtime(&self) -> Arc<ExecutionRuntime> {
         Arc::clone(&self.runtime)
+    }
+
+    /// Returns the verifier of proofs, or `None` if proofs are not verified on this network.
+    pub const fn verifier(&self) -> Option<&Verifier> {
+        self.verifier.as_ref()
     }
 
     pub const fn limits(&self) -> ValidatorLimits {
@@ -108,11 +123,20 @@ impl Pool {
         self.form.check_claimed(tx)
     }
 
+    /// Checks whether a peer's transaction is new and valid on the current state. This is much cheaper than verifying its proof.
+    ///
+    /// # Errors
+    /// [`PoolError`] if the transaction could not be validated.
+    pub fn is_worth_verifying(&self, tx: &CheckedTx) -> Result<bool, PoolError> {
+        let is_new = !self.index.read().has_admitted(tx.hash);
+        Ok(is_new && check_provable(tx).is_ok() && self.validate(tx, &self.next_block_context(GasFees::default())?)?.is_empty())
+    }
+
     /// Offers a peer's transaction to the pool. Returns true if it was added, and false if it was refused or already known.
     ///
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated.
-    pub fn admit(&self, tx: &CheckedTx) -> Result<bool, PoolError> {
+    pub fn admit(&self, tx: &VerifiedTx) -> Result<bool, PoolError> {
         let taken = self.add(tx, TxSource::Replica)?;
         Ok(taken.inspect_err(|refusal| tracing::debug!(hash = %tx.hash, %refusal, "refused a transaction from a peer"))
             == Ok(AddOutcome::New))

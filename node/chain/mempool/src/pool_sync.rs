@@ -8,9 +8,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use ollin_consensus::SigningLog;
-use ollin_link::ServiceRequest;
+use ollin_link::{Service, ServiceRequest};
 use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::ReplicaId;
+use ollin_verifier::ProofSource;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +20,7 @@ use crate::index::{MAX_PENDING, TxSource};
 use crate::mempool::{Mempool, read_body};
 use crate::message::{BodiesResponse, POOL, PoolRequest};
 use crate::pool::Pool;
-use crate::stateless::CheckedTx;
+use crate::proof::VerifiedTx;
 
 /// The interval between two comparisons with the other replicas' pools.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
@@ -62,10 +63,11 @@ impl PoolSync {
 
 async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<ServiceRequest>) {
     let serve_one = |ServiceRequest { from, bytes, reply }| async move {
-        let Some(request) = POOL.decode(&bytes) else {
+        let decode = |service: &Service| Some((service.decode(&bytes)?, *service));
+        let Some((request, service)) = mempool.services().iter().find_map(decode) else {
             return tracing::debug!(%from, "cannot decode a pool request from another replica");
         };
-        match answer(mempool, from, request).await {
+        match answer(mempool, from, service, request).await {
             Ok(answer) => drop(reply.send(answer)),
             Err(error) => tracing::debug!(%from, %error, "cannot serve a pool request from another replica"),
         }
@@ -73,34 +75,37 @@ async fn serve(mempool: &Mempool, mut questions: mpsc::Receiver<ServiceRequest>)
     stream::poll_fn(|context| questions.poll_recv(context)).for_each_concurrent(MAX_CONCURRENT_REQUESTS, serve_one).await;
 }
 
-async fn answer(mempool: &Mempool, from: ReplicaId, request: PoolRequest) -> Result<Bytes, PoolError> {
+async fn answer(mempool: &Mempool, from: ReplicaId, service: Service, request: PoolRequest) -> Result<Bytes, PoolError> {
     match request {
         PoolRequest::Offer(bytes) => {
             let Some(tx) = mempool.blocking(move |pool| Ok(read_body(pool, from, &bytes))).await? else {
-                return Ok(POOL.encode(&false));
+                return Ok(service.encode(&false));
+            };
+            let Some(tx) = mempool.verify_from_replica(tx, service, ProofSource::Wallet).await else {
+                return Ok(service.encode(&false));
             };
             mempool.await_anchor(&tx).await;
-            Ok(POOL.encode(&add_from_replica(mempool, tx).await?))
+            Ok(service.encode(&add_from_replica(mempool, tx).await?))
         }
         // A replica that is behind L1 reports no transactions, because its pending transactions may have been mined long ago.
-        PoolRequest::Pending if !mempool.pool().is_current() => Ok(POOL.encode(&Vec::<TxHash>::new())),
-        PoolRequest::Pending => mempool.blocking(|pool| Ok(POOL.encode(&pool.pending()))).await,
+        PoolRequest::Pending if !mempool.pool().is_current() => Ok(service.encode(&Vec::<TxHash>::new())),
+        PoolRequest::Pending => mempool.blocking(move |pool| Ok(service.encode(&pool.pending()))).await,
         PoolRequest::Bodies(hashes) => {
             let read = move |pool: &Pool| {
                 let bodies: BodiesResponse = std::array::from_fn(|index| Some(pool.bytes(*hashes.get(index)?)?.into()));
-                Ok(POOL.encode(&bodies))
+                Ok(service.encode(&bodies))
             };
             mempool.blocking(read).await
         }
         PoolRequest::Failed(failed) => {
             let failed =
                 failed.into_iter().map(|(hash, reason)| (hash, reason.chars().take(MAX_REASON_CHARS).collect())).collect();
-            mempool.blocking(|pool| pool.drop_failed(failed)).await.map(|()| POOL.encode(&()))
+            mempool.blocking(|pool| pool.drop_failed(failed)).await.map(|()| service.encode(&()))
         }
     }
 }
 
-async fn add_from_replica(mempool: &Mempool, tx: CheckedTx) -> Result<bool, PoolError> {
+async fn add_from_replica(mempool: &Mempool, tx: VerifiedTx) -> Result<bool, PoolError> {
     let hash = tx.hash;
     let added = mempool.blocking(move |pool| pool.add(&tx, TxSource::Replica)).await?;
     Ok(added.inspect_err(|refusal| tracing::debug!(%hash, %refusal, "refused a transaction from another replica")).is_ok())
@@ -141,10 +146,12 @@ async fn compare_with(mempool: &Mempool, replica: ReplicaId, tried: &mut BTreeSe
     };
     let (mined, unknown) = mempool.blocking(split).await?;
     tried.extend(mined);
-    let mut fetched = pin!(mempool.fetch(replica, unknown));
-    while let Some(tx) = fetched.next().await {
-        tried.insert(tx.hash);
-        add_from_replica(mempool, tx).await?;
+    let mut fetched = pin!(mempool.fetch(replica, unknown, ProofSource::Peer));
+    while let Some((hash, verified)) = fetched.next().await {
+        tried.insert(hash);
+        if let Some(tx) = verified {
+            add_from_replica(mempool, tx).await?;
+        }
     }
     Ok(())
 }

@@ -76,8 +76,7 @@ impl StatelessValidator {
         self.check_claimed(Tx::from_bytes(bytes)?)
     }
 
-    /// Verifies that a transaction's stated hash matches its contents, and runs the stateless checks. Every transaction from a
-    /// peer or another replica passes through this function, so proof verification should be added here.
+    /// Verifies the hash and form of a transaction that states its own hash.
     pub(crate) fn check_claimed(self, tx: Tx) -> Result<CheckedTx, BadBody> {
         if tx.data.tx_hash() != tx.hash {
             return Err(BadBody::Invalid(InvalidReason::Hash.into()));

@@ -21,6 +21,13 @@ const ENTRY_PREFIX: u8 = b'e';
 /// The key prefix for the metadata of a transaction that is held for a proposed block. Earlier releases ignore these records.
 const HELD_PREFIX: u8 = b'h';
 
+/// The setting under which a pool is filled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proofs {
+    Unverified,
+    Verified,
+}
+
 #[derive(Debug)]
 pub(crate) struct PoolStore {
     db: DB,
@@ -29,16 +36,18 @@ pub(crate) struct PoolStore {
 
 impl PoolStore {
     /// Opens the store and reads its entries. A store that is corrupt, or belongs to another format or chain, is deleted and
-    /// created anew.
-    pub(crate) fn open(path: &Path, form: StatelessValidator) -> Result<(Self, Vec<TxMetadata>), PoolError> {
+    /// created anew. So is a store that was filled under another setting for `proofs`.
+    pub(crate) fn open(path: &Path, form: StatelessValidator, proofs: Proofs) -> Result<(Self, Vec<TxMetadata>), PoolError> {
         let failed = |source| PoolError::Store { path: path.to_owned(), source };
-        let binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
+        let mut binding = postcard::to_stdvec(&(FORMAT, form)).expect("numbers can be written");
+        // The mark is part of the binding, so that an earlier release empties the store too, and adds no unverified transaction to it.
+        binding.extend((proofs == Proofs::Verified).then_some(b'v'));
         match DB::open(&options(), path).and_then(|db| Ok((entries(&db, &binding)?, db))) {
             Ok((Some(entries), db)) => return Ok((Self { db, path: path.to_owned() }, entries)),
             Err(error) if error.kind() != ErrorKind::Corruption => return Err(failed(error)),
             Ok((None, _)) | Err(_) => {}
         }
-        tracing::warn!(path = %path.display(), "the pool is damaged or of another chain: it is fetched anew from the other replicas");
+        tracing::warn!(path = %path.display(), "the pool is damaged, or was filled for another chain or with another PROVER_REAL_PROOFS: fetching it from the other replicas");
         let db = DB::destroy(&options(), path).and_then(|()| DB::open(&options(), path)).map_err(failed)?;
         db.put(BINDING_KEY, binding).map_err(failed)?;
         Ok((Self { db, path: path.to_owned() }, Vec::new()))
@@ -149,7 +158,7 @@ mod tests {
     const FORM: StatelessValidator = StatelessValidator { chain_id: 31_337, rollup_version: 7 };
 
     fn filled(path: &Path) -> (PoolStore, Tx) {
-        let (tx, (store, _)) = (test_transaction(7, 1), PoolStore::open(path, FORM).unwrap());
+        let (tx, (store, _)) = (test_transaction(7, 1), PoolStore::open(path, FORM, Proofs::Unverified).unwrap());
         store.write(&[PoolChange::Pending(TxMetadata::of(&tx, 5))], &[&tx]).unwrap();
         (store, tx)
     }
@@ -168,19 +177,31 @@ mod tests {
     fn a_pool_outlives_its_process_and_not_its_chain() {
         let directory = tempfile::tempdir().unwrap();
         let (_, tx) = filled(directory.path());
-        let (store, entries) = PoolStore::open(directory.path(), FORM).unwrap();
+        let (store, entries) = PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (vec![stored(&tx)], Some(tx.to_bytes())));
         drop(store);
-        let (store, entries) = PoolStore::open(directory.path(), StatelessValidator { rollup_version: 8, ..FORM }).unwrap();
+        let (store, entries) =
+            PoolStore::open(directory.path(), StatelessValidator { rollup_version: 8, ..FORM }, Proofs::Unverified).unwrap();
         assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
+    }
+
+    #[test]
+    fn a_pool_that_was_filled_without_verifying_proofs_is_emptied_when_verification_begins() {
+        let directory = tempfile::tempdir().unwrap();
+        let (_, tx) = filled(directory.path());
+        let (store, entries) = PoolStore::open(directory.path(), FORM, Proofs::Verified).unwrap();
+        assert_eq!((entries, store.body(tx.hash)), (Vec::new(), None));
+        store.write(&[PoolChange::Pending(TxMetadata::of(&tx, 5))], &[&tx]).unwrap();
+        drop(store);
+        assert_eq!(PoolStore::open(directory.path(), FORM, Proofs::Verified).unwrap().1, [stored(&tx)]);
     }
 
     #[test]
     fn a_held_transaction_does_not_come_back_as_a_pending_one() {
         let (directory, tx) = (tempfile::tempdir().unwrap(), test_transaction(7, 1));
         let held = PoolChange::Held(TxMetadata::of(&tx, 5), ollin_protocol::units::Slot::new(9));
-        PoolStore::open(directory.path(), FORM).unwrap().0.write(&[held], &[&tx]).unwrap();
-        let (store, pending) = PoolStore::open(directory.path(), FORM).unwrap();
+        PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap().0.write(&[held], &[&tx]).unwrap();
+        let (store, pending) = PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap();
         assert_eq!((pending, store.held().unwrap()), (Vec::new(), vec![stored(&tx)]));
         store.write(&[PoolChange::Settled(tx.hash)], &[]).unwrap();
         assert_eq!((store.held().unwrap(), store.body(tx.hash)), (Vec::new(), None));
@@ -194,6 +215,6 @@ mod tests {
         assert_eq!(store.body(tx.hash), None);
         damage(&store, &key(ENTRY_PREFIX, tx.hash));
         drop(store);
-        assert_eq!(PoolStore::open(directory.path(), FORM).unwrap().1, []);
+        assert_eq!(PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap().1, []);
     }
 }

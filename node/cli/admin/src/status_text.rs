@@ -136,10 +136,11 @@ fn transactions(text: &mut StatusTextBuilder, section: &TransactionsSection) {
             &format!("block {number}: {count} transactions in {execution}, hashed in {hashing}{rehearsed}"),
         );
     }
-    text.line(
-        "proofs",
-        if section.proofs_checked { "checked" } else { "not checked, as by official nodes on the local network" },
-    );
+    let proofs = section.proofs.map(|proofs| {
+        let state = if proofs.verifier_works { "checked" } else { "the verifier is broken" };
+        format!("{state}: {} accepted, {} refused, {} without a verdict", proofs.accepted, proofs.refused, proofs.unanswered)
+    });
+    text.line("proofs", proofs.as_deref().unwrap_or("not checked, as by official nodes on the local network"));
 }
 
 fn p2p(text: &mut StatusTextBuilder, section: &P2pSection) {

@@ -25,6 +25,7 @@ mod p2p;
 mod parse;
 mod ports;
 mod print;
+mod proofs;
 mod reader;
 mod redaction;
 mod request;
@@ -40,6 +41,7 @@ use fault::ExpectedValue;
 pub use fault::{ConfigError, ConfigFault};
 pub use network::is_public_chain;
 pub use p2p::P2pConfig;
+pub use proofs::ProofsConfig;
 pub use request::{Environment, Modules, StartRequest};
 pub use section::{ClusterConfig, L1Config, LogConfig, PublishingConfig, RpcConfig, SequencerConfig};
 pub use setting::SettingFlags;
@@ -71,6 +73,8 @@ pub struct NodeConfig {
     pub archive_cache_bytes: usize,
     /// The transaction pool's limits and admission rules.
     pub pool: ollin_mempool::PoolConfig,
+    /// The settings for verifying proofs. `None` if they are not verified, or if this replica handles no transactions.
+    pub proofs: Option<ProofsConfig>,
     /// The limits on the fees of L1 transactions, and the rules for raising the fees of a transaction that is not mined.
     pub publishing: PublishingConfig,
     /// This replica's identity in the cluster and its Raft settings.
@@ -127,6 +131,7 @@ impl NodeConfig {
         }
         let sequencer = SequencerConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let pool = section::pool(&mut reader, &mut notes);
+        let proofs = ProofsConfig::read(&mut reader).filter(|_| modules.sequencer && !is_witness);
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
         let keystore_path = if is_witness {
             if reader.is_set("keystore.path") {
@@ -184,6 +189,7 @@ impl NodeConfig {
             sequencer,
             archive_cache_bytes: usize::try_from(archive_cache_mib << 20).unwrap_or(usize::MAX),
             pool,
+            proofs,
             publishing,
             cluster,
             external_ip,

@@ -22,13 +22,13 @@ pub fn is_public_chain(chain_id: u64) -> bool {
 
 /// Checks that the `NETWORK` setting matches the L1 chain id, and refuses `--sequencer` on a public chain.
 ///
-/// Ollin's sequencer does not verify proofs, so nobody should stake on it. A replica that only signs leaves verification to the
+/// Ollin's sequencer has not run with a public network's timing, so nobody should stake on it. A replica that only signs leaves building to the
 /// official nodes, and may run on any network.
 pub(crate) fn check(reader: &mut SettingsReader<'_>, modules: Modules, chain_id: Option<u64>) {
     let expected = reader.required("network", |name| chain_of(name, modules)).flatten();
     let Some(chain_id) = chain_id else { return };
     if modules.sequencer && is_public_chain(chain_id) {
-        let remedy = "this version checks no proofs yet, and builds for development networks only. Without --sequencer it signs for official nodes";
+        let remedy = "this version builds for development networks only. Without --sequencer it signs for official nodes";
         reader.refuse("l1.chain_id", ExpectedValue::rule("no public chain").remedy(remedy));
     } else if let Some(expected) = expected.filter(|expected| *expected != chain_id) {
         reader.refuse("l1.chain_id", ExpectedValue::rule("the chain of NETWORK").remedy(format!("set L1_CHAIN_ID={expected}")));
@@ -46,7 +46,7 @@ fn chain_of(name: &str, modules: Modules) -> Result<Option<u64>, ExpectedValue> 
     match name {
         "local" => Ok(None),
         _ if !OFFICIAL_NETWORKS.contains(&name) => Err(rule.remedy(format!("Unknown network: {name}"))),
-        _ if modules.sequencer => Err(rule.remedy(format!("cannot yet check proofs on {name}"))),
+        _ if modules.sequencer => Err(rule.remedy(format!("this version cannot build blocks on {name}"))),
         "mainnet" => Ok(Some(MAINNET_CHAIN_ID)),
         _ => Ok(Some(SEPOLIA_CHAIN_ID)),
     }

@@ -169,6 +169,16 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .number()
     .default("10"),
     text("pool.setup_allow_list", "TX_PUBLIC_SETUP_ALLOWLIST", "Further functions that may run in a transaction's setup"),
+    text("proofs.real", "PROVER_REAL_PROOFS", "Verify the proof of every transaction, and tell wallets to make proofs")
+        .switch()
+        .default("false"),
+    text("proofs.force_verification", "DEBUG_FORCE_TX_PROOF_VERIFICATION", "Verify proofs without telling wallets to make them")
+        .switch()
+        .default("false"),
+    text("proofs.bb_path", "BB_BINARY_PATH", "Path of the program bb 4.1.2, which verifies proofs").default("/usr/lib/ollin/bb"),
+    text("proofs.processes", "BB_NUM_IVC_VERIFIERS", "Number of proofs that are verified at once; by default half of the cores")
+        .number(),
+    text("proofs.threads", "BB_IVC_CONCURRENCY", "Number of threads for one proof").number().default("1"),
     text("sequencer.build_checkpoint_if_empty", "SEQ_BUILD_CHECKPOINT_IF_EMPTY", "Make a checkpoint without transactions")
         .switch()
         .flag("sequencer.buildCheckpointIfEmpty")

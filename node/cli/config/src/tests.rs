@@ -124,7 +124,19 @@ fn the_guides_environment_works_as_it_is() {
 }
 
 #[test]
-fn a_public_l1_is_refused_in_a_version_without_proofs() {
+fn proofs_are_verified_only_on_request_and_only_real_proofs_are_announced_to_wallets() {
+    let proofs = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().proofs;
+    assert_eq!(proofs(&[("BB_BINARY_PATH", "/opt/bb")]), None);
+    let real = proofs(&[("PROVER_REAL_PROOFS", "true"), ("BB_NUM_IVC_VERIFIERS", "3")]).unwrap();
+    assert_eq!((real.is_announced, real.verifier.processes, real.verifier.threads), (true, 3, 1));
+    assert!(!proofs(&[("DEBUG_FORCE_TX_PROOF_VERIFICATION", "true")]).unwrap().is_announced);
+    for (name, value) in [("PROVER_REAL_PROOFS", "ture"), ("BB_NUM_IVC_VERIFIERS", "0"), ("BB_IVC_CONCURRENCY", "-1")] {
+        assert!(only_fault(&[(name, value)]).contains(name));
+    }
+}
+
+#[test]
+fn a_public_l1_is_refused_with_the_sequencer() {
     let fault = only_fault(&[("L1_CHAIN_ID", "11155111")]);
     assert!(fault.contains("L1_CHAIN_ID") && fault.contains("no public chain"), "{fault}");
 }
@@ -214,7 +226,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
 fn other_networks_are_refused_by_name() {
     for name in ["testnet", "mainnet", "devnet", "alpha-testnet", "staging-public"] {
         let fault = only_fault(&[("NETWORK", name)]);
-        assert!(fault.ends_with(&format!("cannot yet check proofs on {name}")), "{fault}");
+        assert!(fault.ends_with(&format!("this version cannot build blocks on {name}")), "{fault}");
     }
     assert!(only_fault(&[("NETWORK", "moon")]).ends_with("Unknown network: moon"));
 }

@@ -6,7 +6,8 @@ use crate::setting::SETTINGS;
 
 /// The prefixes by which an environment variable is recognized as a setting of the official node. Official variables without such
 /// a prefix are listed in [`OFFICIAL_NAMES`].
-const OFFICIAL_PREFIXES: [&str; 15] = [
+const OFFICIAL_PREFIXES: [&str; 16] = [
+    "BB_",
     "SEQ_",
     "VALIDATOR_",
     "P2P_",

@@ -123,6 +123,9 @@ diagnoses! {
         Note InboundUntold: "run the doctor again when two replicas run, and on the other hosts",
         Note OutsideUntold: "if wallets are to reach it, check P2P_IP and the port's forwarding, and try `ollin status --url` from outside",
     }
+    "proofs" {
+        Fail VerifierBroken: "set BB_BINARY_PATH to a bb 4.1.2 that runs on this host; docs/install.md says where to get one",
+    }
     "p2p" {
         Fail PeerKeyUnusable: "restore the file and let the replica's user read it, or remove it: the replica then makes a new key, and gets a new peer id",
         Fail P2pPortTaken: "stop what listens there, or set another P2P_PORT; if it is this replica, it is starting or hangs: see its log",

@@ -32,6 +32,7 @@ mod report;
 mod rollup;
 mod settings;
 mod stake;
+mod verifier;
 
 use std::io::{IsTerminal, Write, stdout};
 use std::process::ExitCode;
@@ -79,6 +80,9 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     let mut lines = vec![CheckResult::ok("settings", format!("those of replica {} are valid", settings.replica))];
     lines.extend(disk::examine(&settings.data_directory, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
+    if let Some(config) = &settings.verifier {
+        lines.push(verifier::examine(config).await);
+    }
     let mut tips = None;
     if let Some(rollup) = settings.rollup.as_ref().filter(|_| settings.signs_only) {
         let endpoints = endpoint::examine(&rollup.l1, &mut lines).await;

@@ -39,6 +39,8 @@ pub struct DoctorSettings {
     pub external_ip: Option<IpAddr>,
     /// The p2p settings. `None` if the replica does not use p2p.
     pub p2p: Option<P2pCheckSettings>,
+    /// The settings for running `bb`, or `None` if the replica verifies no proofs.
+    pub verifier: Option<ollin_verifier::VerifierConfig>,
 }
 
 /// The addresses and peers of a replica in the p2p network.

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::select_all;
-use ollin_mempool::{Pool, PoolError};
+use ollin_mempool::{CheckedTx, Mempool, Pool, PoolError};
 use ollin_p2p::{PeerId, PeerResponse, Penalty};
 use ollin_protocol::field::Fr;
 use ollin_protocol::request::{BlockTxsRequest, BlockTxsResponse};
@@ -113,7 +113,7 @@ impl Fetch<'_> {
                 return PEER_REQUEST_INTERVAL;
             }
         };
-        match parts.mempool.blocking(move |pool| store_response(pool, slot, &wanted, &bytes)).await {
+        match store_response(&parts.mempool, slot, wanted, bytes).await {
             Ok(None) => {}
             Ok(Some(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_answer").increment(1);
@@ -126,15 +126,27 @@ impl Fetch<'_> {
 }
 
 /// Stores the wanted transactions from a peer's response in the pool. Returns a penalty for the peer if the response is invalid.
-fn store_response(pool: &Pool, slot: Slot, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Result<Option<Penalty>, PoolError> {
-    let Ok(response) = BlockTxsResponse::decode(bytes) else { return Ok(Some(Penalty::Severe)) };
+async fn store_response(
+    mempool: &Mempool,
+    slot: Slot,
+    wanted: BTreeSet<TxHash>,
+    bytes: Vec<u8>,
+) -> Result<Option<Penalty>, PoolError> {
+    let Some(bodies) = mempool.blocking(move |pool| Ok(read_response(pool, &wanted, &bytes))).await? else {
+        return Ok(Some(Penalty::Severe));
+    };
+    metrics::counter!("ollin_p2p_fetched_transactions_total").increment(bodies.len() as u64);
+    Ok((!mempool.verify_and_hold(slot, bodies).await?).then_some(Penalty::Severe))
+}
+
+/// Returns the wanted transactions in a peer's response that the pool lacks, or `None` if the response or one of them is malformed.
+fn read_response(pool: &Pool, wanted: &BTreeSet<TxHash>, bytes: &[u8]) -> Option<Vec<CheckedTx>> {
+    let response = BlockTxsResponse::decode(bytes).ok()?;
     // An unrequested transaction is skipped without a penalty, because the peer may know a different block with the same archive
     // root.
     let new =
         response.txs.into_iter().filter(|tx| wanted.contains(&tx.hash) && !pool.holds(tx.hash)).take(MAX_BODIES_PER_RESPONSE);
-    let Ok(bodies) = new.map(|tx| pool.check_body(tx)).collect::<Result<Vec<_>, _>>() else { return Ok(Some(Penalty::Severe)) };
-    metrics::counter!("ollin_p2p_fetched_transactions_total").increment(bodies.len() as u64);
-    pool.hold(slot, &bodies).map(|()| None)
+    new.map(|tx| pool.check_body(tx).ok()).collect()
 }
 
 /// Chooses the peer that request loop number `lane` asks for transactions in the given round. Loop 0 always asks the peer that

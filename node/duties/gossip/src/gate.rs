@@ -129,13 +129,16 @@ impl Gate {
     }
 
     /// Validates the transactions embedded in a proposal, and stores the well-formed ones in the pool for the proposal's block.
+    /// If proofs are verified, it stores none, because that would delay the verdict. The validator then fetches them.
     async fn store_embedded(&self, recovered: &RecoveredMessage, embedded: EmbeddedTxs) -> Result<(), GateRefusal> {
         let (gossip, recovered) = (self.gossip.clone(), recovered.clone());
         let taken = self.blocking(GossipTopic::BlockProposal, move || {
             recovered.check_embedded(&embedded, &gossip.0.domain)?;
             let (pool, slot) = (gossip.0.parts.mempool.pool(), recovered.message.slot());
             let new = embedded.txs.into_iter().filter(|tx| !pool.holds(tx.hash));
-            if let Err(error) = pool.hold(slot, &new.filter_map(|tx| pool.check_body(tx).ok()).collect::<Vec<_>>()) {
+            if let Err(error) =
+                pool.hold(slot, &new.filter_map(|tx| pool.without_verification(pool.check_body(tx).ok()?)).collect::<Vec<_>>())
+            {
                 tracing::warn!(%slot, %error, "cannot store the transactions embedded in a proposal");
             }
             Ok(())

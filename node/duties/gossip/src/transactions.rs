@@ -6,10 +6,13 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use ollin_archiver::ArchiverTips;
 use ollin_clock::slot_to_build;
 use ollin_consensus::failpoint;
-use ollin_mempool::{CheckedTx, Pool};
+use ollin_mempool::{CheckedTx, Pool, PoolError, ProofSource, VerifiedTx};
 use ollin_p2p::{GossipVerdict, Penalty, PublishError, ReceivedGossip, Ticket};
 use ollin_protocol::gossip::{GossipTopic, unwrap_message};
 use ollin_protocol::header::GlobalVariables;
@@ -32,6 +35,8 @@ const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
 /// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
 const MAX_HELD_BACK: usize = 4096;
+/// The number of peers' proofs that may be verified or queued before the loop stops reading gossip.
+const MAX_VERIFYING: usize = 16;
 /// The interval at which transactions that wait for their anchor block, here or on official nodes, are checked again.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -39,6 +44,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 struct Relay<'a> {
     shared: &'a GossipState,
     unanchored: Vec<UnanchoredTx>,
+    verifying: FuturesUnordered<BoxFuture<'a, ProofResult>>,
     held_back: Vec<OutgoingTx>,
     shown: ProposedBlockTimes,
 }
@@ -52,6 +58,9 @@ struct UnanchoredTx {
     /// transaction is then not forwarded, although it may still enter the pool.
     ticket: Option<Ticket>,
 }
+
+/// The result of verifying a peer's transaction, with the ticket for its gossip verdict.
+type ProofResult = (Result<Option<VerifiedTx>, PoolError>, Option<Ticket>);
 
 /// A transaction in the pool that is waiting to be sent to peers.
 struct OutgoingTx {
@@ -75,13 +84,20 @@ struct ProposedBlockTimes(VecDeque<(BlockNumber, Instant)>);
 
 /// Runs the transaction gossip loop, which validates peers' transactions one at a time and publishes wallets' transactions.
 pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<ReceivedGossip>, mut delegated: mpsc::Receiver<TxHash>) {
-    let mut relay = Relay { shared, unanchored: Vec::new(), held_back: Vec::new(), shown: ProposedBlockTimes::default() };
+    let mut relay = Relay {
+        shared,
+        unanchored: Vec::new(),
+        verifying: FuturesUnordered::new(),
+        held_back: Vec::new(),
+        shown: ProposedBlockTimes::default(),
+    };
     let mut from_wallets = shared.parts.mempool.announcements();
     let mut tick = tokio::time::interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
-            Some(message) = heard.recv() => relay.validate(message).await,
+            Some(message) = heard.recv(), if relay.verifying.len() < MAX_VERIFYING => relay.validate(message).await,
+            Some(verified) = relay.verifying.next() => relay.admit_verified(verified).await,
             Some(hash) = delegated.recv() => relay.announce(hash, SendMethod::PublishForReplica).await,
             announced = from_wallets.recv() => match announced {
                 Ok(hash) => relay.announce(hash, SendMethod::Publish).await,
@@ -105,10 +121,10 @@ impl Relay<'_> {
         }
     }
 
-    /// Offers a peer's transaction to the pool, or queues it until its anchor block arrives. If the transaction is discarded
-    /// without a verdict, the p2p layer ignores the message and does not forward it.
+    /// Starts verifying a peer's transaction, or queues it until its anchor block arrives. Dropping the ticket gives the
+    /// message the verdict `Ignore`.
     async fn admit(&mut self, mut waiting: UnanchoredTx) {
-        let (hash, GlobalVariables { block_number: anchor, slot, .. }) = (waiting.tx.hash, anchor_of(&waiting.tx));
+        let GlobalVariables { block_number: anchor, slot, .. } = anchor_of(&waiting.tx);
         if anchor > self.tips().proposed.block {
             // The anchor may still arrive in the following slot, because its checkpoint can reach L1 at the very end of its own
             // slot and is read shortly afterwards.
@@ -120,7 +136,24 @@ impl Relay<'_> {
             }
             return;
         }
-        let UnanchoredTx { tx, ticket, .. } = waiting;
+        let (UnanchoredTx { tx, ticket, .. }, mempool) = (waiting, &self.shared.parts.mempool);
+        if mempool.pool().verifier().is_none() {
+            return self.admit_verified((mempool.verify(tx, ProofSource::Peer).await, ticket)).await;
+        }
+        if let Ok(Some(tx)) = mempool.blocking(move |pool| Ok(pool.is_worth_verifying(&tx)?.then_some(tx))).await {
+            self.verifying.push(async move { (mempool.verify(tx, ProofSource::Peer).await, ticket) }.boxed());
+        }
+    }
+
+    /// Offers a peer's transaction with a valid proof to the pool, and forwards it if it is new. The peer is penalized for an invalid
+    /// proof, but not if the verifier failed.
+    async fn admit_verified(&mut self, (verified, ticket): ProofResult) {
+        let Ok(verified) = verified else { return };
+        let Some(tx) = verified else {
+            metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_proof").increment(1);
+            return ticket.into_iter().for_each(|ticket| ticket.report(GossipVerdict::Reject(Penalty::Severe)));
+        };
+        let (hash, anchor) = (tx.hash, anchor_of(&tx).block_number);
         let is_new = self.shared.parts.mempool.blocking(move |pool| pool.admit(&tx)).await;
         if let (Ok(true), Some(ticket)) = (is_new, ticket) {
             self.send_to_peers(OutgoingTx { hash, anchor, method: SendMethod::Forward(ticket) }).await;

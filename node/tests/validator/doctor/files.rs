@@ -21,6 +21,8 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
         .await;
     let unread = host.with("OLLIN_DATABASE_PORT", UNUSED).with("OLLIN_PORTS_SECRET_FILE", "no-secrets");
     patient.expect_diagnoses(&unread, &[Diagnosis::PortsRefused]).await.assert_contains("no-secrets");
+    let without_bb = host.with("PROVER_REAL_PROOFS", true).with("BB_BINARY_PATH", "no-bb");
+    patient.expect_diagnoses(&without_bb, &[Diagnosis::VerifierBroken]).await.assert_contains("no-bb");
 
     // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
     let modest = DiskRequirements { max_sync_time: Duration::MAX, recommended_free_bytes: 0, min_free_bytes: 0 };
@@ -45,6 +47,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
             admin: nowhere,
             external_ip: None,
             p2p: None,
+            verifier: None,
         };
         let report = ollin_doctor::examine(&settings).await;
         assert_eq!(

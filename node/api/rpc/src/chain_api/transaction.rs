@@ -15,9 +15,10 @@ const EXECUTION_RESULTS: [&str; 4] = ["success", "app_logic_reverted", "teardown
 /// The error text that an official node puts in the receipt of any unknown transaction hash.
 const DROPPED: &str = "Tx dropped by P2P node";
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ValidationOptions {
+    is_simulation: Option<bool>,
     skip_fee_enforcement: Option<bool>,
 }
 
@@ -28,9 +29,14 @@ impl ChainApi {
     }
 
     pub(super) async fn is_valid_tx(&self, params: Params) -> MethodResult {
-        let skips_gas =
-            params.get::<Option<ValidationOptions>>(1)?.and_then(|options| options.skip_fee_enforcement) == Some(true);
-        let reasons = self.mempool.check(self.blocking(params, |_, params| params.get(0)).await?).await?;
+        let options = params.get::<Option<ValidationOptions>>(1)?.unwrap_or_default();
+        let (tx, skips_gas) =
+            (self.blocking(params, |_, params| params.get(0)).await?, options.skip_fee_enforcement == Some(true));
+        let reasons = if options.is_simulation == Some(true) {
+            self.mempool.check_without_proof(tx).await?
+        } else {
+            self.mempool.check(tx).await?
+        };
         let reasons: InvalidReasons =
             reasons.all().iter().filter(|reason| !(skips_gas && reason.is_about_gas())).cloned().collect();
         if reasons.is_empty() {

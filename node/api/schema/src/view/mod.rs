@@ -25,4 +25,4 @@ pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSecti
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};
-pub use transactions::{LastBlock, LastExecuted, PoolSection, StateSection, TransactionsSection};
+pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};

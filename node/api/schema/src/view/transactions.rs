@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 /// The status of a full replica's transaction pool, world state and block execution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionsSection {
-    /// True if transaction proofs are verified. They are not verified on the `local` network.
+    /// True if transaction proofs are verified. `PROVER_REAL_PROOFS` turns that on.
     pub proofs_checked: bool,
+    /// The verifier's results, or `null` if proofs are not verified.
+    pub proofs: Option<ProofsSection>,
     /// The transactions that are waiting for a block.
     pub pool: PoolSection,
     /// The latest block and the roots of the five world state trees, or `null` if they cannot be read. During a sync from L1,
@@ -18,6 +20,19 @@ pub struct TransactionsSection {
     pub last_block: Option<LastBlock>,
     /// The latest block with transactions that this process has built or re-executed.
     pub last_executed: Option<LastExecuted>,
+}
+
+/// The results of verifying proofs since this process started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProofsSection {
+    /// The number of valid proofs.
+    pub accepted: u64,
+    /// The number of invalid proofs.
+    pub refused: u64,
+    /// The number of proofs that got no verdict, because the verifier failed or its queue was full.
+    pub unanswered: u64,
+    /// True if the verifier's last self-test passed.
+    pub verifier_works: bool,
 }
 
 /// A summary of the transaction pool.

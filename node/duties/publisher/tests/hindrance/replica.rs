@@ -122,7 +122,7 @@ impl TestSequencerNode {
         };
         let timetable = Timetable { initialize_deadline, ..timetable };
         let config = ProposerConfig { timetable, policy, claim_timeout: Duration::from_secs(2) };
-        let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default()).unwrap();
+        let pool = Pool::open(&directory.path().join("pool"), l1.clone(), view.clone(), PoolConfig::default(), None).unwrap();
         let executor = Executor::new(view.clone(), PoolSync::connect(pool, &log).0);
         let engine = Sequencer::new(
             log.clone(),

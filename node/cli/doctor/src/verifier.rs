@@ -1,0 +1,20 @@
+//! Runs the proof verifier's self-test.
+
+use ollin_verifier::{Verifier, VerifierConfig};
+
+use crate::diagnosis::Diagnosis;
+use crate::report::CheckResult;
+
+/// Runs the self-test in a temporary folder, because the running replica may be using its own.
+pub(crate) async fn examine(config: &VerifierConfig) -> CheckResult {
+    let tested = match tempfile::tempdir() {
+        Ok(directory) => Verifier::start(config.clone(), &directory.path().join("bb")).await.map_err(|error| error.to_string()),
+        Err(error) => Err(format!("cannot make a temporary folder for the self-test: {error}")),
+    };
+    match tested {
+        Ok(_) => {
+            CheckResult::ok("proofs", format!("{} accepts a valid proof and refuses an invalid one", config.binary.display()))
+        }
+        Err(reason) => Diagnosis::VerifierBroken.with_message(reason),
+    }
+}
