@@ -56,6 +56,25 @@ impl OfficialNodeProcess {
         Self::start(recipe).await
     }
 
+    /// Starts an official node that syncs the chain and verifies proofs with the program `bb`. It gets a copy of the setup points in
+    /// the folder `points`, so that it downloads none.
+    ///
+    /// # Errors
+    /// As [`Self::follower`].
+    pub async fn verifying_follower(facts: &DevL1Info, directory: &Path, bb: &str, points: &Path) -> Result<Self> {
+        let mut recipe = recipe(facts, directory)?;
+        crate::backup::copy(points, &directory.join("crs"))?;
+        let below = |name: &str| directory.join(name).display().to_string();
+        let settings = [
+            ("DEBUG_FORCE_TX_PROOF_VERIFICATION", "true".to_owned()),
+            ("BB_BINARY_PATH", bb.to_owned()),
+            ("BB_WORKING_DIRECTORY", below("bb-work")),
+            ("CRS_PATH", below("crs")),
+        ];
+        recipe.environment.extend(settings.map(|(name, value)| (name.to_owned(), value)));
+        Self::start(recipe).await
+    }
+
     /// Starts an official sequencer that uses the first validator's key and builds several blocks in each slot.
     ///
     /// # Errors

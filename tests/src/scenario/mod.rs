@@ -38,6 +38,7 @@ mod peer;
 mod pool;
 mod port_faults;
 mod ports;
+mod proofs;
 mod prune;
 mod random_kills;
 mod rates;
@@ -230,6 +231,8 @@ pub enum ScenarioName {
     HostileCheckpoints,
     /// Transfers must land within two slots while hostile wallets send expensive transactions that pay little or nothing.
     HostileWallets,
+    /// Proofs from wallets, gossip and blocks are verified with the real `bb`, which gets the same calls as from an official node.
+    Proofs,
 }
 
 impl ScenarioName {
@@ -242,7 +245,8 @@ impl ScenarioName {
             | Self::OfficialNodes
             | Self::Peer
             | Self::Contracts
-            | Self::HostileCheckpoints => (RollupProfile::Committee, Prover::Off),
+            | Self::HostileCheckpoints
+            | Self::Proofs => (RollupProfile::Committee, Prover::Off),
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Tips => (RollupProfile::Demo, Prover::On),
@@ -300,7 +304,7 @@ impl ScenarioName {
 
     /// Checks whether this scenario configures and starts the replicas itself.
     fn starts_replicas(self) -> bool {
-        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints)
+        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs)
     }
 
     fn shares_world_with(self, next: Self) -> bool {
@@ -332,13 +336,16 @@ impl ScenarioName {
     /// Checks whether this scenario is always left out when `--sample` selects a tenth of the scenarios. Such a scenario runs
     /// only when it is named, or in the full form.
     pub const fn is_never_sampled(self) -> bool {
-        matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets)
+        matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets | Self::Proofs)
     }
 
     /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
     /// timetable while a compiler is running.
     pub const fn needs_idle_machine(self) -> bool {
-        matches!(self, Self::OfficialNodes | Self::OfficialMove | Self::Peer | Self::Contracts | Self::HostileWallets)
+        matches!(
+            self,
+            Self::OfficialNodes | Self::OfficialMove | Self::Peer | Self::Contracts | Self::HostileWallets | Self::Proofs
+        )
     }
 
     /// Returns the function that runs this scenario, if the scenario creates its own clusters of replicas that only sign. Returns
@@ -410,6 +417,7 @@ impl ScenarioName {
             Self::Peer => peer::run_scenario(world, request).await,
             Self::Contracts => contracts::run_scenario(world).await,
             Self::HostileCheckpoints => hostile_checkpoints::run_scenario(world, request).await,
+            Self::Proofs => proofs::run_scenario(world).await,
             Self::HostileWallets => hostile_wallets::run_scenario(world).await,
             Self::Tips => tips::run_scenario(world).await,
             Self::Ports
