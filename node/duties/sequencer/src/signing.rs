@@ -91,17 +91,14 @@ impl ProposalSigner {
     /// with that payload. Any other refusal ends the slot.
     async fn claim(&self, slot: Slot, requests: Vec<ClaimRequest>) -> Result<Vec<Grant>, Interrupt> {
         let verdicts = self.attester.log.claim(requests, self.attester.deadline()).await?;
-        verdicts
-            .into_iter()
-            .map(|verdict| match verdict {
-                Ok(grant) => Ok(grant),
-                Err(conflict @ Refusal::Conflict { .. }) => {
-                    tracing::warn!(%slot, "another payload is bound for the duty: adopting it");
-                    Err(Retry::Adopt(Box::new(conflict)).into())
-                }
-                Err(refusal) => Err(Interrupt::concluded(SlotOutcome::Refused(refusal))),
-            })
-            .collect()
+        match verdicts.into_iter().collect() {
+            Ok(grants) => Ok(grants),
+            Err(conflict @ Refusal::Conflict { .. }) => {
+                tracing::warn!(%slot, "another payload is bound for the duty: adopting it");
+                Err(Retry::Adopt(Box::new(conflict)).into())
+            }
+            Err(refusal) => Err(Interrupt::concluded(SlotOutcome::Refused(refusal))),
+        }
     }
 
     async fn sign(&self, grant: Option<Grant>) -> Result<SignedDuty, Interrupt> {
