@@ -127,7 +127,7 @@ impl Mempool {
     /// # Errors
     /// [`PoolError`] if the transaction could not be validated.
     pub async fn check(&self, tx: Tx) -> Result<InvalidReasons, PoolError> {
-        Ok(self.check_without_proof(tx.clone()).await?.and(self.check_proof(&tx, ProofSource::Wallet).await?))
+        Ok(self.check_without_proof(tx.clone()).await?.and(self.check_proof(&tx, ProofSource::Query).await?))
     }
 
     /// Validates a transaction like [`Self::check`], but leaves out its proof. A simulated transaction has none.
@@ -244,7 +244,11 @@ impl Mempool {
         if service == VERIFYING_POOL {
             return Some(VerifiedTx::by_other_replica(tx));
         }
-        self.verify(tx, source).await.ok().flatten()
+        if source == ProofSource::Block || self.pool.verifier().is_none() {
+            return self.verify(tx, source).await.ok()?;
+        }
+        let tx = self.blocking(move |pool| Ok(pool.is_worth_verifying(&tx)?.then_some(tx))).await.ok()??;
+        self.verify(tx, source).await.ok()?
     }
 
     /// Returns the versions of the pool service that this replica speaks, the preferred one first.

@@ -81,10 +81,11 @@ async fn answer(mempool: &Mempool, from: ReplicaId, service: Service, request: P
             let Some(tx) = mempool.blocking(move |pool| Ok(read_body(pool, from, &bytes))).await? else {
                 return Ok(service.encode(&false));
             };
-            let Some(tx) = mempool.verify_from_replica(tx, service, ProofSource::Wallet).await else {
-                return Ok(service.encode(&false));
-            };
             mempool.await_anchor(&tx).await;
+            let hash = tx.hash;
+            let Some(tx) = mempool.verify_from_replica(tx, service, ProofSource::Query).await else {
+                return Ok(service.encode(&mempool.pool().is_pending(hash)));
+            };
             Ok(service.encode(&add_from_replica(mempool, tx).await?))
         }
         // A replica that is behind L1 reports no transactions, because its pending transactions may have been mined long ago.

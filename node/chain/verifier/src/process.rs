@@ -12,8 +12,8 @@ use crate::call::VerifyCall;
 use crate::error::VerifierError;
 use crate::verifier::VerifierConfig;
 
-/// The niceness of `bb`. A low priority keeps a flood of proofs from delaying Raft's heartbeats.
-const NICENESS: i32 = 10;
+/// The niceness of [`Priority::Low`]. With a higher value, a busy host would give `bb` too little time to finish before its timeout.
+const LOW_PRIORITY_NICENESS: i32 = 5;
 /// The number of bytes at the end of `bb`'s output that are kept for error messages.
 const OUTPUT_TAIL_BYTES: u64 = 300;
 
@@ -34,6 +34,15 @@ pub(crate) enum VerifyExit {
     },
 }
 
+/// The scheduling priority of a `bb` process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    /// The replica's own priority, for self-tests and for the proofs that an attestation waits for.
+    Normal,
+    /// A lower priority, for the proofs that anybody can send. A flood of them then does not delay Raft's heartbeats.
+    Low,
+}
+
 /// A running `bb`. Dropping it kills the whole process group, because `BB_BINARY_PATH` may be a script that starts the real program.
 struct RunningBb(Child);
 
@@ -46,12 +55,12 @@ impl Bb {
     /// Returns what `bb --version` prints.
     pub(crate) async fn version(&self) -> Result<String, VerifierError> {
         let work = self.temporary_directory()?;
-        let (status, output) = self.run(self.command().arg("--version"), work.path()).await?;
+        let (status, output) = self.run(self.command().arg("--version"), work.path(), Priority::Normal).await?;
         if status.success() { Ok(output) } else { Err(VerifierError::Failed { status, output }) }
     }
 
     /// Writes the call's files, and runs `bb verify` on them.
-    pub(crate) async fn verify(&self, call: &VerifyCall) -> Result<VerifyExit, VerifierError> {
+    pub(crate) async fn verify(&self, call: &VerifyCall, priority: Priority) -> Result<VerifyExit, VerifierError> {
         let (work, mut command) = (self.temporary_directory()?, self.command());
         command.args(call.leading);
         for file in &call.files {
@@ -59,7 +68,7 @@ impl Bb {
             tokio::fs::write(&path, &file.content).await.map_err(|error| self.files_error(error))?;
             command.arg(file.option).arg(path);
         }
-        let (status, output) = self.run(command.args(call.trailing), work.path()).await?;
+        let (status, output) = self.run(command.args(call.trailing), work.path(), priority).await?;
         match status.code() {
             Some(0) => Ok(VerifyExit::Accepted),
             Some(1) => Ok(VerifyExit::Refused { output }),
@@ -85,15 +94,15 @@ impl Bb {
     }
 
     /// Runs `command` to its end, and returns its exit status and the end of its output.
-    async fn run(&self, command: &mut Command, work: &Path) -> Result<(ExitStatus, String), VerifierError> {
+    async fn run(&self, command: &mut Command, work: &Path, priority: Priority) -> Result<(ExitStatus, String), VerifierError> {
         let files_error = |error| self.files_error(error);
         let mut output = tempfile::tempfile_in(work).map_err(files_error)?;
         command.stdout(output.try_clone().map_err(files_error)?).stderr(output.try_clone().map_err(files_error)?);
         let start_error = |error| VerifierError::Start { binary: self.config.binary.clone(), error };
         let mut bb = RunningBb(command.spawn().map_err(start_error)?);
-        if let Some(pid) = bb.pid() {
+        if let Some(pid) = bb.pid().filter(|_| priority == Priority::Low) {
             // This fails only if the process has already ended, or if the replica itself has an even lower priority.
-            let _ = setpriority_process(Some(pid), NICENESS);
+            let _ = setpriority_process(Some(pid), LOW_PRIORITY_NICENESS);
         }
         let ended = tokio::time::timeout(self.config.timeout, bb.0.wait()).await;
         let status = ended.map_err(|_| VerifierError::Timeout { timeout_ms: self.config.timeout.as_millis() })?;

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use crate::call::VerifyCall;
 use crate::error::VerifierError;
-use crate::process::{Bb, VerifyExit};
+use crate::process::{Bb, Priority, VerifyExit};
 
 const VERSION: &str = "4.1.2";
 /// The file with the first two BN254 points of the trusted setup, which is all that verification needs. If the file is missing, `bb`
@@ -38,16 +38,16 @@ pub(crate) async fn run(bb: &Bb) -> Result<FileStamps, VerifierError> {
         return Err(VerifierError::Version { found, expected: VERSION });
     }
     let valid = VerifyCall::of_self_test(VALID_INPUTS.to_vec());
-    if bb.verify(&valid).await? != VerifyExit::Accepted {
+    if bb.verify(&valid, Priority::Normal).await? != VerifyExit::Accepted {
         // The Grumpkin points may be damaged. Without the file, `bb` computes them again.
         ignore_missing(fs::remove_file(bb.points_directory().join(GRUMPKIN_FILE))).map_err(|error| bb.files_error(error))?;
-        if let VerifyExit::Refused { output } = bb.verify(&valid).await? {
+        if let VerifyExit::Refused { output } = bb.verify(&valid, Priority::Normal).await? {
             return Err(VerifierError::RefusesValidProof { output });
         }
     }
     let changed_inputs =
         VALID_INPUTS.iter().enumerate().map(|(at, byte)| byte ^ u8::from(at + 1 == VALID_INPUTS.len())).collect();
-    match bb.verify(&VerifyCall::of_self_test(changed_inputs)).await? {
+    match bb.verify(&VerifyCall::of_self_test(changed_inputs), Priority::Normal).await? {
         VerifyExit::Accepted => Err(VerifierError::AcceptsInvalidProof),
         VerifyExit::Refused { .. } => Ok(FileStamps::read(bb)),
     }

@@ -13,11 +13,13 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::call::VerifyCall;
 use crate::error::VerifierError;
-use crate::process::{Bb, VerifyExit};
+use crate::process::{Bb, Priority, VerifyExit};
 use crate::self_test::{self, FileStamps};
 
 /// The maximum number of wallets' proofs that are verified or waiting.
 const MAX_WALLET_PROOFS: usize = 64;
+/// The same limit for [`ProofSource::Query`]. It is separate and small, because one valid transaction can be queried again and again.
+const MAX_QUERIED_PROOFS: usize = 8;
 /// The greatest age of a self-test that can confirm a refusal. A flood of bad proofs causes at most one self-test in this time.
 const CONFIRMATION_MAX_AGE: Duration = Duration::from_secs(10);
 /// The interval between the self-tests of a verifier that works.
@@ -43,6 +45,8 @@ pub struct VerifierConfig {
 pub enum ProofSource {
     /// A wallet sent the transaction. Anybody can do that, so the queue for these proofs is bounded here.
     Wallet,
+    /// A wallet asks whether the transaction is valid, or a replica without a verifier offers it. These proofs have a short queue.
+    Query,
     /// A peer or another replica sent the transaction. The caller limits how many of these it verifies at once.
     Peer,
     /// A proposed block lists the transaction. It goes before the others, because an attestation waits for it.
@@ -80,12 +84,13 @@ pub struct Verifier(Arc<Inner>);
 struct Inner {
     bb: Bb,
     wallet_queue: Semaphore,
-    /// One permit for each process. Proofs that no block needs take one of these before they queue for `processes`, so that a
-    /// block's proofs never wait behind more than one round of them.
-    ordinary_turns: Semaphore,
-    processes: Semaphore,
-    /// The last self-test that passed. The lock is held during a self-test, so that concurrent proofs share it.
-    passed: Mutex<PassedSelfTest>,
+    query_queue: Semaphore,
+    /// Three stages with one permit for each process. A wallet's proof passes all three, a peer's the last two, and a block's only the
+    /// last. A proof therefore never waits behind more than one round of less urgent proofs.
+    stages: [Semaphore; 3],
+    /// A lock that is held during a self-test, so that concurrent proofs share one.
+    testing: Mutex<()>,
+    passed: parking_lot::Mutex<PassedSelfTest>,
     status: parking_lot::Mutex<VerifierStatus>,
 }
 
@@ -101,13 +106,14 @@ impl Verifier {
     /// # Errors
     /// [`VerifierError`] if the self-test fails.
     pub async fn start(config: VerifierConfig, directory: &Path) -> Result<Self, VerifierError> {
-        let (ordinary_turns, processes) = (Semaphore::new(config.processes), Semaphore::new(config.processes));
+        let stages = std::array::from_fn(|_| Semaphore::new(config.processes));
         let bb = Bb { config, directory: directory.to_owned() };
         // A killed replica leaves the files of the proofs that it was verifying.
         self_test::ignore_missing(std::fs::remove_dir_all(directory)).map_err(|error| bb.files_error(error))?;
-        let passed = Mutex::new(PassedSelfTest { files: self_test::run(&bb).await?, at: Instant::now() });
-        let (wallet_queue, status) = (Semaphore::new(MAX_WALLET_PROOFS), parking_lot::Mutex::default());
-        Ok(Self(Arc::new(Inner { bb, wallet_queue, ordinary_turns, processes, passed, status })))
+        let passed = PassedSelfTest { files: self_test::run(&bb).await?, at: Instant::now() }.into();
+        let (wallet_queue, query_queue) = (Semaphore::new(MAX_WALLET_PROOFS), Semaphore::new(MAX_QUERIED_PROOFS));
+        let (testing, status) = (Mutex::default(), parking_lot::Mutex::default());
+        Ok(Self(Arc::new(Inner { bb, wallet_queue, query_queue, stages, testing, passed, status })))
     }
 
     /// Verifies a transaction's proof against its public inputs. Dropping the future kills its `bb` process.
@@ -137,31 +143,36 @@ impl Verifier {
         loop {
             tokio::time::sleep(MONITOR_INTERVAL).await;
             // The failure is logged, and kept in the status.
-            drop(self.refresh_self_test(&mut *self.0.passed.lock().await, SELF_TEST_INTERVAL).await);
+            drop(self.repeat_self_test_if_due().await);
         }
     }
 
     async fn queue_and_verify(&self, tx: &Tx, source: ProofSource) -> Result<ProofVerdict, VerifierError> {
-        let _place = match source {
-            ProofSource::Wallet => Some(self.0.wallet_queue.try_acquire().map_err(|_| VerifierError::Busy)?),
-            ProofSource::Peer | ProofSource::Block => None,
+        let (queue, first_stage, priority) = match source {
+            ProofSource::Wallet => (Some(&self.0.wallet_queue), 0, Priority::Low),
+            ProofSource::Query => (Some(&self.0.query_queue), 0, Priority::Low),
+            ProofSource::Peer => (None, 1, Priority::Low),
+            ProofSource::Block => (None, 2, Priority::Normal),
         };
-        let _turn = if source == ProofSource::Block { None } else { Some(self.0.ordinary_turns.acquire().await) };
-        let _process = self.0.processes.acquire().await;
+        let _place = queue.map(Semaphore::try_acquire).transpose().map_err(|_| VerifierError::Busy)?;
+        let mut permits = Vec::new();
+        for stage in &self.0.stages[first_stage..] {
+            permits.push(stage.acquire().await);
+        }
         let call = VerifyCall::of_transaction(tx);
-        match self.verify_once(&call).await {
+        match self.verify_once(&call, priority).await {
             Err(error @ VerifierError::OutOfOrder { .. }) => Err(error),
             Err(error) => {
                 tracing::warn!(hash = %tx.hash, %error, "a proof got no verdict, and is tried once more");
-                self.verify_once(&call).await
+                self.verify_once(&call, priority).await
             }
             verdict => verdict,
         }
     }
 
-    async fn verify_once(&self, call: &VerifyCall) -> Result<ProofVerdict, VerifierError> {
+    async fn verify_once(&self, call: &VerifyCall, priority: Priority) -> Result<ProofVerdict, VerifierError> {
         let files_before = self.require_self_test(Duration::MAX).await?;
-        let exit = self.0.bb.verify(call).await;
+        let exit = self.0.bb.verify(call, priority).await;
         let max_age = if matches!(exit, Ok(VerifyExit::Accepted)) { Duration::MAX } else { CONFIRMATION_MAX_AGE };
         // A self-test that had to repair the points shows nothing about the call before it.
         if self.require_self_test(max_age).await? != files_before {
@@ -173,27 +184,50 @@ impl Verifier {
     /// Makes sure that a self-test has passed within `max_age` on the current files. After a failed self-test it returns an error at
     /// once, so that callers do not wait for a `bb` that hangs.
     async fn require_self_test(&self, max_age: Duration) -> Result<FileStamps, VerifierError> {
-        let require_no_fault = || self.status().fault.map_or(Ok(()), |reason| Err(VerifierError::OutOfOrder { reason }));
-        require_no_fault()?;
-        let mut passed = self.0.passed.lock().await;
-        require_no_fault()?;
-        self.refresh_self_test(&mut passed, max_age).await
+        if let Some(known) = self.last_self_test(max_age) {
+            return known;
+        }
+        let this = self.clone();
+        // The test runs in a task of its own. Otherwise a wallet could disconnect to abort it, and have it started again and again.
+        let tested = tokio::spawn(async move {
+            let _testing = this.0.testing.lock().await;
+            match this.last_self_test(max_age) {
+                Some(known) => known,
+                None => this.run_self_test().await,
+            }
+        });
+        tested.await.unwrap_or_else(|error| Err(VerifierError::OutOfOrder { reason: error.to_string() }))
     }
 
-    /// Runs a self-test, unless the last one passed within `max_age` on the current files.
-    async fn refresh_self_test(&self, passed: &mut PassedSelfTest, max_age: Duration) -> Result<FileStamps, VerifierError> {
-        let earlier_fault = self.status().fault;
-        if earlier_fault.is_none() && passed.at.elapsed() < max_age && passed.files == FileStamps::read(&self.0.bb) {
-            return Ok(passed.files);
+    async fn repeat_self_test_if_due(&self) -> Result<FileStamps, VerifierError> {
+        let _testing = self.0.testing.lock().await;
+        match self.last_self_test(SELF_TEST_INTERVAL) {
+            Some(Ok(files)) => Ok(files),
+            Some(Err(_)) | None => self.run_self_test().await,
         }
+    }
+
+    /// Returns the result of the last self-test, or `None` if it passed longer than `max_age` ago or on other files.
+    fn last_self_test(&self, max_age: Duration) -> Option<Result<FileStamps, VerifierError>> {
+        if let Some(reason) = self.status().fault {
+            return Some(Err(VerifierError::OutOfOrder { reason }));
+        }
+        let PassedSelfTest { at, files } = *self.0.passed.lock();
+        (at.elapsed() < max_age && files == FileStamps::read(&self.0.bb)).then_some(Ok(files))
+    }
+
+    /// Runs a self-test and records its result. The caller must hold the lock `testing`.
+    async fn run_self_test(&self) -> Result<FileStamps, VerifierError> {
         let tested = self_test::run(&self.0.bb).await.map_err(|error| error.to_string());
-        self.0.status.lock().fault = tested.as_ref().err().cloned();
+        if let Ok(files) = tested {
+            *self.0.passed.lock() = PassedSelfTest { at: Instant::now(), files };
+        }
+        let earlier_fault = std::mem::replace(&mut self.0.status.lock().fault, tested.as_ref().err().cloned());
         match (&tested, earlier_fault) {
             (Ok(_), Some(_)) => tracing::info!("the proof verifier works again"),
             (Err(reason), None) => tracing::error!(reason, "the proof verifier is broken: check BB_BINARY_PATH and the disk"),
             (Ok(_), None) | (Err(_), Some(_)) => {}
         }
-        *passed = PassedSelfTest { files: tested.map_err(|reason| VerifierError::OutOfOrder { reason })?, at: Instant::now() };
-        Ok(passed.files)
+        tested.map_err(|reason| VerifierError::OutOfOrder { reason })
     }
 }

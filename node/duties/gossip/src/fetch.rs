@@ -24,6 +24,8 @@ const CONCURRENT_LANES: usize = 4;
 const PEER_REQUEST_INTERVAL: Duration = Duration::from_millis(130);
 /// The delay before the next request after a peer responds with a rate limit error.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
+/// The delay before the next request after the proof verifier gave no verdict.
+const VERIFIER_BACKOFF: Duration = Duration::from_secs(1);
 /// The delay between two requests to the other replicas for missing transactions.
 const REPLICA_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which the pool is checked for the missing transactions, which may also arrive by gossip.
@@ -119,6 +121,8 @@ impl Fetch<'_> {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_answer").increment(1);
                 parts.network.penalize(peer, penalty).await;
             }
+            // The verifier logs its own faults.
+            Err(PoolError::Verifier(_)) => return VERIFIER_BACKOFF,
             Err(error) => tracing::warn!(%slot, %error, "cannot store fetched transactions"),
         }
         PEER_REQUEST_INTERVAL

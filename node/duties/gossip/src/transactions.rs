@@ -6,9 +6,6 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
 use ollin_archiver::ArchiverTips;
 use ollin_clock::slot_to_build;
 use ollin_consensus::failpoint;
@@ -19,6 +16,7 @@ use ollin_protocol::header::GlobalVariables;
 use ollin_protocol::tx::{Tx, TxHash};
 use ollin_protocol::units::BlockNumber;
 use tokio::sync::{broadcast, mpsc};
+use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 use crate::gossip::GossipState;
@@ -44,7 +42,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 struct Relay<'a> {
     shared: &'a GossipState,
     unanchored: Vec<UnanchoredTx>,
-    verifying: FuturesUnordered<BoxFuture<'a, ProofResult>>,
+    /// The running verifications. They are tasks, so that they give back their `bb` process even while the loop is busy.
+    verifying: JoinSet<ProofResult>,
     held_back: Vec<OutgoingTx>,
     shown: ProposedBlockTimes,
 }
@@ -87,7 +86,7 @@ pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<Received
     let mut relay = Relay {
         shared,
         unanchored: Vec::new(),
-        verifying: FuturesUnordered::new(),
+        verifying: JoinSet::new(),
         held_back: Vec::new(),
         shown: ProposedBlockTimes::default(),
     };
@@ -97,7 +96,7 @@ pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<Received
     loop {
         tokio::select! {
             Some(message) = heard.recv(), if relay.verifying.len() < MAX_VERIFYING => relay.validate(message).await,
-            Some(verified) = relay.verifying.next() => relay.admit_verified(verified).await,
+            Some(Ok(verified)) = relay.verifying.join_next() => relay.finish_admission(verified).await,
             Some(hash) = delegated.recv() => relay.announce(hash, SendMethod::PublishForReplica).await,
             announced = from_wallets.recv() => match announced {
                 Ok(hash) => relay.announce(hash, SendMethod::Publish).await,
@@ -112,7 +111,7 @@ pub(crate) async fn run(shared: &GossipState, mut heard: mpsc::Receiver<Received
 impl Relay<'_> {
     async fn validate(&mut self, ReceivedGossip { bytes, ticket, .. }: ReceivedGossip) {
         match self.shared.parts.mempool.blocking(move |pool| Ok(read(pool, &bytes))).await {
-            Ok(Ok(tx)) => self.admit(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
+            Ok(Ok(tx)) => self.begin_admission(UnanchoredTx { tx, received_at: Instant::now(), ticket: Some(ticket) }).await,
             Err(_) => ticket.report(GossipVerdict::Ignore),
             Ok(Err(penalty)) => {
                 metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_transaction").increment(1);
@@ -123,7 +122,7 @@ impl Relay<'_> {
 
     /// Starts verifying a peer's transaction, or queues it until its anchor block arrives. Dropping the ticket gives the
     /// message the verdict `Ignore`.
-    async fn admit(&mut self, mut waiting: UnanchoredTx) {
+    async fn begin_admission(&mut self, mut waiting: UnanchoredTx) {
         let GlobalVariables { block_number: anchor, slot, .. } = anchor_of(&waiting.tx);
         if anchor > self.tips().proposed.block {
             // The anchor may still arrive in the following slot, because its checkpoint can reach L1 at the very end of its own
@@ -138,16 +137,17 @@ impl Relay<'_> {
         }
         let (UnanchoredTx { tx, ticket, .. }, mempool) = (waiting, &self.shared.parts.mempool);
         if mempool.pool().verifier().is_none() {
-            return self.admit_verified((mempool.verify(tx, ProofSource::Peer).await, ticket)).await;
+            return self.finish_admission((mempool.verify(tx, ProofSource::Peer).await, ticket)).await;
         }
         if let Ok(Some(tx)) = mempool.blocking(move |pool| Ok(pool.is_worth_verifying(&tx)?.then_some(tx))).await {
-            self.verifying.push(async move { (mempool.verify(tx, ProofSource::Peer).await, ticket) }.boxed());
+            let mempool = mempool.clone();
+            self.verifying.spawn(async move { (mempool.verify(tx, ProofSource::Peer).await, ticket) });
         }
     }
 
     /// Offers a peer's transaction with a valid proof to the pool, and forwards it if it is new. The peer is penalized for an invalid
     /// proof, but not if the verifier failed.
-    async fn admit_verified(&mut self, (verified, ticket): ProofResult) {
+    async fn finish_admission(&mut self, (verified, ticket): ProofResult) {
         let Ok(verified) = verified else { return };
         let Some(tx) = verified else {
             metrics::counter!("ollin_p2p_refusals_total", "reason" => "bad_proof").increment(1);
@@ -170,7 +170,11 @@ impl Relay<'_> {
     async fn check_waiting(&mut self) {
         self.shown.follow(&self.tips(), Instant::now());
         for waiting in std::mem::take(&mut self.unanchored) {
-            self.admit(waiting).await;
+            if self.verifying.len() < MAX_VERIFYING {
+                self.begin_admission(waiting).await;
+            } else {
+                self.unanchored.push(waiting);
+            }
         }
         for outgoing in std::mem::take(&mut self.held_back) {
             self.send_to_peers(outgoing).await;

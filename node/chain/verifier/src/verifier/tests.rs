@@ -32,8 +32,8 @@ fn transaction() -> Tx {
 }
 
 /// Makes the last self-test too old to confirm a refusal.
-async fn age_self_test(verifier: &Verifier) {
-    verifier.0.passed.lock().await.at -= CONFIRMATION_MAX_AGE;
+fn age_self_test(verifier: &Verifier) {
+    verifier.0.passed.lock().at -= CONFIRMATION_MAX_AGE;
 }
 
 #[tokio::test]
@@ -66,12 +66,12 @@ async fn a_bb_that_breaks_later_gives_no_verdict_until_a_self_test_passes() {
     for behaviour in ["refuses-everything", "missing"] {
         let (bb, tx) = (FaultyBb::new("valid"), transaction());
         let verifier = bb.start().await.unwrap();
-        age_self_test(&verifier).await;
+        age_self_test(&verifier);
         bb.behave(behaviour);
         assert!(matches!(verifier.verify(&tx, ProofSource::Peer).await, Err(VerifierError::OutOfOrder { .. })), "{behaviour}");
         bb.behave("valid");
         assert!(verifier.verify(&tx, ProofSource::Peer).await.is_err());
-        verifier.refresh_self_test(&mut *verifier.0.passed.lock().await, SELF_TEST_INTERVAL).await.unwrap();
+        verifier.repeat_self_test_if_due().await.unwrap();
         assert_eq!(verifier.verify(&tx, ProofSource::Peer).await.unwrap(), ProofVerdict::Valid);
     }
 }
@@ -94,18 +94,38 @@ async fn a_bb_that_hangs_is_killed_and_gives_no_verdict() {
 }
 
 #[tokio::test]
-async fn the_queue_of_wallets_is_bounded_and_a_block_goes_before_it() {
-    let (bb, tx) = (FaultyBb::new("valid"), transaction());
+async fn the_queue_of_wallets_is_bounded_and_blocks_and_peers_go_before_it() {
+    for urgent in [ProofSource::Block, ProofSource::Peer] {
+        let (bb, tx) = (FaultyBb::new("valid"), transaction());
+        let verifier = bb.start().await.unwrap();
+        let sources = [ProofSource::Wallet; MAX_WALLET_PROOFS].into_iter().chain([ProofSource::Query; MAX_QUERIED_PROOFS]);
+        let mut wallets: Vec<_> = sources.map(|source| Box::pin(verifier.verify(&tx, source))).collect();
+        // The only process is taken, so that no proof ends before all are queued.
+        let process = verifier.0.stages[2].acquire().await;
+        for wallet in &mut wallets {
+            assert!(poll!(wallet).is_pending());
+        }
+        for source in [ProofSource::Wallet, ProofSource::Query] {
+            assert!(matches!(verifier.verify(&tx, source).await, Err(VerifierError::Busy)));
+        }
+        drop(process);
+        tokio::select! {
+            biased;
+            verdict = verifier.verify(&tx, urgent) => assert_eq!(verdict.unwrap(), ProofVerdict::Valid),
+            _ = join_all(wallets) => panic!("{urgent:?} waited for all wallets"),
+        }
+        assert_eq!(verifier.status().accepted, 2, "only the first wallet's proof goes before that of a {urgent:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_self_test_goes_on_when_its_caller_has_gone() {
+    let bb = FaultyBb::new("valid");
     let verifier = bb.start().await.unwrap();
-    let mut wallets: Vec<_> = (0..MAX_WALLET_PROOFS).map(|_| Box::pin(verifier.verify(&tx, ProofSource::Wallet))).collect();
-    for wallet in &mut wallets {
-        assert!(poll!(wallet).is_pending());
-    }
-    assert!(matches!(verifier.verify(&tx, ProofSource::Wallet).await, Err(VerifierError::Busy)));
-    tokio::select! {
-        biased;
-        verdict = verifier.verify(&tx, ProofSource::Block) => assert_eq!(verdict.unwrap(), ProofVerdict::Valid),
-        _ = join_all(wallets) => panic!("the block waited for all wallets"),
-    }
-    assert_eq!(verifier.status().accepted, 2, "only the proof that was already running went before the block's");
+    age_self_test(&verifier);
+    assert!(poll!(Box::pin(verifier.require_self_test(CONFIRMATION_MAX_AGE))).is_pending());
+    // Yielding lets the self-test's task take the lock, which it gives back at its end.
+    tokio::task::yield_now().await;
+    drop(verifier.0.testing.lock().await);
+    assert!(verifier.last_self_test(CONFIRMATION_MAX_AGE).is_some_and(|result| result.is_ok()));
 }
