@@ -191,7 +191,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::recovery::who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_applied", "Raft counts by it already"),
     ] },
     Exhibit { fault: Switch(Fault::ShortLogVotedFor), rule: "R6", place: "consensus/src/recovery/recover.rs", catchers: &[
-        Test(Consensus, "recovery::recover::tests::a_candidate_with_less_than_the_awaited_entry_is_not_admitted", "!recovery.admits"),
+        Test(Consensus, "recovery::recover::tests::a_candidate_with_less_than_the_awaited_entry_is_not_admitted", "!recovery.may_vote_for"),
     ] },
     Exhibit { fault: Switch(Fault::CampaignWhileBehind), rule: "R6", place: "consensus/src/log/rejoin.rs", catchers: &[
         Test(Consensus, "log::tests::recovery::who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_far", "it campaigns with a shorter log"),
