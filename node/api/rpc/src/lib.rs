@@ -7,15 +7,15 @@
 //! A wallet's JSON-RPC request passes through these steps:
 //!
 //! 1. [`serve_public`] accepts the connection within the configured [`Limits`].
-//! 2. `HttpRoute` matches the path and the method. The body is read and charged to the port's memory `MemoryBudget`.
+//! 2. `HttpRoute` matches the path and the method. The body is read and charged to the port's `MemoryBudget`.
 //! 3. `envelope` splits a batch into calls, and `NodeApi` looks up each method.
-//! 4. A method about the node itself is answered from [`Views`], which the `ollin` binary fills with the [`view`] types, mostly
+//! 4. A method about the node itself is answered from [`Views`], which the `ollin` binary fills with the `ollin_schema::view` types, mostly
 //!    through `watch` channels.
 //! 5. A method about blocks, state or transactions goes to [`ChainApi`]. It reads the archiver and the transaction pool, and runs
 //!    blocking work on `Workers`, which limit CPU use.
 //! 6. `response` encodes the result with the official server's status code and headers.
 //!
-//! An operator's request goes to [`serve_admin`] instead, which checks the [`AdminKey`], sends an [`AdminCommand`] to the binary
+//! An operator's request goes to [`serve_admin`] instead, which checks the [`AdminKey`], sends an `AdminCommand` to the binary
 //! over a channel, and waits for the outcome.
 //!
 //! Invariants:
