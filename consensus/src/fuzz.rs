@@ -162,7 +162,7 @@ pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(
 fn stored_values_that_are_accepted_are_read_as_they_are_written() {
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let position = Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) };
-    let promise = DurableState { vote: Some(vote), last: Some(position) };
+    let durable_state = DurableState { vote: Some(vote), last: Some(position) };
     let identity = StoreIdentity {
         cluster: [1; 16],
         name: ReplicaId::new(2),
@@ -173,12 +173,12 @@ fn stored_values_that_are_accepted_are_read_as_they_are_written() {
     let base = PurgedEntry { term: 1, index: 2, chain: Some(EntryHash::from_bytes([4; 32])) };
     let seeds = [
         checksummed::to_bytes(&vote),
-        checksummed::to_bytes(&promise),
+        checksummed::to_bytes(&durable_state),
         checksummed::to_bytes(&identity),
         checksummed::to_bytes(&base),
         checksummed::to_bytes(&Some((1u64, 2u64))),
-        checksummed::to_bytes(&("boot id", 7u64, promise)),
-        checksummed::encode(&promise),
+        checksummed::to_bytes(&("boot id", 7u64, durable_state)),
+        checksummed::encode(&durable_state),
     ];
     Fuzz::new("sealed").seeds(seeds).max_input_bytes(1024).run(|bytes| {
         check_sealed::<VoteRecord>(bytes);

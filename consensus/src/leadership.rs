@@ -112,8 +112,8 @@ impl Leadership {
 
     fn is_wholly_frozen(&self) -> bool {
         let state = self.inner.state.read();
-        let mut signing = state.guard().attesters().filter(|(_, standing)| standing.released.is_none()).peekable();
-        signing.peek().is_some() && signing.all(|(_, standing)| standing.frozen.is_some())
+        let mut signing = state.guard().attesters().filter(|(_, attester_entry)| attester_entry.released.is_none()).peekable();
+        signing.peek().is_some() && signing.all(|(_, attester_entry)| attester_entry.frozen.is_some())
     }
 
     fn note_hand_over(&self) {

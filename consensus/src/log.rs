@@ -138,7 +138,7 @@ impl SigningLog {
     /// Checks whether `attester` is bound to official nodes (drop-in). Ollin's own sequencer and validator must not work for such
     /// an attester.
     pub fn is_drop_in(&self, attester: &Address) -> bool {
-        self.inner.state.read().guard().attester(attester).is_some_and(|standing| standing.usage == Usage::DropIn)
+        self.inner.state.read().guard().attester(attester).is_some_and(|attester_entry| attester_entry.usage == Usage::DropIn)
     }
 
     /// Returns the interface through which official nodes use the signing log.
@@ -192,7 +192,7 @@ impl SigningLog {
     /// Returns every attester that was ever bound, with its current state.
     pub fn attesters(&self) -> Vec<(Address, AttesterState)> {
         let state = self.inner.state.read();
-        state.guard().attesters().map(|(address, standing)| (*address, *standing)).collect()
+        state.guard().attesters().map(|(address, attester_entry)| (*address, *attester_entry)).collect()
     }
 
     /// Returns every duty that is bound in this replica's applied state, with its root.
@@ -330,7 +330,7 @@ impl SigningLog {
             diverged: self.inner.shared.diverged_replicas(),
             watermark: state.guard().watermark(),
             members: MemberView::all(&metrics, &inner.shared),
-            frozen: state.guard().attesters().filter_map(|(_, standing)| standing.frozen).collect(),
+            frozen: state.guard().attesters().filter_map(|(_, attester_entry)| attester_entry.frozen).collect(),
             halted: inner.shared.halt.reason(),
             binding: state.guard().binding(),
             family: state.family(),

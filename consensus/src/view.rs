@@ -111,7 +111,11 @@ impl MemberView {
                 last_heard: shared.last_heard(id).filter(|_| id != shared.me.raft_id),
                 last_answer: shared.contacts.last_answer(id),
                 round_trip: shared.contacts.round_trip(id),
-                stored: shared.recovery.reported_state(id).and_then(|promise| promise.last).map(|last| LogIndex::new(last.index)),
+                stored: shared
+                    .recovery
+                    .reported_state(id)
+                    .and_then(|durable_state| durable_state.last)
+                    .map(|last| LogIndex::new(last.index)),
             }
         };
         shared.members().into_iter().map(view).collect()

@@ -84,7 +84,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
     log::check_kind(&config.cluster)?;
-    let equipment = StartupResources {
+    let resources = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
         keystore: config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), Keystore::load)?,
         http: HttpPorts::bind(&config, http).await?,
@@ -102,7 +102,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     };
     let log = SigningLog::open(log::consensus_config(&config)?).await.context("the signing log")?;
     let mut replica = ReplicaRuntime { config, log, tasks: Tasks::new(), shutdown: CancellationToken::new() };
-    let ended = replica.run(equipment, look, &mut signals).await;
+    let ended = replica.run(resources, look, &mut signals).await;
     replica.shutdown.cancel();
     task::stop(&mut replica.tasks).await;
     replica.log.shutdown().await;
@@ -115,7 +115,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
 impl ReplicaRuntime {
     async fn run(
         &mut self,
-        equipment: StartupResources,
+        resources: StartupResources,
         look: FirstL1Connection,
         signals: &mut Signals,
     ) -> anyhow::Result<ShutdownReason> {
@@ -132,7 +132,7 @@ impl ReplicaRuntime {
             reached = self.prepare(look) => reached?,
         };
         let ShutdownHandles { leading, serving, restart_needed: to_start_anew } =
-            self.start(equipment, reached.as_ref(), reports)?;
+            self.start(resources, reached.as_ref(), reports)?;
         let ended = task::supervise(&mut self.tasks, signals, to_start_anew).await?;
         let drained = async {
             if let Some(serving) = serving {
@@ -161,11 +161,11 @@ impl ReplicaRuntime {
 
     fn start(
         &mut self,
-        equipment: StartupResources,
+        resources: StartupResources,
         reached: Option<&ConnectedRollup>,
         reports: HealthReports,
     ) -> anyhow::Result<ShutdownHandles> {
-        let StartupResources { outlets, keystore, ports, http, p2p, verifier } = equipment;
+        let StartupResources { outlets, keystore, ports, http, p2p, verifier } = resources;
         let keystore_warnings = keystore.actionable_warnings();
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports);
@@ -174,7 +174,7 @@ impl ReplicaRuntime {
             None => (missed::empty_feed(self.log.replica()), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
-        let (transactions, readiness) = building.map(|building| (building.transactions, building.readiness)).unzip();
+        let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
         let activity = ports.as_ref().map(Ports::activity);
         let serving = ports
             .zip(chain.as_ref())
@@ -187,7 +187,7 @@ impl ReplicaRuntime {
             log: log.clone(),
             chain: chain.clone(),
             transactions: transactions.clone(),
-            readiness,
+            draft_sender,
             activity,
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),

@@ -46,7 +46,7 @@ pub(crate) struct StatusSources {
     /// The transaction pool and the executor. `None` unless this replica builds blocks.
     pub(crate) transactions: Option<Transactions>,
     /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
-    pub(crate) readiness: Option<DraftSender>,
+    pub(crate) draft_sender: Option<DraftSender>,
     /// The recent activity on the database port and the signer port. `None` if neither is configured.
     pub(crate) activity: Option<PortActivity>,
     pub(crate) signs_only: bool,
@@ -279,7 +279,12 @@ impl StatusFeed {
             kinds: kinds.clone(),
             landed_l1_block: self.landed.get(slot).copied(),
             led_by: self.leadership.of_slot(*slot),
-            protection: self.sources.readiness.as_ref().and_then(|readiness| readiness.protection(*slot)).map(protection_name),
+            protection: self
+                .sources
+                .draft_sender
+                .as_ref()
+                .and_then(|draft_sender| draft_sender.protection(*slot))
+                .map(protection_name),
         };
         self.released.iter().map(row).collect()
     }

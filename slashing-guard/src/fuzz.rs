@@ -152,8 +152,8 @@ fn an_interchange_file_that_is_accepted_has_one_meaning() {
         let Ok(file) = parsed else { return };
         assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
         assert!(file.duties().keys().all(|duty| duty.slot <= file.stop_line()));
-        let usage = |standing: &ExportedAttester| standing.usage.unwrap_or_default();
-        let attesters = file.attesters().iter().map(|(attester, standing)| (*attester, usage(standing))).collect();
+        let usage = |attester_entry: &ExportedAttester| attester_entry.usage.unwrap_or_default();
+        let attesters = file.attesters().iter().map(|(attester, attester_entry)| (*attester, usage(attester_entry))).collect();
         let binding = Binding { chain_id: file.chain_id(), rollup: file.rollup(), attesters };
         let doubts = BTreeSet::from([ImportRisk::Unreleased, ImportRisk::Frozen]);
         let mut guard = guard_after(&[GuardCommand::Bind(binding.clone())]);

@@ -71,7 +71,7 @@ impl Interchange {
         let attesters = known
             .into_iter()
             .filter(|(attester, _)| wanted(attester))
-            .map(|(attester, state)| (*attester, standing(guard, attester, state)))
+            .map(|(attester, state)| (*attester, attester_entry(guard, attester, state)))
             .collect();
         Ok(Self { chain_id: binding.chain_id, rollup: binding.rollup, attesters, duties })
     }
@@ -89,8 +89,9 @@ impl Interchange {
         lines: &BTreeMap<Address, Slot>,
         duties: BTreeMap<Duty, SigningRoot>,
     ) -> Result<Self, InterchangeError> {
-        let standing = |stop_line: &Slot| ExportedAttester { usage: None, stop_line: *stop_line, released: true, frozen: None };
-        let attesters = lines.iter().map(|(attester, line)| (*attester, standing(line))).collect();
+        let attester_entry =
+            |stop_line: &Slot| ExportedAttester { usage: None, stop_line: *stop_line, released: true, frozen: None };
+        let attesters = lines.iter().map(|(attester, line)| (*attester, attester_entry(line))).collect();
         let handed_over = Self { chain_id, rollup, attesters, duties };
         handed_over.check()?;
         Ok(handed_over)
@@ -111,19 +112,19 @@ impl Interchange {
                 bound_rollup: binding.rollup,
             });
         }
-        for (attester, standing) in &self.attesters {
+        for (attester, attester_entry) in &self.attesters {
             let Some(usage) = binding.attesters.get(attester) else {
                 return Err(ImportRefusal::Unbound { attester: *attester });
             };
             // The mode may change after a release, because the old and the new cluster then never build payloads for the same
             // slot.
-            if let Some(exported) = standing.usage.filter(|exported| exported != usage && !standing.released) {
+            if let Some(exported) = attester_entry.usage.filter(|exported| exported != usage && !attester_entry.released) {
                 return Err(ImportRefusal::OtherUsage { attester: *attester, exported, bound: *usage });
             }
-            if standing.frozen.is_some() && !accepted.contains(&ImportRisk::Frozen) {
+            if attester_entry.frozen.is_some() && !accepted.contains(&ImportRisk::Frozen) {
                 return Err(ImportRefusal::Frozen { attester: *attester });
             }
-            if !standing.released && !accepted.contains(&ImportRisk::Unreleased) {
+            if !attester_entry.released && !accepted.contains(&ImportRisk::Unreleased) {
                 return Err(ImportRefusal::Unreleased { attester: *attester });
             }
         }
@@ -133,14 +134,14 @@ impl Interchange {
 
     /// Returns the highest stop line of all attesters. The importing cluster's floor will be at least this slot.
     pub fn stop_line(&self) -> Slot {
-        self.attesters.values().map(|standing| standing.stop_line).max().unwrap_or_default()
+        self.attesters.values().map(|attester_entry| attester_entry.stop_line).max().unwrap_or_default()
     }
 
     /// Raises the stop line of every unreleased attester to at least `slot`. Use it when the exported state may lack some of the
     /// cluster's claims. A released attester's stop line is already final and is not changed.
     pub fn raise_stop_lines(&mut self, slot: Slot) {
-        for standing in self.attesters.values_mut().filter(|standing| !standing.released) {
-            standing.stop_line = standing.stop_line.max(slot);
+        for attester_entry in self.attesters.values_mut().filter(|attester_entry| !attester_entry.released) {
+            attester_entry.stop_line = attester_entry.stop_line.max(slot);
         }
     }
 
@@ -169,16 +170,16 @@ impl Interchange {
             return Err(InterchangeError::NoAttesters);
         }
         for duty in self.duties.keys() {
-            let Some(standing) = self.attesters.get(&duty.attester) else {
+            let Some(attester_entry) = self.attesters.get(&duty.attester) else {
                 return Err(InterchangeError::UnlistedAttester { duty: *duty });
             };
-            if duty.slot > standing.stop_line {
-                return Err(InterchangeError::BeyondStopLine { duty: *duty, stop_line: standing.stop_line });
+            if duty.slot > attester_entry.stop_line {
+                return Err(InterchangeError::BeyondStopLine { duty: *duty, stop_line: attester_entry.stop_line });
             }
         }
-        let misplaced = |(attester, standing): (&Address, &ExportedAttester)| {
-            let (duty, _) = standing.frozen?;
-            (duty.attester != *attester || duty.slot > standing.stop_line).then_some(duty)
+        let misplaced = |(attester, attester_entry): (&Address, &ExportedAttester)| {
+            let (duty, _) = attester_entry.frozen?;
+            (duty.attester != *attester || duty.slot > attester_entry.stop_line).then_some(duty)
         };
         match self.attesters.iter().find_map(misplaced) {
             None => Ok(()),
@@ -191,7 +192,7 @@ impl Interchange {
 ///
 /// The stop line of a released attester is its last slot. For any other attester it is the higher of the floor and the attester's
 /// latest bound slot. In both cases it is raised to cover slots in which the key signed outside this cluster.
-fn standing(guard: &Guard, attester: &Address, state: &AttesterState) -> ExportedAttester {
+fn attester_entry(guard: &Guard, attester: &Address, state: &AttesterState) -> ExportedAttester {
     let own = match state.released {
         Some(last_slot) => Some(last_slot),
         None => {

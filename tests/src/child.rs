@@ -102,23 +102,23 @@ impl Child {
     /// Waits for the process to exit by itself, and returns its status.
     ///
     /// # Errors
-    /// When the process is still running after `patience`.
-    pub async fn wait_for_exit(&mut self, patience: Duration) -> Result<ExitStatus> {
+    /// When the process is still running after `max_wait`.
+    pub async fn wait_for_exit(&mut self, max_wait: Duration) -> Result<ExitStatus> {
         let name = format!("end of {}", self.recipe.name);
-        let ended = until(name, patience, || std::future::ready(self.exit_status())).await?;
+        let ended = until(name, max_wait, || std::future::ready(self.exit_status())).await?;
         Ok(ended)
     }
 
-    /// Sends SIGTERM to the process, and kills it if it has not exited within `patience`.
+    /// Sends SIGTERM to the process, and kills it if it has not exited within `max_wait`.
     ///
     /// # Errors
     /// When a signal cannot be sent.
-    pub async fn terminate(&mut self, patience: Duration) -> Result<ExitStatus> {
+    pub async fn terminate(&mut self, max_wait: Duration) -> Result<ExitStatus> {
         if let Some(status) = self.exit_status() {
             return Ok(status);
         }
         self.signal(Signal::SIGTERM)?;
-        if self.wait_for_exit(patience).await.is_err() {
+        if self.wait_for_exit(max_wait).await.is_err() {
             self.kill()?;
         }
         self.exit_status.context("a killed process has a status")
@@ -149,11 +149,11 @@ pub fn tail(path: &Path, lines: usize) -> String {
 /// Runs the process that `recipe` describes to completion, and returns its exit status and the contents of its log.
 ///
 /// # Errors
-/// When the process does not exit within `patience`.
-pub async fn run(recipe: ProcessSpec, patience: Duration) -> Result<(ExitStatus, String)> {
+/// When the process does not exit within `max_wait`.
+pub async fn run(recipe: ProcessSpec, max_wait: Duration) -> Result<(ExitStatus, String)> {
     let log = recipe.log.clone();
     let mut child = Child::start(recipe)?;
-    let status = child.wait_for_exit(patience).await?;
+    let status = child.wait_for_exit(max_wait).await?;
     Ok((status, std::fs::read_to_string(log)?))
 }
 

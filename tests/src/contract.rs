@@ -9,7 +9,7 @@ use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLo
 
 use crate::traffic;
 use crate::workload::GENERATOR_Y;
-use crate::workload::made::{Call, call, padded};
+use crate::workload::builders::{Call, call, padded};
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);

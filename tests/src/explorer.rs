@@ -12,7 +12,7 @@ use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::traffic;
 use crate::wait::until;
-use crate::workload::made::{Call, call};
+use crate::workload::builders::{Call, call};
 use crate::world::World;
 
 /// A value that is in no state tree and is not the hash or address of anything.
@@ -97,9 +97,9 @@ pub async fn compare_l1_queries(
     message: Fr,
     outcome: &mut ScenarioOutcome,
 ) -> Result<()> {
-    let (node, replica, patience) = (official.rpc(), world.replicas()[0].public().with_long_timeout(), world.clock().slots(12));
+    let (node, replica, max_wait) = (official.rpc(), world.replicas()[0].public().with_long_timeout(), world.clock().slots(12));
     let witness = || async { replica.call("node_getL1ToL2MessageMembershipWitness", json!(["latest", message])).await.ok()? };
-    let _: Value = until("a checkpoint with the message", patience, witness).await?;
+    let _: Value = until("a checkpoint with the message", max_wait, witness).await?;
     let proposal = || async {
         let stats: Value = node.call("node_getValidatorsStats", json!([])).await.ok()?;
         stats["stats"]
@@ -107,7 +107,7 @@ pub async fn compare_l1_queries(
             .iter()
             .find_map(|(address, own)| Some((address.clone(), own["lastProposal"]["slot"].as_u64()?)))
     };
-    let (validator, slot) = until("a proposal in the official stats", patience, proposal).await?;
+    let (validator, slot) = until("a proposal in the official stats", max_wait, proposal).await?;
     let mut questions = QueryList::default();
     questions.ask("getL1ToL2MessageMembershipWitness", json!(["latest", message]));
     questions.ask("getL1ToL2MessageCheckpoint", json!([message]));

@@ -210,9 +210,9 @@ impl Failpoints {
     /// Waits until the replica reaches `point`, and returns its record.
     ///
     /// # Errors
-    /// When the failpoint is not reached within `patience`.
-    pub async fn wait_for_hit(&self, point: Failpoint, patience: Duration) -> Result<FailpointHit> {
-        Ok(until(format!("failpoint {point}"), patience, || std::future::ready(self.hit(point))).await?)
+    /// When the failpoint is not reached within `max_wait`.
+    pub async fn wait_for_hit(&self, point: Failpoint, max_wait: Duration) -> Result<FailpointHit> {
+        Ok(until(format!("failpoint {point}"), max_wait, || std::future::ready(self.hit(point))).await?)
     }
 
     /// Lets a replica that is blocked at `point` continue. If its process is also paused by SIGSTOP, it continues only after

@@ -166,10 +166,10 @@ impl OfficialNodeProcess {
     /// Waits until the node's checkpointed tip has reached block `height`.
     ///
     /// # Errors
-    /// When the tip does not reach it within `patience`.
-    pub async fn wait_for_height(&self, height: u64, patience: Duration) -> Result<()> {
+    /// When the tip does not reach it within `max_wait`.
+    pub async fn wait_for_height(&self, height: u64, max_wait: Duration) -> Result<()> {
         let look = || async { self.height().await.ok().filter(|own| *own >= height).map(|_| ()) };
-        let waited = until(format!("the official node at height {height}"), patience, look).await;
+        let waited = until(format!("the official node at height {height}"), max_wait, look).await;
         waited.map_err(|fault| anyhow::Error::new(fault).context(self.child.tail(15)))
     }
 

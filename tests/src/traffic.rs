@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
 use crate::wait::until;
-use crate::workload::made::{Call, call, transaction};
+use crate::workload::builders::{Call, call, transaction};
 use crate::world::World;
 
 /// Builds a new transaction from the test account, applies `change` to it and recomputes its hash.

@@ -24,13 +24,13 @@ impl std::error::Error for WaitTimeout {}
 /// Polls `look` until it returns a value.
 ///
 /// # Errors
-/// [`WaitTimeout`] once the timeout `patience` has passed. Its message describes the condition as `what`.
-pub async fn until<T, F, Fut>(what: impl Into<String>, patience: Duration, look: F) -> Result<T, WaitTimeout>
+/// [`WaitTimeout`] once the timeout `max_wait` has passed. Its message describes the condition as `what`.
+pub async fn until<T, F, Fut>(what: impl Into<String>, max_wait: Duration, look: F) -> Result<T, WaitTimeout>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Option<T>>,
 {
-    until_every(POLL_INTERVAL, what, patience, look).await
+    until_every(POLL_INTERVAL, what, max_wait, look).await
 }
 
 /// Polls like [`until`], but sleeps for `pause` between checks. Use it when each check is expensive for the program under test.
@@ -40,7 +40,7 @@ where
 pub async fn until_every<T, F, Fut>(
     pause: Duration,
     what: impl Into<String>,
-    patience: Duration,
+    max_wait: Duration,
     mut look: F,
 ) -> Result<T, WaitTimeout>
 where
@@ -52,7 +52,7 @@ where
         if let Some(value) = look().await {
             return Ok(value);
         }
-        if start.elapsed() >= patience {
+        if start.elapsed() >= max_wait {
             return Err(WaitTimeout { what: what.into(), waited: start.elapsed() });
         }
         tokio::time::sleep(pause).await;

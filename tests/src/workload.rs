@@ -1,8 +1,8 @@
 //! Runs the same transactions through Ollin's execution engine and the official simulator (`workload.mjs`), and compares the
 //! results. No node is involved.
 
-#[path = "../../node/chain/execution/tests/made/mod.rs"]
-pub mod made;
+#[path = "../../node/chain/execution/tests/builders/mod.rs"]
+pub mod builders;
 mod program;
 mod random;
 
@@ -26,7 +26,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
 use serde_json::json;
 
-use self::made::{CONDITIONS, deployments};
+use self::builders::{CONDITIONS, deployments};
 pub use self::program::GENERATOR_Y;
 use crate::official::launcher_path;
 

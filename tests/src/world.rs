@@ -276,14 +276,14 @@ impl World {
     /// output.
     ///
     /// # Errors
-    /// When the command does not finish within `patience`, or prints no JSON.
-    pub async fn cluster_command(&self, via: u64, words: &[&str], patience: Duration) -> Result<(i32, serde_json::Value)> {
+    /// When the command does not finish within `max_wait`, or prints no JSON.
+    pub async fn cluster_command(&self, via: u64, words: &[&str], max_wait: Duration) -> Result<(i32, serde_json::Value)> {
         let mut arguments: Vec<String> = std::iter::once("cluster").chain(words.iter().copied()).map(Into::into).collect();
         let key_file = self.directory.join("admin-key").display().to_string();
         let url = self.replica(via)?.admin().url().to_owned();
         arguments.extend(["--json".into(), "--admin-url".into(), url, "--api-key-file".into(), key_file]);
         let log = self.directory.join(format!("{}-{}.log", words.join("-").replace('/', "_"), now_ms()));
-        let (status, output) = run(command(&format!("cluster {}", words.join(" ")), &arguments, log)?, patience).await?;
+        let (status, output) = run(command(&format!("cluster {}", words.join(" ")), &arguments, log)?, max_wait).await?;
         // The JSON may be preceded by log messages, and may span several lines.
         let values = |text| serde_json::Deserializer::from_str(text).into_iter::<serde_json::Value>();
         let json = output.find('{').and_then(|start| values(&output[start..]).find_map(Result::ok));
@@ -304,9 +304,9 @@ impl World {
     /// milliseconds since the Unix epoch.
     ///
     /// # Errors
-    /// When there is no such leader within `patience`.
-    pub async fn wait_for_leader(&self, except: Option<u64>, patience: Duration) -> Result<(u64, u64)> {
-        let id = until("an active leader", patience, || self.active_except(except))
+    /// When there is no such leader within `max_wait`.
+    pub async fn wait_for_leader(&self, except: Option<u64>, max_wait: Duration) -> Result<(u64, u64)> {
+        let id = until("an active leader", max_wait, || self.active_except(except))
             .await
             .map_err(|fault| self.with_log_tails(fault))?;
         Ok((id, now_ms()))
@@ -316,14 +316,14 @@ impl World {
     /// leader's id.
     ///
     /// # Errors
-    /// When a replica has exited, or a wait exceeds `patience`.
-    pub async fn wait_until_settled(&mut self, patience: Duration) -> Result<u64> {
+    /// When a replica has exited, or a wait exceeds `max_wait`.
+    pub async fn wait_until_settled(&mut self, max_wait: Duration) -> Result<u64> {
         for index in 0..self.replicas.len() {
             self.supervise(self.replicas[index].id())?;
         }
-        let (leader, _) = self.wait_for_leader(None, patience).await?;
+        let (leader, _) = self.wait_for_leader(None, max_wait).await?;
         for replica in &self.replicas {
-            self.wait_until_caught_up(replica.id(), patience).await?;
+            self.wait_until_caught_up(replica.id(), max_wait).await?;
         }
         Ok(leader)
     }
@@ -331,22 +331,22 @@ impl World {
     /// Waits until replica `id` knows an active leader and has applied everything that the leader has committed.
     ///
     /// # Errors
-    /// When the replica does not catch up within `patience`.
-    pub async fn wait_until_caught_up(&self, id: u64, patience: Duration) -> Result<()> {
+    /// When the replica does not catch up within `max_wait`.
+    pub async fn wait_until_caught_up(&self, id: u64, max_wait: Duration) -> Result<()> {
         let look = || async {
             let own = self.replica(id).ok()?.status().await?;
             let leader = self.replica(own.leader?.get()).ok()?.status().await?;
             let active = leader.replica.duty_state == DutyState::Active;
             (active && own.log.applied? >= leader.log.committed?).then_some(())
         };
-        until(format!("replica {id} caught up"), patience, look).await.map_err(|fault| self.with_log_tails(fault))
+        until(format!("replica {id} caught up"), max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Waits until replica `id` has halted or exited with a message that contains `words`, and returns that message.
     ///
     /// # Errors
-    /// When this does not happen within `patience`.
-    pub async fn wait_for_halt(&mut self, id: u64, words: &str, patience: Duration) -> Result<String> {
+    /// When this does not happen within `max_wait`.
+    pub async fn wait_for_halt(&mut self, id: u64, words: &str, max_wait: Duration) -> Result<String> {
         let replica = self.replica_mut(id)?;
         let admin = replica.admin().clone();
         let look = || {
@@ -361,7 +361,7 @@ impl World {
                 said.filter(|said| said.contains(words))
             }
         };
-        let said = until(format!("replica {id} to take no part or to end, and to name '{words}'"), patience, look).await;
+        let said = until(format!("replica {id} to take no part or to end, and to name '{words}'"), max_wait, look).await;
         said.map_err(|fault| self.with_log_tails(fault))
     }
 
@@ -454,9 +454,9 @@ impl World {
     /// When L1 stops producing blocks.
     pub async fn wait_for_slot_end(&self, slot: u64) -> Result<()> {
         let end = self.clock.slot_end(slot);
-        let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
+        let max_wait = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let look = || async { self.chain.head_timestamp().await.ok().filter(|now| *now >= end).map(|_| ()) };
-        Ok(until(format!("end of slot {slot} on L1"), patience, look).await?)
+        Ok(until(format!("end of slot {slot} on L1"), max_wait, look).await?)
     }
 
     /// Waits until `slot` has a checkpoint on L1 or has ended. Returns the checkpoint, or `None` if the slot was missed.
@@ -465,7 +465,7 @@ impl World {
     /// When L1 stops producing blocks.
     pub async fn wait_for_slot_result(&self, slot: u64) -> Result<Option<LandedCheckpoint>> {
         let end = self.clock.slot_end(slot);
-        let patience = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
+        let max_wait = Duration::from_secs(end.saturating_sub(now_ms() / 1000)) + Duration::from_secs(10);
         let searched_head = AtomicU64::new(0);
         let look = || async {
             // Search only once for each new L1 block, because the search reads every checkpoint.
@@ -475,7 +475,7 @@ impl World {
             searched_head.store(now, Ordering::Relaxed);
             (landed.is_some() || now >= end).then_some(landed)
         };
-        Ok(until(format!("slot {slot} landed or over"), patience, look).await?)
+        Ok(until(format!("slot {slot} landed or over"), max_wait, look).await?)
     }
 
     /// Waits for the first checkpoint on L1 and returns it. A new cluster may skip earlier slots, because they are at or below
@@ -485,8 +485,8 @@ impl World {
     /// When no checkpoint is published within about six slots.
     pub async fn wait_for_first_checkpoint(&self) -> Result<LandedCheckpoint> {
         let look = || async { self.chain.landed().await.ok()?.into_values().next() };
-        let patience = self.clock.slots(6) + Duration::from_secs(20);
-        until("the first checkpoint on L1", patience, look).await.map_err(|fault| self.with_log_tails(fault))
+        let max_wait = self.clock.slots(6) + Duration::from_secs(20);
+        until("the first checkpoint on L1", max_wait, look).await.map_err(|fault| self.with_log_tails(fault))
     }
 
     /// Reads the outlet records of all current and former replicas into one history.

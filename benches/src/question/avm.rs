@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag};
 use ollin_protocol::field::Fr;
 use ollin_protocol::hash::sha256_pair;
-use ollin_tests::workload::made::{Call, call, deploy, deploy_at, endless, returning, transaction};
+use ollin_tests::workload::builders::{Call, call, deploy, deploy_at, endless, returning, transaction};
 use ollin_tests::workload::{GENERATOR_Y, TxRun, Workload, compare};
 use serde_json::Value;
 

@@ -45,12 +45,12 @@ pub(super) fn no_forgetting(protocol: &ModelProtocol, cluster: &ModelCluster) ->
     let living = || ModelProcess::ALL.into_iter().filter(|process| !matches!(cluster.at(*process).phase, ProcessPhase::Gone));
     let highest = living().map(|process| cluster.at(process).disk.term).max();
     let leaders = living().filter(|process| Some(cluster.at(*process).disk.term) == highest);
-    let standing = |leader: ModelProcess| {
+    let still_leads = |leader: ModelProcess| {
         let sure =
             |process: &ModelProcess| cluster.at(*process).is_up() && cluster.at(*process).disk.restrictions.doubt.is_none();
         cluster.quorum() == 1 || living().filter(sure).any(|process| process.voter() != leader.voter())
     };
-    let able = leaders.filter(|process| protocol.may_grant(cluster, *process) && standing(*process));
+    let able = leaders.filter(|process| protocol.may_grant(cluster, *process) && still_leads(*process));
     able.into_iter().all(|leader| remembers(cluster, leader))
 }
 

@@ -128,7 +128,7 @@ impl ModelRule {
             Self::WriteAhead => "Sign only what is committed and applied",
             Self::NoLeaderByMemory => "A started process does not lead by memory (R1)",
             Self::ChainedContents => "Contents are compared, not only terms and indices (R2)",
-            Self::NothingFromApply => "A grant needs the own applied state to bind what was asked (R3)",
+            Self::NothingFromApply => "A grant needs the replica's own applied state to bind what was asked (R3)",
             Self::OutletGuard => "A follower passes on only what it has applied (R4)",
             Self::SyncBeforeAck => "What is acknowledged is on the disk (R5)",
             Self::RollCall => "A started process without proof of continuity asks the others before it takes part (R6)",

@@ -176,7 +176,7 @@ impl ProcessContext {
     fn record_if_caught_up(&self) {
         let mut outlived = self.clone_acks.lock();
         let is_kept = |own: DurableState| outlived.iter().all(|promised| own.keeps(promised));
-        if !outlived.is_empty() && self.disk.image().promise().is_some_and(is_kept) {
+        if !outlived.is_empty() && self.disk.image().durable_state().is_some_and(is_kept) {
             outlived.clear();
             self.record(SimulationEvent::DiskRestored { host: self.host, replica: self.replica });
         }

@@ -143,17 +143,17 @@ impl SimulatedHost {
     ///
     /// This can be less than the disk holds, because the last write may have become durable without being acknowledged.
     pub(super) fn acknowledged(&self) -> AcknowledgedState {
-        let held = self.disk.image().promise();
+        let held = self.disk.image().durable_state();
         match &self.loss {
             Some(owed) if owed.given == held => owed.promised,
-            Some(_) | None => held.map(|held| self.anchor.promise().filter(|said| held.keeps(said)).unwrap_or(held)),
+            Some(_) | None => held.map(|held| self.anchor.durable_state().filter(|said| held.keeps(said)).unwrap_or(held)),
         }
     }
 
     /// Replaces the disk's contents with `image`. Returns whether that loses or restores acknowledged data.
     pub(super) fn replace_disk(&mut self, image: DiskImage) -> DiskReplacement {
         let old = self.disk.image();
-        let (before, promised, given) = (old.promise(), self.acknowledged(), image.promise());
+        let (before, promised, given) = (old.durable_state(), self.acknowledged(), image.durable_state());
         let owed = self.loss.filter(|owed| owed.given == before);
         let was_whole = owed.is_none() && holds(before, promised);
         let (held, process) = owed.map_or_else(|| (before, old.last_process()), |owed| (owed.held, owed.process));
@@ -174,7 +174,7 @@ impl SimulatedHost {
 
     /// Checks whether this machine has acknowledged a vote or entry that `contents` lacks.
     pub(super) fn exceeds(&self, contents: &DiskImage) -> bool {
-        !holds(contents.promise(), self.acknowledged())
+        !holds(contents.durable_state(), self.acknowledged())
     }
 
     /// Checks whether this machine is a clone of another machine.

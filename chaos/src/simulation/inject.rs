@@ -140,9 +140,9 @@ impl SimulatedCluster {
     pub(super) fn remove_clone(&mut self, copy: HostId) {
         self.kill(copy);
         let Some(gone) = self.hosts.remove(&copy) else { return };
-        let promised = gone.disk.image().promise();
+        let promised = gone.disk.image().durable_state();
         let Some(original) = self.hosts.values().find(|host| host.replica == gone.replica) else { return };
-        if gone.initial_image.promise() != promised {
+        if gone.initial_image.durable_state() != promised {
             original.clone_acks.lock().extend(promised);
             self.record(SimulationEvent::CloneWasAhead { host: original.id, replica: gone.replica });
         }

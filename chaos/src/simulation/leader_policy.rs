@@ -22,7 +22,7 @@ use super::trace::SimulationEvent;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The times for which a problem must last before it changes a replica's fitness class. They are scaled down because a simulated
 /// slot lasts one second, not over a minute.
-const PATIENCE: DebounceDelays = DebounceDelays { unable_ms: 300, other_ms: 1_000 };
+const DEBOUNCE_DELAYS: DebounceDelays = DebounceDelays { unable_ms: 300, other_ms: 1_000 };
 /// The duration, in milliseconds, that the fitness rules assume for one L1 block when they judge how far a replica lags behind
 /// L1. It is larger than the simulated block time, because a simulated slot has only four L1 blocks.
 const L1_SLOT_MS: u64 = 6_000;
@@ -107,13 +107,13 @@ impl SimulatedLeaderPolicy {
         // Both choices favour keeping the leader. This replica's problem counts only if it has lasted and persists now, and the
         // same holds for a peer's good health.
         let steady = self.steady.entry(self.site.replica).or_default();
-        let class = steady.observe(now_ms, &assessment, PATIENCE).max(assessment.class);
+        let class = steady.observe(now_ms, &assessment, DEBOUNCE_DELAYS).max(assessment.class);
         let mut others = Vec::new();
         for peer in peers.iter().filter(|peer| peer.voter) {
             let Some((report, age)) = &peer.report else { continue };
             let assessment = Assessment::of(report, &reference);
             let steady = self.steady.entry(peer.id).or_default();
-            let class = steady.observe(now_ms, &assessment, PATIENCE).min(assessment.class);
+            let class = steady.observe(now_ms, &assessment, DEBOUNCE_DELAYS).min(assessment.class);
             others.push(SuccessorCandidate { id: peer.id, class, age_ms: millis(*age), lag: peer.lag });
         }
         FitnessClasses { own: class, others }

@@ -46,7 +46,7 @@ pub(super) struct OperatorView {
 /// A simulated operator, who sends membership requests to the replicas.
 #[derive(Clone)]
 struct SimulatedOperator {
-    desk: OperatorView,
+    view_of_operator: OperatorView,
     recorder: TraceRecorder,
 }
 
@@ -73,12 +73,12 @@ impl SimulatedOperator {
     /// know the leader, or may be killed meanwhile.
     async fn request(&self, order: MemberRequest) {
         if let Some(replica) = leaving(&order) {
-            self.desk.leaving.lock().insert(replica);
+            self.view_of_operator.leaving.lock().insert(replica);
             self.recorder.record(world().elapsed(), SimulationEvent::Leaving { replica });
         }
         let mut said_before = None;
         loop {
-            let asked = self.desk.any(&world()).map(|(process, log)| {
+            let asked = self.view_of_operator.any(&world()).map(|(process, log)| {
                 let order = order.clone();
                 world().spawn_in(process, async move { log.change_members(order).await })
             });
@@ -132,7 +132,7 @@ impl SimulatedOperator {
     async fn heal(self, replica: ReplicaId) {
         self.request(MemberRequest::Renew { replica }).await;
         self.request(MemberRequest::Promote { replica }).await;
-        self.desk.lost.lock().remove(&replica);
+        self.view_of_operator.lost.lock().remove(&replica);
     }
 }
 
@@ -160,7 +160,7 @@ impl SimulatedCluster {
     }
 
     fn operator(&self) -> SimulatedOperator {
-        SimulatedOperator { desk: self.operator_view.clone(), recorder: self.recorder.clone() }
+        SimulatedOperator { view_of_operator: self.operator_view.clone(), recorder: self.recorder.clone() }
     }
 
     /// Performs the operator actions that a machine currently needs.

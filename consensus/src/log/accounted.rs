@@ -75,7 +75,7 @@ impl SigningLog {
     }
 
     /// Checks that a signature of `duty` may be gossiped, using [`Self::check_for_gossip`]. If this replica has not applied the
-    /// duty's claim yet, it waits for that for up to `patience`.
+    /// duty's claim yet, it waits for that for up to `max_wait`.
     ///
     /// # Errors
     /// [`Unaccounted`].
@@ -83,7 +83,7 @@ impl SigningLog {
         &self,
         duty: Duty,
         signature: Signature,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<AccountedSignature, Unaccounted> {
         let mut applied = self.applied();
         let claim_applied = async {
@@ -94,7 +94,7 @@ impl SigningLog {
                 }
             }
         };
-        runtime::timeout(patience, claim_applied).await.unwrap_or(Err(Unaccounted::Unbound))
+        runtime::timeout(max_wait, claim_applied).await.unwrap_or(Err(Unaccounted::Unbound))
     }
 
     /// Checks whether this cluster is responsible for `attester`'s signatures in `slot`. This is true if the attester is bound

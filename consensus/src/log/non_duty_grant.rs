@@ -66,8 +66,10 @@ impl NonDutyMessage {
 /// Checks whether `attester` may currently sign. The cluster must be open, and the attester must be bound in the mode `usage` and
 /// be neither released nor frozen.
 fn is_in_service(state: &ReplicatedState, attester: &Address, usage: Usage) -> bool {
-    let standing = state.guard().attester(attester).filter(|_| state.guard().phase() == SetupPhase::Open);
-    standing.is_some_and(|standing| standing.usage == usage && standing.released.is_none() && standing.frozen.is_none())
+    let attester_entry = state.guard().attester(attester).filter(|_| state.guard().phase() == SetupPhase::Open);
+    attester_entry.is_some_and(|attester_entry| {
+        attester_entry.usage == usage && attester_entry.released.is_none() && attester_entry.frozen.is_none()
+    })
 }
 
 assert_not_impl_any!(NonDutyGrant: Clone, Default, serde::Serialize, serde::de::DeserializeOwned);

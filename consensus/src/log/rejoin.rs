@@ -44,7 +44,7 @@ pub(super) struct RecoveryTask {
     /// responses list.
     pub(super) membership: StoredMembership,
     /// The boot nonces of the processes that have used this store.
-    pub(super) descent: StoreBootHistory,
+    pub(super) store_boots: StoreBootHistory,
     pub(super) enlistment: Enlistment,
     /// The store, and the queue used to wait for its next sync to disk.
     pub(super) store: (Arc<Database>, SyncQueue),
@@ -102,9 +102,9 @@ impl RecoveryTask {
     /// Durably records this process's boot nonce in the store. This must happen before the process announces itself, so that a
     /// store without the nonce can later be recognized as an older copy.
     async fn record_boot_in_store(&mut self) -> Result<(), String> {
-        self.descent.push(self.shared.me.boot);
+        self.store_boots.push(self.shared.me.boot);
         let (database, sync) = &self.store;
-        database.write_boot_history(&self.descent).map_err(|error| format_error_chain(&error))?;
+        database.write_boot_history(&self.store_boots).map_err(|error| format_error_chain(&error))?;
         sync.barrier().await.map_err(|error| error.to_string())
     }
 
@@ -123,15 +123,23 @@ impl RecoveryTask {
                 return std::future::pending().await;
             }
             let excuses = excused.borrow_and_update().clone();
-            let (promise, membership) = (self.recovery.durable_state(), &self.membership);
-            let (own, name, descent) = (self.shared.me.raft_id, self.shared.me.name, &self.descent);
-            let call = RollCall { own, name, promise: &promise, descent, membership, answers: &answers, excused: &excuses };
+            let (durable_state, membership) = (self.recovery.durable_state(), &self.membership);
+            let (own, name, store_boots) = (self.shared.me.raft_id, self.shared.me.name, &self.store_boots);
+            let call = RollCall {
+                own,
+                name,
+                durable_state: &durable_state,
+                store_boots,
+                membership,
+                answers: &answers,
+                excused: &excuses,
+            };
             match call.conclude() {
                 RollCallOutcome::Refused(refusal) => return Err(refusal),
                 // This store was never used, but other replicas have a log, so keep waiting. The admission task decides whether
                 // the store may take a Raft id. An empty volume may have been mounted by mistake.
                 RollCallOutcome::Ready(_)
-                    if !self.enlistment.is_done() && answers.values().any(|answer| !answer.promise.is_empty()) => {}
+                    if !self.enlistment.is_done() && answers.values().any(|answer| !answer.durable_state.is_empty()) => {}
                 RollCallOutcome::Ready(terms) => {
                     self.recovery.set_missing(Default::default());
                     let since = *enough_since.get_or_insert_with(runtime::now);

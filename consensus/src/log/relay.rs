@@ -21,14 +21,14 @@ const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
 impl SigningLog {
     /// Handles relayed requests until the log stops. Runs them concurrently, so that one disk sync can cover the claims of a
     /// whole committee.
-    pub(super) async fn serve_relayed_requests(&self, mut errands: mpsc::Receiver<PendingRelay>) {
+    pub(super) async fn serve_relayed_requests(&self, mut relays: mpsc::Receiver<PendingRelay>) {
         let mut at_work = FuturesUnordered::new();
         loop {
             tokio::select! {
                 biased;
                 () = self.inner.stop.cancelled() => return,
                 Some(()) = at_work.next() => {}
-                Some(errand) = errands.recv(), if at_work.len() < relayed::RELAY_QUEUE_CAPACITY => at_work.push(self.serve_relayed_request(errand)),
+                Some(pending_relay) = relays.recv(), if at_work.len() < relayed::RELAY_QUEUE_CAPACITY => at_work.push(self.serve_relayed_request(pending_relay)),
             }
         }
     }

@@ -85,7 +85,7 @@ struct IdentifiedProcess {
     shared: TransportState,
     client: TransportClient,
     enlistment: Enlistment,
-    descent: StoreBootHistory,
+    store_boots: StoreBootHistory,
 }
 
 /// A running Raft instance, with the channels that connect it to the listener.
@@ -97,7 +97,7 @@ struct StartedRaft {
     /// The future that serves requests from other replicas. It has not been spawned yet.
     serving: ServeFuture,
     orders: (mpsc::Sender<ForwardedRequest>, mpsc::Receiver<ForwardedRequest>),
-    errands: (mpsc::Sender<PendingRelay>, mpsc::Receiver<PendingRelay>),
+    relays: (mpsc::Sender<PendingRelay>, mpsc::Receiver<PendingRelay>),
     /// The channel that receives the id of each member whose connection to this replica breaks.
     disconnected: mpsc::Receiver<RaftId>,
     stop: CancellationToken,
@@ -148,17 +148,18 @@ async fn identify(config: ConsensusConfig, verified: VerifiedParts) -> Result<Id
     // The anchor is used only now, because until the check for a second process it might have belonged to a running one. A
     // halted process leaves the anchor unchanged: if the wrong store is here by mistake, the right store still needs it.
     let anchor = anchor.filter(|_| !halt.is_halted());
-    let descent = AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
-        .continue_from(anchor)?;
+    let store_boots =
+        AnchorCheck { me: &me, has_id: admitted.has_id, recovery: &recovery, database: &database, log: &chain.read() }
+            .continue_from(anchor)?;
     let enlistment = Enlistment::new(&database, admitted.identity, admitted.has_id, halt);
-    Ok(IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent })
+    Ok(IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, store_boots })
 }
 
 /// Opens the listener for other replicas, and starts Raft on the store.
 async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Result<StartedRaft, OpenError> {
     let IdentifiedProcess { config, database, shared, client, .. } = identified;
     let state: SharedState = Arc::new(RwLock::new(ReplicatedState::default()));
-    let (orders, errands) = (mpsc::channel(REQUEST_QUEUE), mpsc::channel(relayed::RELAY_QUEUE_CAPACITY));
+    let (orders, relays) = (mpsc::channel(REQUEST_QUEUE), mpsc::channel(relayed::RELAY_QUEUE_CAPACITY));
     let (broken, disconnected) = mpsc::channel(BROKEN_CONNECTION_QUEUE);
     let server = FrameServer::new(FrameServerParts {
         broken,
@@ -168,7 +169,7 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         stored: identified.membership.clone(),
         enlistment: identified.enlistment.clone(),
         orders: orders.0.clone(),
-        errands: errands.0.clone(),
+        relays: relays.0.clone(),
         rules: config.rules,
     });
     let stop = CancellationToken::new();
@@ -196,15 +197,15 @@ async fn start_raft(identified: &IdentifiedProcess, raft_config: Config) -> Resu
         None => OpenError::Raft { reason: error.to_string() },
     })?;
     server.attach(raft.clone());
-    Ok(StartedRaft { raft, state, progress, sync, serving, orders, errands, disconnected, stop })
+    Ok(StartedRaft { raft, state, progress, sync, serving, orders, relays, disconnected, stop })
 }
 
 /// Spawns the replica's background tasks, and assembles the handle that owns them.
 fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<SigningLog, OpenError> {
-    let IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, descent } =
+    let IdentifiedProcess { config, cluster, listed, membership, database, wire, fatal, shared, client, enlistment, store_boots } =
         identified;
-    let StartedRaft { raft, state, progress, sync, serving, orders, errands, disconnected, stop } = started;
-    let ((orders, ordered), (errands, relayed)) = (orders, errands);
+    let StartedRaft { raft, state, progress, sync, serving, orders, relays, disconnected, stop } = started;
+    let ((orders, ordered), (relays, relayed)) = (orders, relays);
     let (id, name, recovery) = (shared.me.cluster, shared.me.name, shared.recovery.clone());
     let kind = listed.get(&RaftId::of_founder(name)).map_or(MemberKind::Full, |member| member.kind);
     let (closed, sync_clock, in_task) = (database.closed(), database.clock().clone(), database.flush_in_task().is_some());
@@ -229,7 +230,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         state: Arc::clone(&state),
         progress: progress.clone(),
         membership,
-        descent,
+        store_boots,
         enlistment: enlistment.clone(),
         store: (database, sync),
         stop: stop.clone(),
@@ -289,7 +290,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         shared: shared.clone(),
         role: role_seen.clone(),
         client: client.clone(),
-        relay_queue: errands,
+        relay_queue: relays,
         term: term_seen,
         stalled: stalled.clone(),
         sequence,

@@ -262,7 +262,9 @@ impl Survivor<'_> {
             if answer.cluster != self.listed {
                 return Err(RecoverError::WentOn { replica, cluster: hex::encode(answer.cluster) });
             }
-            if matches!(answer.standing, CertificateStatus::Retired { .. }) || answer.set_by > held.state.membership().set_by {
+            if matches!(answer.certificate_status, CertificateStatus::Retired { .. })
+                || answer.set_by > held.state.membership().set_by
+            {
                 return Err(RecoverError::Outdated { replica });
             }
             answering.insert(id);
@@ -280,7 +282,7 @@ impl Survivor<'_> {
             lost,
             last_log: LogIndex::new(held.last.index),
             uncommitted: held.uncommitted,
-            attesters: held.state.guard().attesters().map(|(attester, standing)| (*attester, *standing)).collect(),
+            attesters: held.state.guard().attesters().map(|(attester, attester_entry)| (*attester, *attester_entry)).collect(),
             highest_slot: held.state.guard().highest_slot(),
             audit: held.state.audit().head(),
             already,

@@ -52,12 +52,12 @@ pub trait Anchor: std::fmt::Debug + Send + Sync {
 /// The contents of the anchor, which a process leaves for the next process on the same machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnchorRecord {
-    pub(crate) promise: DurableState,
+    pub(crate) durable_state: DurableState,
     /// The boot nonces of the processes that may have been the store's last user. The list holds the process that wrote this
     /// record. It also holds the previous process until the writer's own nonce is durable in the store.
     pub(crate) left_by: Vec<u64>,
     /// The boot nonces of each member's current and replaced processes, as far as the process that wrote the anchor knew.
-    pub(crate) successions: MemberBootHistories,
+    pub(crate) boot_histories: MemberBootHistories,
 }
 
 /// The file that holds one store's anchor, as a length prefix and a checksummed record. Any bytes after that are left over from
@@ -177,20 +177,20 @@ pub(super) fn record(file: &[u8]) -> Option<&[u8]> {
 /// Compares a store with the anchor at startup, to find out whether the store is intact, was rolled back or was swapped.
 pub(crate) fn continuity(
     anchor: Option<&AnchorRecord>,
-    descent: &StoreBootHistory,
+    store_boots: &StoreBootHistory,
     store: &DurableState,
     log: &ChainIndex,
 ) -> Continuity {
     let Some(word) = anchor else { return Continuity::Unknown };
-    let is_last = descent.last().is_some_and(|last| word.left_by.contains(&last)) || planted(Fault::ExchangeBelieved);
+    let is_last = store_boots.last().is_some_and(|last| word.left_by.contains(&last)) || planted(Fault::ExchangeBelieved);
     // The anchor is stale if a later process used the store with no anchor, or with an anchor elsewhere. It is also ignored if
     // its writer had stored nothing, because that process may have been started on an empty directory by mistake.
-    let is_stale = !is_last && (word.promise.is_empty() || word.left_by.iter().any(|boot| descent.has(*boot)));
+    let is_stale = !is_last && (word.durable_state.is_empty() || word.left_by.iter().any(|boot| store_boots.has(*boot)));
     if is_stale {
         return Continuity::Unknown;
     }
-    if !continues(store, log, &word.promise) && !planted(Fault::RollbackBelieved) {
-        return Continuity::Broken(word.promise);
+    if !continues(store, log, &word.durable_state) && !planted(Fault::RollbackBelieved) {
+        return Continuity::Broken(word.durable_state);
     }
     if is_last { Continuity::Proven(word.clone()) } else { Continuity::Exchanged }
 }
@@ -220,7 +220,7 @@ fn continues(store: &DurableState, log: &ChainIndex, anchor: &DurableState) -> b
 mod tests {
     use super::*;
     use crate::primitives::chain::{EntryHash, Position};
-    use crate::recovery::durable_state::tests::promise;
+    use crate::recovery::durable_state::tests::durable_state;
 
     fn log(count: u64) -> ChainIndex {
         let mut index = ChainIndex::default();
@@ -239,17 +239,17 @@ mod tests {
     const PROCESS: u64 = 7;
 
     fn had_by(processes: &[u64]) -> StoreBootHistory {
-        let mut descent = StoreBootHistory::default();
-        processes.iter().for_each(|boot| descent.push(*boot));
-        descent
+        let mut store_boots = StoreBootHistory::default();
+        processes.iter().for_each(|boot| store_boots.push(*boot));
+        store_boots
     }
 
-    fn word(promise: DurableState) -> AnchorRecord {
-        AnchorRecord { promise, left_by: vec![PROCESS], ..AnchorRecord::default() }
+    fn word(durable_state: DurableState) -> AnchorRecord {
+        AnchorRecord { durable_state, left_by: vec![PROCESS], ..AnchorRecord::default() }
     }
 
     fn held(log: &ChainIndex) -> DurableState {
-        DurableState { last: log.last_position(), ..promise(1, 1, None) }
+        DurableState { last: log.last_position(), ..durable_state(1, 1, None) }
     }
 
     #[test]
@@ -279,7 +279,7 @@ mod tests {
     fn a_store_that_the_last_process_never_had_was_put_in_place_however_much_it_holds() {
         // A re-created cluster starts with an empty log, so any store of the previous cluster holds at least as much as the
         // anchor.
-        let (created_anew, of_before) = (word(promise(1, 1, None)), held(&log(9)));
+        let (created_anew, of_before) = (word(durable_state(1, 1, None)), held(&log(9)));
         let compare = |word: &AnchorRecord, processes: &[u64]| continuity(Some(word), &had_by(processes), &of_before, &log(9));
         assert_eq!(compare(&created_anew, &[3, PROCESS]), Continuity::Proven(created_anew.clone()));
         assert_eq!(compare(&created_anew, &[3]), Continuity::Exchanged);

@@ -72,37 +72,37 @@ pub(super) mod tests {
     use crate::primitives::chain::EntryHash;
     use crate::primitives::incarnation::RaftId;
 
-    pub(crate) fn promise(term: u64, voted_for: u64, last: Option<(u64, u64)>) -> DurableState {
+    pub(crate) fn durable_state(term: u64, voted_for: u64, last: Option<(u64, u64)>) -> DurableState {
         let last = last.map(|(term, index)| Position { term, index, chain: EntryHash::default() });
         DurableState { vote: Some(VoteRecord { term, voted_for: RaftId::new(voted_for), committed: false }), last }
     }
 
     #[test]
     fn an_older_term_another_vote_or_a_shorter_log_of_the_same_term_is_forgetting() {
-        let promised = promise(3, 1, Some((3, 10)));
+        let promised = durable_state(3, 1, Some((3, 10)));
         for (store, forgets) in [
             (promised, false),
-            (promise(4, 2, Some((3, 8))), false),
-            (promise(3, 1, Some((3, 11))), false),
-            (promise(2, 1, Some((3, 10))), true),
-            (promise(3, 2, Some((3, 10))), true),
-            (promise(3, 1, Some((3, 9))), true),
-            (promise(3, 1, Some((2, 99))), true),
-            (promise(3, 1, None), true),
+            (durable_state(4, 2, Some((3, 8))), false),
+            (durable_state(3, 1, Some((3, 11))), false),
+            (durable_state(2, 1, Some((3, 10))), true),
+            (durable_state(3, 2, Some((3, 10))), true),
+            (durable_state(3, 1, Some((3, 9))), true),
+            (durable_state(3, 1, Some((2, 99))), true),
+            (durable_state(3, 1, None), true),
             (DurableState::default(), true),
         ] {
             assert_eq!(store.has_lost(&promised), forgets, "{store:?}");
         }
-        let before_its_first_entry = promise(3, 1, Some((2, 10)));
-        let cut = promise(3, 1, Some((2, 5)));
+        let before_its_first_entry = durable_state(3, 1, Some((2, 10)));
+        let cut = durable_state(3, 1, Some((2, 5)));
         assert!(!cut.has_lost(&before_its_first_entry), "the leader of term 3 may have cut it");
         assert!(!cut.keeps(&before_its_first_entry), "and may not");
-        assert!(promise(4, 2, Some((3, 10))).keeps(&promised) && !promise(3, 2, Some((3, 10))).keeps(&promised));
+        assert!(durable_state(4, 2, Some((3, 10))).keeps(&promised) && !durable_state(3, 2, Some((3, 10))).keeps(&promised));
     }
 
     #[test]
     fn a_vote_gives_way_to_the_elected_leader_of_its_term_and_not_back() {
-        let (voted, mut elected) = (promise(3, 1, None), promise(3, 2, None));
+        let (voted, mut elected) = (durable_state(3, 1, None), durable_state(3, 2, None));
         elected.vote.as_mut().unwrap().committed = true;
         assert!(!elected.has_lost(&voted));
         assert!(voted.has_lost(&elected));

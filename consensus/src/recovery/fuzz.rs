@@ -20,7 +20,7 @@ fn body(sealed: &[u8]) -> Vec<u8> {
 }
 
 /// Builds a boot history from its encoded form, with `boot` as the current process and `gone` as its predecessors.
-fn succession(boot: u64, gone: &[u64]) -> MemberBootHistory {
+fn boot_history(boot: u64, gone: &[u64]) -> MemberBootHistory {
     checksummed::from_bytes(&checksummed::to_bytes(&(boot, gone))).unwrap()
 }
 
@@ -32,19 +32,24 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
     anchor.machine_boot = "boot".to_owned();
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let last = Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) };
-    let promises = [
+    let durable_states = [
         DurableState::default(),
         DurableState { vote: Some(vote), last: None },
         DurableState { vote: Some(vote), last: Some(last) },
     ];
-    let successions = MemberBootHistories::from([(RaftId::new(1), succession(7, &[])), (RaftId::new(2), succession(5, &[3, 4]))]);
-    let seeds = promises.map(|promise| {
-        body(&anchor.encode(RaftId::new(1), &AnchorRecord { promise, left_by: vec![7, 5], successions: successions.clone() }))
-    });
+    let boot_histories =
+        MemberBootHistories::from([(RaftId::new(1), boot_history(7, &[])), (RaftId::new(2), boot_history(5, &[3, 4]))]);
+    let seeds =
+        durable_states.map(|durable_state| {
+            body(&anchor.encode(
+                RaftId::new(1),
+                &AnchorRecord { durable_state, left_by: vec![7, 5], boot_histories: boot_histories.clone() },
+            ))
+        });
     let mut log = ChainIndex::default();
     (0..=last.index).for_each(|index| log.push(Position { index, ..last }));
-    let mut descent = StoreBootHistory::default();
-    descent.push(7);
+    let mut store_boots = StoreBootHistory::default();
+    store_boots.push(7);
     Fuzz::new("anchor").seeds(seeds).max_input_bytes(2048).run(|bytes| {
         assert_eq!(anchor.decode(RaftId::new(1), bytes), None, "noise with a checksum of its own");
         assert_eq!(record(bytes).and_then(|record| anchor.decode(RaftId::new(1), record)), None, "and with a length");
@@ -52,8 +57,8 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
         assert_eq!(anchor.decode(RaftId::new(1), &anchor.encode(RaftId::new(1), &word)).as_ref(), Some(&word));
         assert_eq!(anchor.decode(RaftId::new(2), &anchor.encode(RaftId::new(1), &word)), None);
         let store = DurableState { vote: Some(vote), last: log.last_position() };
-        if let Continuity::Proven(_) = continuity(Some(&word), &descent, &store, &log) {
-            assert!(word.promise.last.is_none_or(|last| log.at(last.index) == Some(last)), "{word:?} is not in the store");
+        if let Continuity::Proven(_) = continuity(Some(&word), &store_boots, &store, &log) {
+            assert!(word.durable_state.last.is_none_or(|last| log.at(last.index) == Some(last)), "{word:?} is not in the store");
             assert!(word.left_by.contains(&7), "{word:?} is another process's");
         }
     });
@@ -84,7 +89,8 @@ fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
     /// plus a length byte.
     const MOST_BYTES: usize = 65 * 10 + 1;
     let many: Vec<u64> = (100..164).collect();
-    let told = [succession(1, &[]), succession(2, &[1]), succession(3, &[1, 2]), succession(2, &[1, 2]), succession(9, &many)];
+    let told =
+        [boot_history(1, &[]), boot_history(2, &[1]), boot_history(3, &[1, 2]), boot_history(2, &[1, 2]), boot_history(9, &many)];
     let seeds = (1..=told.len()).map(|count| checksummed::to_bytes(&told[..count].to_vec()));
     Fuzz::new("succession").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         let Ok(told) = checksummed::from_bytes::<Vec<MemberBootHistory>>(bytes) else { return };
@@ -92,11 +98,11 @@ fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
         let mut heard = KnownProcess::of(first);
         for seen in &told {
             heard.learn(seen);
-            let after = heard.succession().clone();
+            let after = heard.boot_history().clone();
             assert!(!heard.is_gone(heard.boot()), "{after:?} after {seen:?}");
             assert!(checksummed::to_bytes(&after).len() <= MOST_BYTES, "{after:?}");
             heard.learn(seen);
-            assert_eq!(heard.succession(), &after, "the same word again is news: {seen:?}");
+            assert_eq!(heard.boot_history(), &after, "the same word again is news: {seen:?}");
         }
     });
 }

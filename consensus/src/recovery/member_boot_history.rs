@@ -28,9 +28,9 @@ pub type MemberBootHistories = BTreeMap<RaftId, MemberBootHistory>;
 /// The local record of the process that is active under a Raft id, with its predecessors and its durable state.
 #[derive(Debug)]
 pub(super) struct KnownProcess {
-    succession: MemberBootHistory,
+    boot_history: MemberBootHistory,
     /// The durable state that the process last reported, or `None` if the process is known only from other processes' reports.
-    promise: Option<DurableState>,
+    durable_state: Option<DurableState>,
 }
 
 /// The result of checking a frame's sender against the process known under its Raft id.
@@ -80,55 +80,56 @@ impl MemberBootHistory {
 
 impl KnownProcess {
     pub(super) fn first(said: &SenderReport<'_>) -> Self {
-        Self { succession: MemberBootHistory::new(said.boot), promise: Some(*said.promise) }
+        Self { boot_history: MemberBootHistory::new(said.boot), durable_state: Some(*said.durable_state) }
     }
 
     /// Creates a record from a history that was reported by another replica or left by this replica's previous process.
     pub(super) fn of(seen: &MemberBootHistory) -> Self {
-        let mut heard = Self { succession: MemberBootHistory::new(seen.boot), promise: None };
+        let mut heard = Self { boot_history: MemberBootHistory::new(seen.boot), durable_state: None };
         heard.learn(seen);
         heard
     }
 
     pub(super) fn boot(&self) -> u64 {
-        self.succession.boot
+        self.boot_history.boot
     }
 
-    pub(super) fn promise(&self) -> Option<DurableState> {
-        self.promise
+    pub(super) fn durable_state(&self) -> Option<DurableState> {
+        self.durable_state
     }
 
-    pub(super) fn succession(&self) -> &MemberBootHistory {
-        &self.succession
+    pub(super) fn boot_history(&self) -> &MemberBootHistory {
+        &self.boot_history
     }
 
     pub(super) fn is_gone(&self, boot: u64) -> bool {
-        self.succession.gone.contains(&boot)
+        self.boot_history.gone.contains(&boot)
     }
 
     pub(super) fn record(&mut self, said: &SenderReport<'_>) -> SenderCheck {
         if self.boot() == said.boot {
             // Frames can arrive out of order. A running process never loses durable state, so keep the more advanced of the two
             // reports.
-            self.promise = self.promise.filter(|promised| said.promise.has_lost(promised)).or(Some(*said.promise));
+            self.durable_state =
+                self.durable_state.filter(|promised| said.durable_state.has_lost(promised)).or(Some(*said.durable_state));
             return SenderCheck::Accepted;
         }
         if self.is_outdated(said) && !planted(Fault::PausedProcessServed) {
             return SenderCheck::Superseded;
         }
-        self.succession.pass_to(said.boot);
-        self.promise = Some(*said.promise);
+        self.boot_history.pass_to(said.boot);
+        self.durable_state = Some(*said.durable_state);
         SenderCheck::Accepted
     }
 
     /// Checks whether the sender is an outdated process. It is outdated if it is listed as replaced, or if it lacks durable state
     /// that the current process has reported.
     fn is_outdated(&self, said: &SenderReport<'_>) -> bool {
-        self.is_gone(said.boot) || self.promise.is_some_and(|promised| said.promise.has_lost(&promised))
+        self.is_gone(said.boot) || self.durable_state.is_some_and(|promised| said.durable_state.has_lost(&promised))
     }
 
     pub(super) fn learn(&mut self, seen: &MemberBootHistory) {
-        self.succession.learn(seen);
+        self.boot_history.learn(seen);
     }
 }
 
@@ -145,9 +146,9 @@ mod tests {
     use ollin_protocol::units::Slot;
 
     use super::*;
-    use crate::recovery::durable_state::tests::promise;
+    use crate::recovery::durable_state::tests::durable_state;
 
-    fn succession(boot: u64, gone: impl IntoIterator<Item = u64>) -> MemberBootHistory {
+    fn boot_history(boot: u64, gone: impl IntoIterator<Item = u64>) -> MemberBootHistory {
         MemberBootHistory { boot, gone: gone.into_iter().collect() }
     }
 
@@ -157,42 +158,46 @@ mod tests {
             own.learn(&seen);
             own
         };
-        assert_eq!(learnt(succession(1, []), succession(2, [1])), succession(2, [1]));
-        assert_eq!(learnt(succession(1, [7]), succession(3, [1, 2])), succession(3, [2, 7, 1]), "it passed by way of another");
-        assert_eq!(learnt(succession(2, [1]), succession(1, [])), succession(2, [1]));
-        assert_eq!(learnt(succession(3, [1]), succession(2, [1])), succession(3, [1]), "nobody knows which came first");
-        assert_eq!(learnt(succession(2, [1]), succession(2, [1])), succession(2, [1]));
-        let both_ways = learnt(succession(1, [2]), succession(2, [1]));
-        assert_eq!(both_ways, succession(1, [2]), "what was seen here counts");
+        assert_eq!(learnt(boot_history(1, []), boot_history(2, [1])), boot_history(2, [1]));
+        assert_eq!(
+            learnt(boot_history(1, [7]), boot_history(3, [1, 2])),
+            boot_history(3, [2, 7, 1]),
+            "it passed by way of another"
+        );
+        assert_eq!(learnt(boot_history(2, [1]), boot_history(1, [])), boot_history(2, [1]));
+        assert_eq!(learnt(boot_history(3, [1]), boot_history(2, [1])), boot_history(3, [1]), "nobody knows which came first");
+        assert_eq!(learnt(boot_history(2, [1]), boot_history(2, [1])), boot_history(2, [1]));
+        let both_ways = learnt(boot_history(1, [2]), boot_history(2, [1]));
+        assert_eq!(both_ways, boot_history(1, [2]), "what was seen here counts");
     }
 
     #[test]
     fn an_older_frame_that_comes_later_takes_nothing_back() {
-        let (less, more) = (promise(3, 1, Some((3, 10))), promise(3, 1, Some((3, 12))));
-        let said = |promise| SenderReport {
+        let (less, more) = (durable_state(3, 1, Some((3, 10))), durable_state(3, 1, Some((3, 12))));
+        let said = |durable_state| SenderReport {
             raft_id: RaftId::new(2),
             boot: 7,
             takes_part: true,
             demands: &[],
             begun: Slot::default(),
-            promise,
+            durable_state,
         };
         let mut heard = KnownProcess::first(&said(&less));
-        for promise in [&more, &less] {
-            heard.record(&said(promise));
-            assert_eq!(heard.promise(), Some(more));
+        for durable_state in [&more, &less] {
+            heard.record(&said(durable_state));
+            assert_eq!(heard.durable_state(), Some(more));
         }
-        let cut = promise(4, 1, Some((3, 9)));
+        let cut = durable_state(4, 1, Some((3, 9)));
         heard.record(&said(&cut));
-        assert_eq!(heard.promise(), Some(cut), "a later term may have cut the log");
+        assert_eq!(heard.durable_state(), Some(cut), "a later term may have cut the log");
     }
 
     #[test]
     fn those_that_are_gone_are_remembered_up_to_a_bound() {
-        let mut long = succession(0, []);
+        let mut long = boot_history(0, []);
         (1..=100).for_each(|boot| long.pass_to(boot));
         assert_eq!((long.boot, long.gone.len(), long.gone.back()), (100, MAX_REPLACED_PROCESSES, Some(&99)));
-        let mut other = succession(200, (300..360).collect::<Vec<_>>());
+        let mut other = boot_history(200, (300..360).collect::<Vec<_>>());
         other.learn(&long);
         assert_eq!(
             (other.boot, other.gone.len(), other.gone.back()),

@@ -79,7 +79,7 @@ pub(crate) struct SenderReport<'a> {
     pub(crate) takes_part: bool,
     pub(crate) demands: &'a [Incarnation],
     pub(crate) begun: Slot,
-    pub(crate) promise: &'a DurableState,
+    pub(crate) durable_state: &'a DurableState,
 }
 
 /// The conditions under which this replica campaigns. Recovery must permit it, and the leader policy must want it.
@@ -264,14 +264,14 @@ impl Recovery {
     /// Merges the members' boot histories, as another process has seen them, into this process's own.
     fn learn(&self, seen: &MemberBootHistories) {
         let mut heard = self.inner.heard.lock();
-        for (id, succession) in seen {
-            heard.entry(*id).or_insert_with(|| KnownProcess::of(succession)).learn(succession);
+        for (id, boot_history) in seen {
+            heard.entry(*id).or_insert_with(|| KnownProcess::of(boot_history)).learn(boot_history);
         }
     }
 
     /// Returns the current and earlier processes under each Raft id, as far as this process knows.
-    fn successions(&self) -> MemberBootHistories {
-        self.inner.heard.lock().iter().map(|(id, heard)| (*id, heard.succession().clone())).collect()
+    fn boot_histories(&self) -> MemberBootHistories {
+        self.inner.heard.lock().iter().map(|(id, heard)| (*id, heard.boot_history().clone())).collect()
     }
 
     /// Merges the boot histories from the roll call responses, then drops each response whose sender has been replaced. Such a
@@ -281,7 +281,7 @@ impl Recovery {
             return;
         }
         for answer in answers.values() {
-            self.learn(&answer.successions);
+            self.learn(&answer.boot_histories);
         }
         let heard = self.inner.heard.lock();
         answers.retain(|id, answer| !heard.get(id).is_some_and(|heard| heard.is_gone(answer.boot)));
@@ -297,7 +297,7 @@ impl Recovery {
 
     /// Returns the last durable state that `raft_id` has reported since this process started.
     pub(crate) fn reported_state(&self, raft_id: RaftId) -> Option<DurableState> {
-        self.inner.heard.lock().get(&raft_id).and_then(KnownProcess::promise)
+        self.inner.heard.lock().get(&raft_id).and_then(KnownProcess::durable_state)
     }
 
     /// Checks whether `boot` is the boot nonce of the latest process seen under `raft_id`.
@@ -362,25 +362,25 @@ impl Recovery {
         self.inner.target.lock().is_none_or(|target| last >= Some(target) || planted(Fault::ShortLogVotedFor))
     }
 
-    /// Records that the store has made `promise` durable, and updates the anchor. Must be called before anything that depends on
+    /// Records that the store has made `durable_state` durable, and updates the anchor. Must be called before anything that depends on
     /// this sync is acknowledged.
     ///
     /// # Errors
     /// If the anchor can be neither written nor removed. A stale anchor could make a rolled-back store look intact.
-    pub(crate) fn synced(&self, promise: DurableState) -> io::Result<()> {
+    pub(crate) fn synced(&self, durable_state: DurableState) -> io::Result<()> {
         let anchor = self.inner.anchor.lock();
-        self.inner.own.send_replace(promise);
-        self.write(anchor.as_ref(), &promise)
+        self.inner.own.send_replace(durable_state);
+        self.write(anchor.as_ref(), &durable_state)
     }
 
-    fn write(&self, anchored: Option<&Anchored>, promise: &DurableState) -> io::Result<()> {
+    fn write(&self, anchored: Option<&Anchored>, durable_state: &DurableState) -> io::Result<()> {
         let Some(Anchored { anchor, raft_id, boot }) = anchored else { return Ok(()) };
         // A restart must not skip catching up after a roll call, nor lose an open demand. Removing the anchor makes the next
         // process repeat the roll call.
         if (self.status() != RecoveryStatus::Whole || !self.may_campaign()) && !planted(Fault::AnchorWhileOwed) {
             return anchor.remove();
         }
-        let word = AnchorRecord { promise: *promise, left_by: vec![*boot], successions: self.successions() };
+        let word = AnchorRecord { durable_state: *durable_state, left_by: vec![*boot], boot_histories: self.boot_histories() };
         write_or_remove(anchor.as_ref(), *raft_id, &word)
     }
 
@@ -397,14 +397,14 @@ impl Recovery {
     /// Raises this replica's term to `term` by durably voting for a Raft id that nobody has. This prevents a second vote in a
     /// term in which the previous process may already have voted.
     pub(crate) async fn raise_vote(&self, raft: &RaftWithMachine<impl RaftStateMachine<Raft>>, term: u64) -> Result<(), String> {
-        let promise = self.durable_state();
-        if promise.term() >= term || planted(Fault::TermNotRaised) {
+        let durable_state = self.durable_state();
+        if durable_state.term() >= term || planted(Fault::TermNotRaised) {
             return Ok(());
         }
-        let last = promise.place().map(|(term, index)| log_id(term, index));
+        let last = durable_state.place().map(|(term, index)| log_id(term, index));
         let answer = raft.vote(VoteRequest::new(Vote::new(term, NOBODY), last)).await.map_err(|error| error.to_string())?;
         let mut own = self.inner.own.subscribe();
-        let durable = own.wait_for(|promise| promise.term() >= term);
+        let durable = own.wait_for(|durable_state| durable_state.term() >= term);
         match runtime::timeout(IN_FLIGHT_TIMEOUT, durable).await {
             Ok(_) => Ok(()),
             Err(_) => Err(format!("the term cannot be raised to {term}: raft responded with {answer}")),
@@ -421,9 +421,9 @@ pub(crate) fn roll_call_response(recovery: &Recovery, boot: u64, to: RaftId, mem
     RollCallResponse {
         boot,
         memory: recovery.status(),
-        promise: recovery.durable_state(),
+        durable_state: recovery.durable_state(),
         heard_of_you: recovery.reported_state(to),
-        successions: recovery.successions(),
+        boot_histories: recovery.boot_histories(),
         membership,
     }
 }

@@ -23,12 +23,12 @@ pub(crate) struct RollCallResponse {
     /// The responder's own recovery status.
     pub(crate) memory: RecoveryStatus,
     /// The responder's own durable vote and last log entry.
-    pub(crate) promise: DurableState,
+    pub(crate) durable_state: DurableState,
     /// The vote and last entry that the replica performing the roll call last reported to the responder. `None` if it has
     /// reported nothing since the responder started.
     pub(crate) heard_of_you: Option<DurableState>,
     /// The current and earlier processes under each Raft id, as far as the responder knows.
-    pub(crate) successions: MemberBootHistories,
+    pub(crate) boot_histories: MemberBootHistories,
     /// The latest membership in the responder's log.
     pub(crate) membership: StoredMembership,
 }
@@ -41,9 +41,9 @@ pub(crate) struct RollCall<'a> {
     /// The calling replica's number in `cluster.json`, used in messages to the operator.
     pub(crate) name: ReplicaId,
     /// The vote and last entry in the calling replica's store.
-    pub(crate) promise: &'a DurableState,
+    pub(crate) durable_state: &'a DurableState,
     /// The boot nonces of the processes that have used the calling replica's store.
-    pub(crate) descent: &'a StoreBootHistory,
+    pub(crate) store_boots: &'a StoreBootHistory,
     /// The membership in the calling replica's store, or the cluster file's members if the store has none.
     pub(crate) membership: &'a StoredMembership,
     /// The latest response from each replica that has responded since this process started.
@@ -93,7 +93,7 @@ impl RollCall<'_> {
             return RollCallOutcome::Refused(refusal);
         }
         let configurations = self.configurations();
-        if self.promise.is_empty() && self.membership.set_by.is_none() && self.is_newcomer() {
+        if self.durable_state.is_empty() && self.membership.set_by.is_none() && self.is_newcomer() {
             return RollCallOutcome::Ready(RejoinConditions {
                 term: 0,
                 awaited: BTreeMap::new(),
@@ -109,27 +109,27 @@ impl RollCall<'_> {
         }
         let heard = || voters.iter().filter_map(|id| self.answers.get(id));
         // If this store and all the other voters' stores are unused, the cluster has not been created yet.
-        let unused = unheard.is_empty() && self.promise.is_empty() && heard().all(|answer| answer.promise.is_empty());
+        let unused = unheard.is_empty() && self.durable_state.is_empty() && heard().all(|answer| answer.durable_state.is_empty());
         let excused = planted(Fault::ExcusedWithoutDoubt) && unheard.is_subset(self.excused);
         // The only voter of a cluster has no peer that could confirm its store. The same holds for a survivor (safety rule R12).
         let alone = voters.is_empty() && !planted(Fault::RecoveredWithoutClosing);
         // Two signs make this store suspect. A voter without a log has lost that log, even if it has voted since. And if no voter
         // knows of a process that used this store, the store may belong to a cluster that they know nothing about.
-        let unlike = heard().any(|answer| answer.promise.last.is_none()) && !planted(Fault::UnusedVoterBelieved);
+        let unlike = heard().any(|answer| answer.durable_state.last.is_none()) && !planted(Fault::UnusedVoterBelieved);
         let unknown = !voters.is_empty()
             && !heard().any(|answer| self.knows_this_store(answer) == Some(true))
             && !planted(Fault::StrangeLogBelieved);
-        let is_strange = !self.promise.is_empty() && (unlike || unknown);
+        let is_strange = !self.durable_state.is_empty() && (unlike || unknown);
         let sure = !alone
             && !is_strange
             && (unheard.is_empty() || excused)
             && heard().all(|answer| answer.memory == RecoveryStatus::Whole);
-        let promises = || self.answers.values().map(|answer| &answer.promise).chain([self.promise]);
+        let durable_states = || self.answers.values().map(|answer| &answer.durable_state).chain([self.durable_state]);
         // Wait only for voters' logs, since every committed entry is held by a voter that responded. A learner may hold entries
         // that no voter will ever get, if the leader that sent them has died.
         let of_voters = |id: &RaftId| voters.contains(id) || planted(Fault::LearnerAwaited);
-        let held = self.answers.iter().filter(|(id, _)| of_voters(id)).map(|(id, answer)| (*id, &answer.promise));
-        let awaited = held.filter_map(|(id, promise)| Some((id, promise.place()?)));
+        let held = self.answers.iter().filter(|(id, _)| of_voters(id)).map(|(id, answer)| (*id, &answer.durable_state));
+        let awaited = held.filter_map(|(id, durable_state)| Some((id, durable_state.place()?)));
         // A voter that did not respond may hold entries that the others have lost and whose slots they then close. Skip far ahead
         // in terms so that its log is not the more recent one when it returns, however often it has campaigned.
         // Do not skip with an unused store, because openraft would then treat the cluster as created. There is also no need to
@@ -139,7 +139,7 @@ impl RollCall<'_> {
         let is_given_up = !unheard.is_empty() && self.latest().set_by.is_some() && votes && forgets;
         let beyond = if is_given_up && !planted(Fault::UnheardLogOutlives) { TERMS_TO_SKIP } else { 0 };
         RollCallOutcome::Ready(RejoinConditions {
-            term: promises().map(DurableState::term).max().unwrap_or(0).saturating_add(beyond),
+            term: durable_states().map(DurableState::term).max().unwrap_or(0).saturating_add(beyond),
             awaited: awaited.filter(|_| !planted(Fault::EntryNotAwaited)).collect(),
             doubtful: !sure && !unused && !planted(Fault::NoDoubt),
             unheard,
@@ -154,14 +154,15 @@ impl RollCall<'_> {
             self.latest().membership.members.get(&id).map_or(MemberLabel::Unlisted(id), |member| MemberLabel::Member(member.name))
         };
         let rolled_back = |(from, answer): (&RaftId, &RollCallResponse)| {
-            let promised =
-                answer.heard_of_you.filter(|promised| self.promise.has_lost(promised) && !planted(Fault::HeardPromiseIgnored))?;
-            Some(StartRefusal::for_lost_state(replica, named(*from).to_string(), &promised, self.promise))
+            let promised = answer
+                .heard_of_you
+                .filter(|promised| self.durable_state.has_lost(promised) && !planted(Fault::HeardPromiseIgnored))?;
+            Some(StartRefusal::for_lost_state(replica, named(*from).to_string(), &promised, self.durable_state))
         };
-        let is_unused = self.promise.is_empty() && self.descent.is_empty();
+        let is_unused = self.durable_state.is_empty() && self.store_boots.is_empty();
         let exchanged = |(from, answer): (&RaftId, &RollCallResponse)| {
             // If either store is unused, the reported process dates from before the cluster was created and is ignored.
-            let counts = !is_unused && !answer.promise.is_empty() && !planted(Fault::LastProcessIgnored);
+            let counts = !is_unused && !answer.durable_state.is_empty() && !planted(Fault::LastProcessIgnored);
             let is_other = counts && self.knows_this_store(answer) == Some(false);
             is_other.then(|| StartRefusal::Exchanged { replica, witness: named(*from).to_string() })
         };
@@ -171,7 +172,7 @@ impl RollCall<'_> {
     /// Checks whether the process that the responder last saw under our Raft id has used this store. Returns `None` if the
     /// responder knows of no such process.
     fn knows_this_store(&self, answer: &RollCallResponse) -> Option<bool> {
-        answer.successions.get(&self.own).map(|succession| self.descent.has(succession.boot()))
+        answer.boot_histories.get(&self.own).map(|boot_history| self.store_boots.has(boot_history.boot()))
     }
 
     /// Returns the voter sets of the latest membership known to this replica or any responder. There are two sets during a joint

@@ -41,9 +41,9 @@ mod tests {
 
     #[test]
     fn the_newest_are_remembered() {
-        let mut descent = StoreBootHistory::default();
-        (0..5000).for_each(|boot| descent.push(boot));
-        assert_eq!((descent.0.len(), descent.last()), (MAX_BOOT_NONCES, Some(4999)));
-        assert!(descent.has(5000 - 4096) && !descent.has(5000 - 4097));
+        let mut store_boots = StoreBootHistory::default();
+        (0..5000).for_each(|boot| store_boots.push(boot));
+        assert_eq!((store_boots.0.len(), store_boots.last()), (MAX_BOOT_NONCES, Some(4999)));
+        assert!(store_boots.has(5000 - 4096) && !store_boots.has(5000 - 4097));
     }
 }

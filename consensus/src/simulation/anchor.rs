@@ -31,9 +31,9 @@ impl MemoryAnchor {
     }
 
     /// Returns the durable state in the anchor, or `None` if there is no record from the current boot.
-    pub fn promise(&self) -> Option<DurableState> {
+    pub fn durable_state(&self) -> Option<DurableState> {
         let kept = self.kept.lock();
-        kept.record.as_ref().filter(|(boot, _, _)| *boot == kept.boot).map(|(_, _, word)| word.promise)
+        kept.record.as_ref().filter(|(boot, _, _)| *boot == kept.boot).map(|(_, _, word)| word.durable_state)
     }
 }
 
@@ -67,11 +67,11 @@ mod tests {
         assert_eq!(anchor.read(RaftId::new(1)), None);
         anchor.write(RaftId::new(1), &AnchorRecord::default()).unwrap();
         let of_the_next_process = anchor.clone();
-        assert_eq!(of_the_next_process.promise(), Some(DurableState::default()));
+        assert_eq!(of_the_next_process.durable_state(), Some(DurableState::default()));
         assert_eq!(of_the_next_process.read(RaftId::new(1)), Some(AnchorRecord::default()));
         assert_eq!(of_the_next_process.read(RaftId::new(2)), None, "another Raft id's");
         anchor.reboot();
-        assert_eq!(anchor.promise(), None);
+        assert_eq!(anchor.durable_state(), None);
         assert_eq!(anchor.read(RaftId::new(1)), None, "of an earlier boot");
         anchor.write(RaftId::new(1), &AnchorRecord::default()).unwrap();
         anchor.remove().unwrap();

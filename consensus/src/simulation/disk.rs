@@ -59,22 +59,22 @@ impl DiskImage {
     }
 
     /// Returns the vote and last entry that a replica would find on this image, or `None` if the store cannot be opened.
-    pub fn promise(&self) -> Option<DurableState> {
+    pub fn durable_state(&self) -> Option<DurableState> {
         let (database, log) = Database::open(Box::new(MemoryDisk::of("read", self.clone()))).ok()?;
         Some(DurableState { vote: database.vote().ok()?, last: log.last_stored() })
     }
 
     /// Returns the boot nonce of the last process that was active with this store.
     pub fn last_process(&self) -> Option<u64> {
-        self.descent().last()
+        self.store_boots().last()
     }
 
     /// Checks whether the process with this boot nonce has been active with this store.
     pub fn was_of(&self, process: u64) -> bool {
-        self.descent().has(process)
+        self.store_boots().has(process)
     }
 
-    fn descent(&self) -> StoreBootHistory {
+    fn store_boots(&self) -> StoreBootHistory {
         let opened = Database::open(Box::new(MemoryDisk::of("read", self.clone())));
         opened.ok().and_then(|(database, _)| database.boot_history().ok()).unwrap_or_default()
     }

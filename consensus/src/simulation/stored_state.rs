@@ -56,8 +56,8 @@ impl FrameAssertions {
         inspect_response(frame).map(Self::of)
     }
 
-    fn of((promise, vote): (DurableState, Option<VoteRecord>)) -> Self {
-        Self { vote: vote.map(|vote| (vote.term, vote.voted_for.get())), last: promise.last.map(|last| last.index) }
+    fn of((durable_state, vote): (DurableState, Option<VoteRecord>)) -> Self {
+        Self { vote: vote.map(|vote| (vote.term, vote.voted_for.get())), last: durable_state.last.map(|last| last.index) }
     }
 }
 
@@ -87,12 +87,12 @@ impl StoredState {
         let id = cluster.cluster_id_bytes().map_err(OpenError::from)?;
         let identity = database.identity(id, config.replica).map_err(OpenError::from)?;
         let vote: Option<VoteRecord> = database.vote().map_err(OpenError::from)?;
-        let promise = DurableState { vote, last: log.last_stored() };
+        let durable_state = DurableState { vote, last: log.last_stored() };
         let raft_id = identity.map_or(RaftId::of_founder(config.replica), |identity| identity.id);
         let anchored = anchor.and_then(|anchor| anchor.read(raft_id));
-        let descent = database.boot_history().map_err(OpenError::from)?;
-        let continuity = continuity(anchored.as_ref(), &descent, &promise, &log);
-        if let Some(refusal) = StartRefusal::from_anchor(config.replica, &continuity, &promise) {
+        let store_boots = database.boot_history().map_err(OpenError::from)?;
+        let continuity = continuity(anchored.as_ref(), &store_boots, &durable_state, &log);
+        if let Some(refusal) = StartRefusal::from_anchor(config.replica, &continuity, &durable_state) {
             return Err(OpenError::from(refusal).into());
         }
         let snapshot = database.snapshot().map_err(OpenError::from)?;
@@ -101,9 +101,9 @@ impl StoredState {
         let last = log.last_stored();
         Ok(Self {
             proven: matches!(continuity, Continuity::Proven(_)),
-            term: promise.term(),
+            term: durable_state.term(),
             candidate: vote.filter(|vote| !vote.committed).map(|vote| vote.voted_for.get()),
-            last: promise.place(),
+            last: durable_state.place(),
             chain: last.map(|last| *last.chain.as_bytes()),
             snapshot_bytes,
             duties: state.guard().duties().map(|(duty, root)| (*duty, *root)).collect(),

@@ -60,9 +60,9 @@ impl RelayedRequest {
 
     /// Queues the request on this process, which must be the leader, and waits for the response. Returns `None` if the outcome is
     /// unknown.
-    pub(crate) async fn submit_locally(self, errands: &mpsc::Sender<PendingRelay>) -> Option<RelayReceipt> {
+    pub(crate) async fn submit_locally(self, relays: &mpsc::Sender<PendingRelay>) -> Option<RelayReceipt> {
         let (answer, answered) = oneshot::channel();
-        errands.try_send((self, answer)).ok()?;
+        relays.try_send((self, answer)).ok()?;
         answered.await.ok()
     }
 }

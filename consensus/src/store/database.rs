@@ -116,9 +116,9 @@ impl Database {
     }
 
     /// Writes the list of processes that have used this store. It becomes durable with the next sync.
-    pub(crate) fn write_boot_history(&self, descent: &StoreBootHistory) -> Result<(), StoreError> {
+    pub(crate) fn write_boot_history(&self, store_boots: &StoreBootHistory) -> Result<(), StoreError> {
         let mut batch = DiskBatch::default();
-        self.put_value(&mut batch, DESCENT, descent);
+        self.put_value(&mut batch, DESCENT, store_boots);
         self.write(batch)
     }
 

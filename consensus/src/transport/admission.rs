@@ -29,7 +29,7 @@ pub(crate) struct CertificateReport {
     pub(crate) cluster: [u8; 16],
     /// True if the reporting replica has a log, which means that a cluster already exists.
     pub(crate) has_log: bool,
-    pub(crate) standing: CertificateStatus,
+    pub(crate) certificate_status: CertificateStatus,
     /// The members in the reporting replica's applied state, by Raft id. Empty unless the certificate belongs to a member.
     pub(crate) members: BTreeMap<RaftId, Member>,
     /// The term and index of the log entry that set the reported membership.
@@ -127,14 +127,14 @@ impl CertificateReport {
     pub(crate) fn of(cluster: [u8; 16], state: &ReplicatedState, has_log: bool, fingerprint: &[u8; 32]) -> Self {
         let members = &state.membership().membership.members;
         let newest = members.iter().rfind(|(_, member)| member.fingerprint == *fingerprint).map(|(id, _)| *id);
-        let standing = match (newest, state.roster().retired_certificate(fingerprint)) {
+        let certificate_status = match (newest, state.roster().retired_certificate(fingerprint)) {
             (Some(id), _) => CertificateStatus::Member { id, open: state.roster().is_untaken(id) },
             (None, Some((id, Retirement { index, .. }))) => CertificateStatus::Retired { id, index: *index },
             (None, None) => CertificateStatus::Stranger,
         };
         let (members, set_by) =
             if newest.is_some() { (members.clone(), state.membership().set_by) } else { (BTreeMap::new(), None) };
-        Self { cluster, has_log, standing, members, set_by }
+        Self { cluster, has_log, certificate_status, members, set_by }
     }
 }
 
@@ -144,20 +144,20 @@ impl CertificateReport {
 /// removal wins over membership. An id reported as still free wins over one reported as taken, because the log itself decides
 /// when the store tries to take it.
 pub(crate) fn decide((cluster, name): ([u8; 16], ReplicaId), testimonies: &[CertificateReport]) -> AdmissionDecision {
-    let rank = |standing: &CertificateStatus| match standing {
+    let rank = |certificate_status: &CertificateStatus| match certificate_status {
         CertificateStatus::Stranger => (RaftId::default(), 0),
         CertificateStatus::Member { id, open: false } => (*id, 1),
         CertificateStatus::Member { id, open: true } => (*id, 2),
         CertificateStatus::Retired { id, .. } => (*id, 3),
     };
     let with_log = || testimonies.iter().filter(|one| one.has_log);
-    let Some(latest) = with_log().filter(|one| one.cluster == cluster).max_by_key(|one| rank(&one.standing)) else {
+    let Some(latest) = with_log().filter(|one| one.cluster == cluster).max_by_key(|one| rank(&one.certificate_status)) else {
         return with_log().next().map_or(AdmissionDecision::Fresh, |other| {
             let (listed, found) = (hex::encode(cluster), hex::encode(other.cluster));
             AdmissionDecision::Refused(AdmissionRefusal::OtherCluster { replica: name, listed, found })
         });
     };
-    match latest.standing {
+    match latest.certificate_status {
         CertificateStatus::Member { id, open: true } => AdmissionDecision::Join { id },
         CertificateStatus::Member { open: false, .. } if planted(Fault::WipedIsFresh) => AdmissionDecision::Fresh,
         CertificateStatus::Member { id, open: false } => {
@@ -218,8 +218,8 @@ mod tests {
     const CLUSTER: [u8; 16] = [7; 16];
     const OWN: ([u8; 16], ReplicaId) = (CLUSTER, NAME);
 
-    fn says(standing: CertificateStatus) -> CertificateReport {
-        CertificateReport { cluster: CLUSTER, has_log: true, standing, members: BTreeMap::new(), set_by: None }
+    fn says(certificate_status: CertificateStatus) -> CertificateReport {
+        CertificateReport { cluster: CLUSTER, has_log: true, certificate_status, members: BTreeMap::new(), set_by: None }
     }
 
     #[test]

@@ -124,9 +124,9 @@ impl TransportClient {
     pub(super) async fn learn_members(&self, wait: Duration) {
         let others = self.shared.members().into_iter().filter(|(id, _)| *id != self.shared.me.raft_id);
         let asked = others.map(|(_, member)| async move { request_certificate_report(self.wire.as_ref(), &member, wait).await });
-        let own = |testimony: &CertificateReport| testimony.cluster == self.shared.me.cluster;
-        for testimony in join_all(asked).await.into_iter().flatten().filter(own) {
-            self.shared.record_reported_members(testimony.set_by, testimony.members);
+        let own = |certificate_report: &CertificateReport| certificate_report.cluster == self.shared.me.cluster;
+        for certificate_report in join_all(asked).await.into_iter().flatten().filter(own) {
+            self.shared.record_reported_members(certificate_report.set_by, certificate_report.members);
         }
     }
 

@@ -25,7 +25,7 @@ struct DivergedProcess {
 pub(super) struct Divergence {
     /// The voters of each current configuration. There are two sets during a joint change.
     configurations: Vec<BTreeSet<RaftId>>,
-    dissenters: BTreeMap<RaftId, DivergedProcess>,
+    contradicting_replicas: BTreeMap<RaftId, DivergedProcess>,
 }
 
 impl Divergence {
@@ -40,7 +40,7 @@ impl Divergence {
     /// already known to diverge.
     pub(super) fn note(&mut self, process: Incarnation, entry: TermIndex) -> bool {
         let known = self.disputed_entry(process);
-        self.dissenters.insert(
+        self.contradicting_replicas.insert(
             process.raft_id,
             DivergedProcess { boot: process.boot, entry: known.map_or(entry, |known| known.max(entry)) },
         );
@@ -50,27 +50,30 @@ impl Divergence {
     /// Records that a member's log matches ours up to `index`. Clears its divergence if the disputed entry is at or before
     /// `index`.
     pub(super) fn agrees(&mut self, raft_id: RaftId, index: u64) {
-        if self.dissenters.get(&raft_id).is_some_and(|dissenter| dissenter.entry.1 <= index) {
-            self.dissenters.remove(&raft_id);
+        if self.contradicting_replicas.get(&raft_id).is_some_and(|contradicting_replica| contradicting_replica.entry.1 <= index) {
+            self.contradicting_replicas.remove(&raft_id);
         }
     }
 
     /// Returns the term and index at which the log of `process` differs from ours, if it does.
     pub(super) fn disputed_entry(&self, process: Incarnation) -> Option<TermIndex> {
-        self.dissenters.get(&process.raft_id).filter(|dissenter| dissenter.boot == process.boot).map(|dissenter| dissenter.entry)
+        self.contradicting_replicas
+            .get(&process.raft_id)
+            .filter(|contradicting_replica| contradicting_replica.boot == process.boot)
+            .map(|contradicting_replica| contradicting_replica.entry)
     }
 
     /// Returns true if so many voters have diverged that no quorum can share this replica's history.
     pub(super) fn leaves_no_quorum(&self) -> bool {
         let is_left = |voters: &BTreeSet<RaftId>| {
-            let others = voters.iter().filter(|id| self.dissenters.contains_key(id)).count();
+            let others = voters.iter().filter(|id| self.contradicting_replicas.contains_key(id)).count();
             voters.len() - others > voters.len() / 2
         };
         !planted(Fault::OutvotedHistoryKept) && (self.configurations.is_empty() || !self.configurations.iter().all(is_left))
     }
 
     pub(super) fn replicas(&self) -> Vec<RaftId> {
-        self.dissenters.keys().copied().collect()
+        self.contradicting_replicas.keys().copied().collect()
     }
 }
 
@@ -80,17 +83,17 @@ mod tests {
     use crate::primitives::incarnation::tests::incarnation;
 
     fn of_voters(configurations: &[&[u64]]) -> Divergence {
-        let mut dissent = Divergence::default();
-        dissent.set_voters(configurations.iter().map(|voters| voters.iter().copied().map(RaftId::new).collect()).collect());
-        dissent
+        let mut divergence = Divergence::default();
+        divergence.set_voters(configurations.iter().map(|voters| voters.iter().copied().map(RaftId::new).collect()).collect());
+        divergence
     }
 
     #[test]
     fn it_prevails_where_it_leaves_no_quorum_of_a_configuration_in_force() {
-        let prevails = |configurations: &[&[u64]], dissenters: &[u64]| {
-            let mut dissent = of_voters(configurations);
-            assert!(dissenters.iter().all(|id| dissent.note(incarnation(*id, 7), (1, 1))));
-            dissent.leaves_no_quorum()
+        let prevails = |configurations: &[&[u64]], contradicting_replicas: &[u64]| {
+            let mut divergence = of_voters(configurations);
+            assert!(contradicting_replicas.iter().all(|id| divergence.note(incarnation(*id, 7), (1, 1))));
+            divergence.leaves_no_quorum()
         };
         assert!(!prevails(&[&[1, 2, 3]], &[3]) && prevails(&[&[1, 2, 3]], &[2, 3]));
         assert!(prevails(&[&[1, 2]], &[2]), "of two nobody can tell which is wrong");
@@ -102,21 +105,21 @@ mod tests {
 
     #[test]
     fn a_process_contradicts_until_it_holds_the_disputed_entry_or_another_one_takes_its_place() {
-        let mut dissent = of_voters(&[&[1, 2, 3]]);
-        assert!(dissent.note(incarnation(3, 7), (2, 10)) && !dissent.note(incarnation(3, 7), (1, 5)), "it is known");
-        dissent.agrees(RaftId::new(3), 9);
+        let mut divergence = of_voters(&[&[1, 2, 3]]);
+        assert!(divergence.note(incarnation(3, 7), (2, 10)) && !divergence.note(incarnation(3, 7), (1, 5)), "it is known");
+        divergence.agrees(RaftId::new(3), 9);
         assert_eq!(
             (
-                dissent.disputed_entry(incarnation(3, 7)),
-                dissent.disputed_entry(incarnation(3, 8)),
-                dissent.disputed_entry(incarnation(2, 7))
+                divergence.disputed_entry(incarnation(3, 7)),
+                divergence.disputed_entry(incarnation(3, 8)),
+                divergence.disputed_entry(incarnation(2, 7))
             ),
             (Some((2, 10)), None, None)
         );
-        dissent.agrees(RaftId::new(3), 10);
-        assert_eq!((dissent.disputed_entry(incarnation(3, 7)), dissent.replicas()), (None, vec![]));
+        divergence.agrees(RaftId::new(3), 10);
+        assert_eq!((divergence.disputed_entry(incarnation(3, 7)), divergence.replicas()), (None, vec![]));
         assert!(
-            dissent.note(incarnation(3, 7), (2, 10)) && dissent.note(incarnation(3, 8), (2, 10)),
+            divergence.note(incarnation(3, 7), (2, 10)) && divergence.note(incarnation(3, 8), (2, 10)),
             "its successor may have the same log"
         );
     }

@@ -44,7 +44,7 @@ pub(crate) struct ReplicaFrame<B> {
     /// The latest slot that the sender knows to have begun, or 0 if `demands` is empty.
     pub(crate) begun: Slot,
     /// The sender's durable vote and last log entry.
-    pub(crate) promise: DurableState,
+    pub(crate) durable_state: DurableState,
     pub(crate) body: B,
 }
 
@@ -263,7 +263,7 @@ impl<B> ReplicaFrame<B> {
     pub(super) fn sender_report(&self) -> SenderReport<'_> {
         let takes_part = self.takes_part();
         let (demands, begun) = (self.demands.as_slice(), self.begun);
-        SenderReport { raft_id: self.from, boot: self.boot, takes_part, demands, begun, promise: &self.promise }
+        SenderReport { raft_id: self.from, boot: self.boot, takes_part, demands, begun, durable_state: &self.durable_state }
     }
 
     fn takes_part(&self) -> bool {
@@ -302,17 +302,17 @@ impl FrameResponse {
 /// Decodes a request frame and returns the sender's durable state. For a vote request, also returns the sender's vote for itself.
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) fn inspect_request(frame: &[u8]) -> Option<(DurableState, Option<VoteRecord>)> {
-    let ReplicaFrame { promise, body, .. } = ReplicaFrame::<FrameRequest>::decode(frame).ok()?;
+    let ReplicaFrame { durable_state, body, .. } = ReplicaFrame::<FrameRequest>::decode(frame).ok()?;
     let vote = if let FrameRequest::Vote(VoteRequestBody { vote, .. }) = body { Some(vote) } else { None };
-    Some((promise, vote))
+    Some((durable_state, vote))
 }
 
 /// Decodes a response frame and returns the sender's durable state. For a granted vote, also returns that vote.
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) fn inspect_response(frame: &[u8]) -> Option<(DurableState, Option<VoteRecord>)> {
-    let ReplicaFrame { promise, body, .. } = ReplicaFrame::<FrameResponse>::decode(frame).ok()?;
+    let ReplicaFrame { durable_state, body, .. } = ReplicaFrame::<FrameResponse>::decode(frame).ok()?;
     let vote = if let FrameResponse::Vote { vote, granted: true, .. } = body { Some(vote) } else { None };
-    Some((promise, vote))
+    Some((durable_state, vote))
 }
 
 impl<B: Serialize> ReplicaFrame<B> {

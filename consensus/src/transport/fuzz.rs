@@ -44,7 +44,7 @@ fn frame<B>(body: B) -> ReplicaFrame<B> {
         memory: RecoveryStatus::Doubtful,
         demands: vec![incarnation(1, 11)],
         begun: Slot::new(40),
-        promise: DurableState { vote: Some(VOTE), last: Some(position()) },
+        durable_state: DurableState { vote: Some(VOTE), last: Some(position()) },
         body,
     }
 }
@@ -122,9 +122,9 @@ fn responses() -> Vec<FrameResponse> {
         FrameResponse::Members(Err(MemberRefusal::Leads { replica: ReplicaId::new(1) })),
         FrameResponse::RollCall(RollCallResponse {
             boot: 5,
-            successions: MemberBootHistories::from([(RaftId::new(2), MemberBootHistory::default())]),
+            boot_histories: MemberBootHistories::from([(RaftId::new(2), MemberBootHistory::default())]),
             memory: RecoveryStatus::Whole,
-            promise: DurableState { vote: Some(VOTE), last: Some(position()) },
+            durable_state: DurableState { vote: Some(VOTE), last: Some(position()) },
             heard_of_you: None,
             membership: stored_membership(),
         }),
@@ -173,16 +173,16 @@ fn answers_that_are_accepted_are_read_as_they_are_written() {
 
 #[test]
 fn testimonies_that_are_accepted_are_read_as_they_are_written() {
-    let standings = [
+    let certificate_statuses = [
         CertificateStatus::Stranger,
         CertificateStatus::Member { id: RaftId::new(1), open: true },
         CertificateStatus::Retired { id: RaftId::new(2), index: 9 },
     ];
-    let seeds = standings.map(|standing| {
+    let seeds = certificate_statuses.map(|certificate_status| {
         checksummed::to_bytes(&CertificateReport {
             cluster: [7; 16],
             has_log: true,
-            standing,
+            certificate_status,
             members: members(),
             set_by: Some((1, 1)),
         })

@@ -45,7 +45,7 @@ pub(crate) struct LocalProcess {
 pub(crate) struct TransportState {
     pub(crate) me: LocalProcess,
     book: Arc<RwLock<KnownMembers>>,
-    dissent: Arc<Mutex<Divergence>>,
+    divergence: Arc<Mutex<Divergence>>,
     heard: Arc<Mutex<BTreeMap<RaftId, LastContact>>>,
     confirmed: Arc<Mutex<BTreeMap<RaftId, u64>>>,
     pub(crate) chain: Arc<RwLock<ChainIndex>>,
@@ -87,8 +87,8 @@ impl TransportState {
     ) -> Self {
         let book = Arc::new(RwLock::new(KnownMembers::new(members)));
         let (contacts, services) = (Contacts::default(), Services::default());
-        let (dissent, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
-        Self { me, book, dissent, heard, confirmed, chain, recovery, halt, contacts, services }
+        let (divergence, heard, confirmed) = (Arc::default(), Arc::default(), Arc::default());
+        Self { me, book, divergence, heard, confirmed, chain, recovery, halt, contacts, services }
     }
 
     pub(crate) fn member(&self, raft_id: RaftId) -> Option<Member> {
@@ -136,13 +136,13 @@ impl TransportState {
 
     /// Sets the voter configurations used to decide whether a quorum still shares this replica's history after logs diverge.
     pub(crate) fn set_voters(&self, configurations: Vec<BTreeSet<RaftId>>) {
-        self.dissent.lock().set_voters(configurations);
+        self.divergence.lock().set_voters(configurations);
     }
 
     /// Returns the replicas whose logs have diverged from this replica's log.
     pub(crate) fn diverged_replicas(&self) -> Vec<ReplicaId> {
-        let dissenters = self.dissent.lock().replicas();
-        dissenters.into_iter().filter_map(|id| self.name(id)).collect()
+        let contradicting_replicas = self.divergence.lock().replicas();
+        contradicting_replicas.into_iter().filter_map(|id| self.name(id)).collect()
     }
 
     /// Records a membership that another member reports as applied.
@@ -225,11 +225,11 @@ impl TransportState {
 
     pub(super) fn frame<B: Serialize>(&self, to: RaftId, body: B) -> ReplicaFrame<B> {
         let LocalProcess { cluster, raft_id, boot, .. } = self.me;
-        let (memory, promise) = (self.recovery.status(), self.recovery.durable_state());
+        let (memory, durable_state) = (self.recovery.status(), self.recovery.durable_state());
         let (demands, last) = (self.recovery.demands().all(), self.chain.read().last_position());
         let demands = if planted(Fault::DoubtNotSent) { Vec::new() } else { demands };
         let begun = if demands.is_empty() { Slot::default() } else { self.recovery.demands().begun() };
-        ReplicaFrame { cluster, from: raft_id, to, boot, last, memory, demands, begun, promise, body }
+        ReplicaFrame { cluster, from: raft_id, to, boot, last, memory, demands, begun, durable_state, body }
     }
 
     /// Passes the sender's recovery information to `Recovery`. Must be called before anything else processes the frame.
@@ -274,12 +274,12 @@ impl TransportState {
             self.on_divergence(peer, (term, index));
             return Err(FrameRefusal::Diverged { term, index });
         }
-        let mut dissent = self.dissent.lock();
+        let mut divergence = self.divergence.lock();
         if is_common {
-            dissent.agrees(peer.raft_id, index);
+            divergence.agrees(peer.raft_id, index);
         }
         // The local log may have no entry to compare at the peer's position, so also check for a divergence found earlier.
-        dissent.disputed_entry(peer).map_or(Ok(()), |(term, index)| Err(FrameRefusal::Diverged { term, index }))
+        divergence.disputed_entry(peer).map_or(Ok(()), |(term, index)| Err(FrameRefusal::Diverged { term, index }))
     }
 
     /// Handles a peer that holds a different entry at the same term and index.
@@ -288,18 +288,18 @@ impl TransportState {
     /// slots that have begun be closed, because duties in the peer's log may have been signed.
     pub(super) fn on_divergence(&self, peer: Incarnation, (term, index): TermIndex) {
         let (is_new, prevails) = {
-            let mut dissent = self.dissent.lock();
-            (dissent.note(peer, (term, index)), dissent.leaves_no_quorum())
+            let mut divergence = self.divergence.lock();
+            (divergence.note(peer, (term, index)), divergence.leaves_no_quorum())
         };
         let own = self.chain.read().at(index).map(|own| own.chain);
         let here = own.map_or_else(|| "unknown".to_owned(), |chain| chain.to_string());
         let other = self.label(peer.raft_id);
         if prevails {
-            let dissenters = comma_separated(self.diverged_replicas());
+            let contradicting_replicas = comma_separated(self.diverged_replicas());
             let name = self.me.name;
             return self.halt.halt(format!(
                 "the logs diverge: entry {index} of term {term} has chain {here} here and another one at {other}, and no quorum can \
-                 share this history (replicas that contradict it: {dissenters}). If the others go on, stop this one, lay the store aside \
+                 share this history (replicas that contradict it: {contradicting_replicas}). If the others go on, stop this one, lay the store aside \
                  (`ollin cluster discard --data-directory DIRECTORY --confirm {name}`), start it, and bring it back as a new member: \
                  `ollin cluster heal {name}`"
             ));
@@ -345,9 +345,9 @@ mod tests {
     #[test]
     fn a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll() {
         let here = shared();
-        let at = |boot, promise| TransportState {
+        let at = |boot, durable_state| TransportState {
             me: LocalProcess { boot, raft_id: RaftId::new(2), ..here.me },
-            recovery: Recovery::whole(promise),
+            recovery: Recovery::whole(durable_state),
             ..shared()
         };
         let hears = |from: &TransportState| here.record_sender(&from.frame(RaftId::new(1), ()).sender_report());

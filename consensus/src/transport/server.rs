@@ -62,7 +62,7 @@ struct Inner {
     enlistment: Enlistment,
     /// The queue to the task that proposes other replicas' requests to the log.
     orders: mpsc::Sender<ForwardedRequest>,
-    errands: mpsc::Sender<PendingRelay>,
+    relays: mpsc::Sender<PendingRelay>,
     rules: SupportedRules,
     /// The queue on which the Raft id of a member is sent when its connection breaks. The receiving task checks whether that
     /// means that the leader has exited.
@@ -90,14 +90,14 @@ pub(crate) struct FrameServerParts {
     pub(crate) stored: StoredMembership,
     pub(crate) enlistment: Enlistment,
     pub(crate) orders: mpsc::Sender<ForwardedRequest>,
-    pub(crate) errands: mpsc::Sender<PendingRelay>,
+    pub(crate) relays: mpsc::Sender<PendingRelay>,
     pub(crate) rules: SupportedRules,
     pub(crate) broken: mpsc::Sender<RaftId>,
 }
 
 impl FrameServer {
     pub(crate) fn new(sources: FrameServerParts) -> Self {
-        let FrameServerParts { shared, client, state, stored, enlistment, orders, errands, rules, broken } = sources;
+        let FrameServerParts { shared, client, state, stored, enlistment, orders, relays, rules, broken } = sources;
         Self {
             inner: Arc::new(Inner {
                 shared,
@@ -106,7 +106,7 @@ impl FrameServer {
                 stored,
                 enlistment,
                 orders,
-                errands,
+                relays,
                 rules,
                 broken,
                 turns: AppendOrder::new(),
@@ -331,7 +331,7 @@ impl FrameServer {
             FrameRequest::Evidence(seen) if !seen.is_verified() => Err(other_signer()),
             FrameRequest::Relay(relayed) if !relayed.is_verified() => Err(other_signer()),
             FrameRequest::Relay(relayed) => {
-                Ok(relayed.submit_locally(&self.inner.errands).await.map_or(FrameResponse::Unknown, FrameResponse::Receipt))
+                Ok(relayed.submit_locally(&self.inner.relays).await.map_or(FrameResponse::Unknown, FrameResponse::Receipt))
             }
             FrameRequest::Evidence(seen) => {
                 self.forward_to_log(|answer| ForwardedRequest::Evidence { seen, answer }, FrameResponse::Evidence, None).await
@@ -386,8 +386,8 @@ impl Handler for FrameServer {
 
     fn testify(&self, sender: &Fingerprint) -> Bytes {
         let has_log = self.inner.shared.chain.read().last_position().is_some();
-        let testimony = CertificateReport::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
-        checksummed::encode(&testimony).into()
+        let certificate_report = CertificateReport::of(self.inner.shared.me.cluster, &self.inner.state.read(), has_log, sender);
+        checksummed::encode(&certificate_report).into()
     }
 
     fn answer<'a>(&'a self, sender: Fingerprint, frame: &'a [u8]) -> BoxFuture<'a, Option<Bytes>> {

@@ -71,14 +71,14 @@ pub(super) fn response(frame: &ReplicaFrame<FrameResponse>) -> Result<(), Invali
         check_limit([vote.term].into_iter().chain(place(*last)))?;
     }
     if let FrameResponse::RollCall(seen) = &frame.body {
-        let heard = seen.heard_of_you.iter().flat_map(promise);
-        check_limit(promise(&seen.promise).into_iter().chain(heard).chain(place(seen.membership.set_by)))?;
+        let heard = seen.heard_of_you.iter().flat_map(durable_state);
+        check_limit(durable_state(&seen.durable_state).into_iter().chain(heard).chain(place(seen.membership.set_by)))?;
     }
     Ok(())
 }
 
 fn head<B>(frame: &ReplicaFrame<B>) -> Result<(), InvalidFrame> {
-    check_limit(frame.last.iter().flat_map(position).chain(promise(&frame.promise)))
+    check_limit(frame.last.iter().flat_map(position).chain(durable_state(&frame.durable_state)))
 }
 
 /// Checks that the entries follow `prev` without gaps, that their terms never decrease, and that no term is later than the
@@ -114,9 +114,9 @@ fn position(position: &Position) -> [u64; 2] {
     [position.term, position.index]
 }
 
-fn promise(promise: &DurableState) -> Vec<u64> {
-    let vote = promise.vote.iter().map(|vote| vote.term);
-    vote.chain(promise.last.iter().flat_map(position)).collect()
+fn durable_state(durable_state: &DurableState) -> Vec<u64> {
+    let vote = durable_state.vote.iter().map(|vote| vote.term);
+    vote.chain(durable_state.last.iter().flat_map(position)).collect()
 }
 
 #[cfg(test)]

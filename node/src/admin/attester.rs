@@ -96,8 +96,12 @@ impl AdminContext {
         tracing::warn!(%attester, %last_slot, "attester released");
         // The reported end time must also cover the floors, because up to a floor the attester may have signed duties that the
         // log does not hold.
-        let own_floor =
-            self.log.attesters().into_iter().find(|(address, _)| *address == attester).and_then(|(_, standing)| standing.floor);
+        let own_floor = self
+            .log
+            .attesters()
+            .into_iter()
+            .find(|(address, _)| *address == attester)
+            .and_then(|(_, attester_entry)| attester_entry.floor);
         let signed_until = last_slot.max(self.log.view().floor.max(own_floor).unwrap_or_default());
         Ok(AttesterChanged { slot: last_slot, ..self.attester_response(attester, signed_until) })
     }
@@ -117,7 +121,7 @@ impl AdminContext {
             .await
             .map_err(|error| from_command_error(&error))?;
         let thawed = self.log.attesters().into_iter().find(|(address, _)| *address == attester);
-        let slot = thawed.and_then(|(_, standing)| standing.thawed).unwrap_or(floor);
+        let slot = thawed.and_then(|(_, attester_entry)| attester_entry.thawed).unwrap_or(floor);
         tracing::warn!(%attester, %slot, reason, "attester unfrozen");
         Ok(self.attester_response(attester, slot))
     }

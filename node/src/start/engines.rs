@@ -41,7 +41,7 @@ pub(super) struct Engines<'a> {
 /// The handles that exist only on a replica that builds blocks. The task that gathers the replica's status reads from them.
 pub(super) struct BlockBuildingHandles {
     pub(super) transactions: Transactions,
-    pub(super) readiness: DraftSender,
+    pub(super) draft_sender: DraftSender,
     /// The gossip handle, or `None` if p2p is off.
     pub(super) gossip: Option<Gossip>,
 }
@@ -57,7 +57,7 @@ impl Engines<'_> {
         p2p: Option<&P2pResources>,
     ) -> anyhow::Result<ChainHandles> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
-        let (outline, l1) = (reached.outline.clone(), reached.l1.clone());
+        let (basics, l1) = (reached.basics.clone(), reached.l1.clone());
         let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
             raise_open_file_limit();
             let directory = config.data_directory.join("archiver");
@@ -66,16 +66,16 @@ impl Engines<'_> {
             spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
             (HeadFeed::from(handle.clone()), Some(handle))
         } else {
-            let (poll, head) = HeadPoller::new(outline.clone());
+            let (poll, head) = HeadPoller::new(basics.clone());
             spawn(tasks, "watch of L1's head", ok(poll.run(shutdown.clone())));
             (head, None)
         };
-        let horizon = HorizonUpdater::new(log.clone(), head.clone(), outline.schedule());
+        let horizon = HorizonUpdater::new(log.clone(), head.clone(), basics.schedule());
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
-            Arc::new(keystore.bind(config.cluster.replica, outline.rollup().chain_id, outline.rollup().address, outlets));
+            Arc::new(keystore.bind(config.cluster.replica, basics.rollup().chain_id, basics.rollup().address, outlets));
         Ok(ChainHandles {
-            rollup: outline,
+            rollup: basics,
             head,
             horizon,
             l1,
@@ -157,10 +157,17 @@ impl Engines<'_> {
         let policy = if gossip.is_some() { policy.with_official_default() } else { policy }.capped_by(config.pool.limits);
         let engine =
             ProposerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
-        let (readiness, drafts) = DraftSender::open(log.clone());
-        let sequencer =
-            Sequencer::new(log.clone(), keystore(), l1.clone(), executor.clone(), readiness.clone(), engine, reports.sequencer)
-                .with_gossip(gossip.clone());
+        let (draft_sender, drafts) = DraftSender::open(log.clone());
+        let sequencer = Sequencer::new(
+            log.clone(),
+            keystore(),
+            l1.clone(),
+            executor.clone(),
+            draft_sender.clone(),
+            engine,
+            reports.sequencer,
+        )
+        .with_gossip(gossip.clone());
         spawn(tasks, "sequencer", ok(sequencer.run(chain.horizon.clone(), shutdown.clone())));
         spawn(tasks, "rehearsal", ok(DraftExecutor::new(drafts, log.clone(), l1.clone(), executor).run(shutdown.clone())));
         let engine = PublisherConfig {
@@ -171,7 +178,7 @@ impl Engines<'_> {
         };
         let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
-        Ok(BlockBuildingHandles { transactions, readiness, gossip })
+        Ok(BlockBuildingHandles { transactions, draft_sender, gossip })
     }
 }
 

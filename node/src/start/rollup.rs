@@ -31,7 +31,7 @@ pub(super) struct RollupConnector {
 
 /// A connection to L1, with the constants of the rollup that was found there.
 pub(super) struct ConnectedRollup {
-    pub(super) outline: RollupBasics,
+    pub(super) basics: RollupBasics,
     /// The client that reads the rollup's checkpoints. `None` if the rollup's release is not 4.1.2.
     pub(super) l1: Option<L1>,
     /// The genesis state and the addresses of the rollup's related contracts. `None` on a replica that only signs.
@@ -120,10 +120,10 @@ impl RollupConnector {
                  or make a new cluster in another DATA_DIRECTORY"
             );
         }
-        let outline = RollupBasics::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address)
+        let basics = RollupBasics::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address)
             .await
             .context("L1")?;
-        let (slot_s, l1_slot_s) = (outline.schedule().slot_duration, self.config.slot_duration_s);
+        let (slot_s, l1_slot_s) = (basics.schedule().slot_duration, self.config.slot_duration_s);
         if !slot_s.is_multiple_of(l1_slot_s) {
             bail!(
                 "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
@@ -137,7 +137,7 @@ impl RollupConnector {
             );
         }
         let votes = if self.has_signer_port {
-            outline.vote_contracts().await.context("the contracts that count votes")?
+            basics.vote_contracts().await.context("the contracts that count votes")?
         } else {
             VoteContracts::default()
         };
@@ -148,12 +148,12 @@ impl RollupConnector {
                 "L1 does not name both contracts that count votes: the signer port refuses votes for a missing one"
             );
         }
-        if self.signs_only && !outline.is_readable() {
-            return Ok(ConnectedRollup { outline, l1: None, to_build: None, votes });
+        if self.signs_only && !basics.is_readable() {
+            return Ok(ConnectedRollup { basics, l1: None, to_build: None, votes });
         }
-        let l1 = L1::from_basics(outline.clone()).await.context("L1")?;
+        let l1 = L1::from_basics(basics.clone()).await.context("L1")?;
         let to_build = if self.signs_only { None } else { Some(self.to_build(&l1).await?) };
-        Ok(ConnectedRollup { outline, l1: Some(l1), to_build, votes })
+        Ok(ConnectedRollup { basics, l1: Some(l1), to_build, votes })
     }
 
     async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, RelatedContracts)> {

@@ -92,8 +92,8 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
 
     let interchange = Interchange::parse(&std::fs::read(&file).unwrap()).unwrap();
     assert_eq!((interchange.rollup(), interchange.chain_id()), (ROLLUP.parse().unwrap(), 31337));
-    let standing = interchange.attesters()[&attester()];
-    assert!(standing.released && standing.stop_line == Slot::new(12), "also what was only begun: {standing:?}");
+    let attester_entry = interchange.attesters()[&attester()];
+    assert!(attester_entry.released && attester_entry.stop_line == Slot::new(12), "also what was only begun: {attester_entry:?}");
     let (duty, root) = interchange.duties().iter().next().unwrap();
     assert_eq!((interchange.duties().len(), duty.slot, *root), (1, Slot::new(9), eip191(B256::repeat_byte(9))));
 

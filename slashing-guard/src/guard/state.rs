@@ -99,8 +99,8 @@ impl GuardState {
     }
 
     fn is_sound(&self, address: &Address, state: &AttesterState) -> bool {
-        let standing = state.released.is_some() || state.frozen.is_some() || state.floor.is_some();
-        (self.phase == SetupPhase::Open || !standing)
+        let has_limits = state.released.is_some() || state.frozen.is_some() || state.floor.is_some();
+        (self.phase == SetupPhase::Open || !has_limits)
             && state.thawed <= state.floor
             && state.frozen.is_none_or(|evidence| evidence.duty.attester == *address)
     }

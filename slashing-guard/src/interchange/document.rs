@@ -76,12 +76,12 @@ enum DutyKindName {
 impl Interchange {
     /// Serializes the file as indented JSON with a final newline. Equal contents give identical files.
     pub fn to_json(&self) -> String {
-        let attester = |(address, standing): (&Address, &ExportedAttester)| AttesterLine {
+        let attester = |(address, attester_entry): (&Address, &ExportedAttester)| AttesterLine {
             address: *address,
-            usage: standing.usage,
-            stop_line: standing.stop_line,
-            released: standing.released,
-            frozen: standing.frozen.map(|(duty, root)| DutyLine::of(&duty, &root)),
+            usage: attester_entry.usage,
+            stop_line: attester_entry.stop_line,
+            released: attester_entry.released,
+            frozen: attester_entry.frozen.map(|(duty, root)| DutyLine::of(&duty, &root)),
         };
         let mut document = InterchangeDocument {
             format: FORMAT.to_owned(),

@@ -95,7 +95,9 @@ fn a_file_is_read_as_it_was_written_with_every_kind_of_duty() {
 
 #[test]
 fn the_stop_line_is_the_release_or_else_whatever_is_highest_by_now() {
-    let lines = |guard: &Guard| exported(guard).attesters().values().map(|standing| standing.stop_line.get()).collect::<Vec<_>>();
+    let lines = |guard: &Guard| {
+        exported(guard).attesters().values().map(|attester_entry| attester_entry.stop_line.get()).collect::<Vec<_>>()
+    };
     assert_eq!(lines(&released()), [30, 30]);
     let mut guard = worked();
     assert_eq!(lines(&guard), [20, 21], "the highest bound slot");
@@ -151,7 +153,7 @@ fn what_is_bound_in_a_closed_slot_is_not_handed_on() {
     done(&mut guard, &GuardCommand::Close { slot: Slot::new(20) });
     let file = exported(&guard);
     assert_eq!(file.duties().keys().map(|duty| duty.slot.get()).collect::<Vec<_>>(), [21]);
-    assert!(file.attesters().values().all(|standing| standing.stop_line >= Slot::new(20)));
+    assert!(file.attesters().values().all(|attester_entry| attester_entry.stop_line >= Slot::new(20)));
 }
 
 #[test]

@@ -101,8 +101,8 @@ async fn wait_for_first_at(world: &World, point: Failpoint) -> Result<(u64, u64)
         let mut hits = world.replicas().iter().filter_map(|one| Some((one.id(), one.failpoints().hit(point)?.slot)));
         std::future::ready(hits.next())
     };
-    let patience = world.clock().slots(SLOTS_TO_LAND) + RECOVERY_TIMEOUT;
-    let found = until(format!("a leader at {point}"), patience, first).await.with_context(|| world.log_tails(8));
+    let max_wait = world.clock().slots(SLOTS_TO_LAND) + RECOVERY_TIMEOUT;
+    let found = until(format!("a leader at {point}"), max_wait, first).await.with_context(|| world.log_tails(8));
     for replica in world.replicas() {
         if found.as_ref().map_or(true, |(id, _)| *id != replica.id()) {
             replica.failpoints().disarm(point)?;

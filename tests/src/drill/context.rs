@@ -87,8 +87,8 @@ impl DrillContext<'_> {
     /// Sleeps for a random time of at most `most_ms` milliseconds.
     pub(super) async fn sleep_random(&mut self, most_ms: u64) -> Result<()> {
         let at = now_ms() + self.random.random_range(0..=most_ms);
-        let patience = Duration::from_millis(most_ms) + Duration::from_secs(5);
-        Ok(until("the drawn instant", patience, || std::future::ready((now_ms() >= at).then_some(()))).await?)
+        let max_wait = Duration::from_millis(most_ms) + Duration::from_secs(5);
+        Ok(until("the drawn instant", max_wait, || std::future::ready((now_ms() >= at).then_some(()))).await?)
     }
 
     /// Records that a fault is being injected into `replica` now. Returns the current time in Unix milliseconds.
@@ -118,8 +118,8 @@ impl DrillContext<'_> {
         let head = || async { self.world.chain().head_number().await.ok() };
         let head = until("the number of L1's head", L1_TIMEOUT, head).await?;
         let look = || async { self.world.chain().landed_since(head + 1).await.ok()?.into_values().next() };
-        let patience = self.world.clock().slots(SLOTS_TO_LAND) + Duration::from_secs(20);
-        let landed = until("a further checkpoint on L1", patience, look).await;
+        let max_wait = self.world.clock().slots(SLOTS_TO_LAND) + Duration::from_secs(20);
+        let landed = until("a further checkpoint on L1", max_wait, look).await;
         landed.map_err(|fault| anyhow::Error::new(fault).context(self.world.log_tails(8)))
     }
 

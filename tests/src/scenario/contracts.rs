@@ -18,7 +18,7 @@ use crate::contract::{self, TestContract};
 use crate::peering::{KeyOwner, MixedCommittee, SUB_SLOTS, proposer};
 use crate::report::ScenarioOutcome;
 use crate::traffic::{self, wait_for_receipts};
-use crate::workload::made::{Call, call, returning};
+use crate::workload::builders::{Call, call, returning};
 use crate::world::World;
 
 /// The number of slots from the announcement of a contract upgrade until it takes effect.

@@ -36,8 +36,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         let landed = world.chain().landed().await.ok()?.remove(&slot);
         (landed.is_some() || now >= end).then_some(landed)
     };
-    let patience = world.clock().slots(1) + Duration::from_secs(10);
-    let landed = until(format!("slot {slot} landed or over"), patience, look).await?;
+    let max_wait = world.clock().slots(1) + Duration::from_secs(10);
+    let landed = until(format!("slot {slot} landed or over"), max_wait, look).await?;
     world.l1().set_next_base_fee(before.into()).await?;
     world.replica(leader)?.failpoints().clear()?;
     let attempts = attempts(&world.outlets()?, slot);

@@ -10,7 +10,7 @@ use ollin_protocol::tx::{PrivateLog, Tx};
 
 use super::leader_kill::wait_between_slots;
 use crate::report::ScenarioOutcome;
-use crate::workload::made::{Call, call, endless, padded, returning};
+use crate::workload::builders::{Call, call, endless, padded, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 

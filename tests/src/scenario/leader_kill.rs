@@ -51,19 +51,19 @@ pub(super) enum L1ChangeBeforeKill {
 /// For [`Failpoint::AttemptSent`], L1 mining is paused before the transaction is sent, so that the transaction is certain to be
 /// unmined. Call [`resume_l1_mining`] to resume mining.
 pub(super) async fn hold_leader_at(world: &World, leader: u64, point: Failpoint) -> Result<u64> {
-    let patience = world.clock().slots(4);
+    let max_wait = world.clock().slots(4);
     let points = world.replica(leader)?.failpoints();
     points.clear()?;
     if point == Failpoint::AttemptSent {
         points.arm(Failpoint::AttemptRecorded)?;
-        points.wait_for_hit(Failpoint::AttemptRecorded, patience).await?;
+        points.wait_for_hit(Failpoint::AttemptRecorded, max_wait).await?;
         world.l1().pause_mining().await?;
         points.arm(point)?;
         points.release(Failpoint::AttemptRecorded)?;
     } else {
         points.arm(point)?;
     }
-    let reached = points.wait_for_hit(point, patience).await;
+    let reached = points.wait_for_hit(point, max_wait).await;
     if reached.is_err() {
         resume_l1_mining(world, point).await?;
     }

@@ -12,8 +12,8 @@ use crate::world::World;
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("prune", &["L1 block", "proven", "pending before", "next checkpoint"]);
     let epochs = u32::try_from(world.l1_info().epoch_duration)?.saturating_mul(6);
-    let patience = world.clock().slots(epochs) + Duration::from_secs(30);
-    let prune = until("a prune on L1", patience, || async { world.chain().prunes().await.ok()?.pop() }).await?;
+    let max_wait = world.clock().slots(epochs) + Duration::from_secs(30);
+    let prune = until("a prune on L1", max_wait, || async { world.chain().prunes().await.ok()?.pop() }).await?;
     let look = || async { world.chain().landed_since(prune.l1_block).await.ok()?.into_values().next() };
     let next = until("a checkpoint on the pruned chain", world.clock().slots(4), look).await?;
     let cells = [prune.l1_block, prune.proven, prune.pending, next.checkpoint()];

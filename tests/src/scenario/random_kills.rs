@@ -25,8 +25,8 @@ pub(super) async fn run_scenario(world: &mut World, seed: u64, count: u32) -> Re
     for _ in 0..count {
         let old_leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
         let instant_ms = now_ms().saturating_add(random.random_range(0..world.clock().slot_duration.saturating_mul(1000)));
-        let patience = Duration::from_secs(world.clock().slot_duration.saturating_add(5));
-        until("the drawn instant", patience, || std::future::ready((now_ms() >= instant_ms).then_some(()))).await?;
+        let max_wait = Duration::from_secs(world.clock().slot_duration.saturating_add(5));
+        until("the drawn instant", max_wait, || std::future::ready((now_ms() >= instant_ms).then_some(()))).await?;
         let killed_ms = world.kill(old_leader)?;
         let (new_leader, active_ms) = world.wait_for_leader(Some(old_leader), FAILOVER_TIMEOUT).await?;
         gaps.push(LeaderlessPeriod { from_ms: killed_ms, until_ms: active_ms });

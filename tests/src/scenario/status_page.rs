@@ -47,9 +47,9 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let (successor, _) = world.wait_for_leader(Some(leader), FAILOVER_TIMEOUT).await?;
     check_failover_shown(&browser, leader, successor, &mut outcome).await?;
     outcome.figure("kill to the new leader on the page", format!("{} ms", crate::clock::now_ms().saturating_sub(killed_ms)));
-    let patience = world.clock().slots(3);
+    let max_wait = world.clock().slots(3);
     let next = || async { newest_landed_slot(&browser).await.filter(|slot| *slot > before) };
-    outcome.check("the page shows a slot that landed after the kill", until("a later slot", patience, next).await.is_ok());
+    outcome.check("the page shows a slot that landed after the kill", until("a later slot", max_wait, next).await.is_ok());
     check_self_contained(&browser, &url, &mut outcome).await?;
 
     // Switch to the new leader's page, because the leader knows which replicas are unreachable and how far each lags.

@@ -11,7 +11,7 @@ use crate::official::OfficialNodeProcess;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::wallet::OfficialWallet;
-use crate::workload::made::{Call, call};
+use crate::workload::builders::{Call, call};
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 

@@ -13,13 +13,13 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("tips", &["proposed", "proven (guide)", "proven (4.1.2)", "finalized"]);
     let public = world.replicas().first().context("no replicas")?.public();
     let epochs = u32::try_from(world.l1_info().epoch_duration)?.saturating_mul(5);
-    let patience = world.clock().slots(epochs) + Duration::from_secs(30);
+    let max_wait = world.clock().slots(epochs) + Duration::from_secs(30);
     let moved = || async {
         let tips: Value = public.call("node_getL2Tips", json!([])).await.ok()?;
         let seen = TipNumbers::read(&tips)?;
         (seen.finalized > 0).then_some(seen)
     };
-    let tips = until("a finalized checkpoint", patience, moved).await?;
+    let tips = until("a finalized checkpoint", max_wait, moved).await?;
     let cells = [tips.proposed, tips.proven_guide, tips.proven, tips.finalized];
     outcome.table.row(cells.map(|cell| cell.to_string()));
     outcome.check("the guide's proven.number is 4.1.2's proven.block.number", tips.proven_guide == tips.proven);

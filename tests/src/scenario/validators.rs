@@ -12,7 +12,7 @@ use crate::agreement;
 use crate::official::OfficialNodeProcess;
 use crate::report::ScenarioOutcome;
 use crate::traffic::{self, side_effects};
-use crate::workload::made::Call;
+use crate::workload::builders::Call;
 use crate::world::World;
 
 const ONE: Fr = Fr::from_u64(1);

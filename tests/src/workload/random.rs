@@ -9,7 +9,7 @@ use ollin_protocol::tx::{L2ToL1Message, PrivateLog, SideEffects, Tx};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::made::{Call, call, deploy, padded, part, returning, transaction};
+use super::builders::{Call, call, deploy, padded, part, returning, transaction};
 use super::program::{self, OUTPUT_CELLS};
 
 /// The number of new random programs that each transaction calls.

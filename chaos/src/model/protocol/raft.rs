@@ -71,8 +71,8 @@ impl ModelProtocol {
         if !self.keeps(ModelRule::DoubtIsAdopted) {
             return known.max(heard);
         }
-        let promise = &mut next.at_mut(process).disk.restrictions;
-        promise.doubt = promise.doubt.max(heard);
+        let durable_state = &mut next.at_mut(process).disk.restrictions;
+        durable_state.doubt = durable_state.doubt.max(heard);
         self.clear_met_restrictions(next, process);
         known
     }
@@ -82,8 +82,8 @@ impl ModelProtocol {
     fn propagate_doubt(&self, next: &mut ModelCluster, from: ModelProcess, to: ModelProcess) {
         if self.keeps(ModelRule::FollowersDoubtToo) {
             let heard = next.at(from).disk.restrictions.doubt;
-            let promise = &mut next.at_mut(to).disk.restrictions;
-            promise.doubt = promise.doubt.max(heard);
+            let durable_state = &mut next.at_mut(to).disk.restrictions;
+            durable_state.doubt = durable_state.doubt.max(heard);
             self.clear_met_restrictions(next, to);
         }
     }

@@ -101,10 +101,10 @@ impl ModelProtocol {
             replica.disk.vote = Some(asker.voter());
             replica.disk.led = false;
         }
-        let promise = &mut replica.disk.restrictions;
-        promise.awaited = promise.awaited.max(call.last);
+        let durable_state = &mut replica.disk.restrictions;
+        durable_state.awaited = durable_state.awaited.max(call.last);
         if call.doubt && self.keeps(ModelRule::CloseOnDoubt) {
-            promise.doubt = promise.doubt.max(Some(now));
+            durable_state.doubt = durable_state.doubt.max(Some(now));
         }
         self.activate(replica);
         self.clear_met_restrictions(next, asker);

@@ -35,33 +35,33 @@ impl AnchorCheck<'_> {
     /// store and may join Raft without a roll call. Otherwise the anchor is removed, and a new anchor is written later.
     pub(super) fn continue_from(&self, anchor: Option<Box<dyn Anchor>>) -> Result<StoreBootHistory, OpenError> {
         let Self { me, has_id, recovery, database, log } = *self;
-        let mut descent = database.boot_history()?;
-        let Some(anchor) = anchor else { return Ok(descent) };
+        let mut store_boots = database.boot_history()?;
+        let Some(anchor) = anchor else { return Ok(store_boots) };
         let store = recovery.durable_state();
         let continuity = match anchor.read(me.raft_id) {
-            Some(word) if has_id => continuity(Some(&word), &descent, &store, log),
+            Some(word) if has_id => continuity(Some(&word), &store_boots, &store, log),
             Some(_) | None => Continuity::Unknown,
         };
         if let Some(refusal) = StartRefusal::from_anchor(me.name, &continuity, &store) {
             return Err(refusal.into());
         }
         let stale = |error| OpenError::Raft { reason: format!("a stale anchor can neither be written nor removed: {error}") };
-        if let Continuity::Proven(AnchorRecord { successions, .. }) = continuity {
+        if let Continuity::Proven(AnchorRecord { boot_histories, .. }) = continuity {
             // The anchor lists both the previous and the new boot nonce, because this process may crash before the store
             // records the new one.
-            let left_by = descent.last().into_iter().chain([me.boot]).collect();
-            let word = AnchorRecord { promise: store, left_by, successions };
+            let left_by = store_boots.last().into_iter().chain([me.boot]).collect();
+            let word = AnchorRecord { durable_state: store, left_by, boot_histories };
             write_or_remove(anchor.as_ref(), me.raft_id, &word).map_err(stale)?;
-            descent.push(me.boot);
-            database.write_boot_history(&descent)?;
+            store_boots.push(me.boot);
+            database.write_boot_history(&store_boots)?;
             database.flush()?;
             recovery.attach_anchor(anchor, me.raft_id, me.boot);
-            recovery.mark_proven(&word.successions);
+            recovery.mark_proven(&word.boot_histories);
         } else {
             anchor.remove().map_err(stale)?;
             recovery.attach_anchor(anchor, me.raft_id, me.boot);
         }
-        Ok(descent)
+        Ok(store_boots)
     }
 }
 

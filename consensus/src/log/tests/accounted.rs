@@ -33,8 +33,8 @@ async fn a_follower_gossips_only_the_signature_that_its_own_state_binds() {
     until(|| follower.check_for_gossip(duty, signed(&root, 2)).is_err()).await;
     assert_eq!(refusal(signed(&root, 2)), Unaccounted::OtherSignature);
 
-    let waiver = follower.grant_challenge(duty.attester, Fr::ZERO).unwrap();
-    assert_eq!(waiver.message(), NonDutyMessage::Authentication(challenge_hash(Fr::ZERO)));
+    let non_duty_grant = follower.grant_challenge(duty.attester, Fr::ZERO).unwrap();
+    assert_eq!(non_duty_grant.message(), NonDutyMessage::Authentication(challenge_hash(Fr::ZERO)));
 
     let seen = Sighting::L1 { block: L1BlockNumber::new(7), transaction: alloy_primitives::B256::ZERO };
     let foreign =

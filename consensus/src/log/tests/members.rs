@@ -194,13 +194,16 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
     assert!(matches!(cluster::claim_one(&leader, &other).await, Err(Refusal::Conflict { .. })));
 
     // The certificate now maps to the replica's new Raft id, and its old id is retired.
-    let testimony = CertificateReport::of(
+    let certificate_report = CertificateReport::of(
         leader.inner.shared.me.cluster,
         &leader.inner.state.read(),
         true,
         &healed.inner.shared.members()[&changed.raft_id].fingerprint,
     );
-    assert_eq!(testimony.standing, crate::transport::admission::CertificateStatus::Member { id: changed.raft_id, open: false });
+    assert_eq!(
+        certificate_report.certificate_status,
+        crate::transport::admission::CertificateStatus::Member { id: changed.raft_id, open: false }
+    );
     assert_eq!(leader.inner.state.read().roster().retirement(RaftId::new(victim.get())).unwrap().replica, victim);
     // If the store is wiped a second time, it must not take the same Raft id again.
     drop(healed);

@@ -278,7 +278,7 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
     let own_place = cluster.log(victim.get()).inner.shared.recovery.durable_state().place();
     let others: Vec<SigningLog> = cluster.logs().into_iter().filter(|log| log.replica() != victim).collect();
     let heard = |log: &SigningLog| {
-        log.inner.shared.recovery.reported_state(RaftId::new(victim.get())).and_then(|promise| promise.place())
+        log.inner.shared.recovery.reported_state(RaftId::new(victim.get())).and_then(|durable_state| durable_state.place())
     };
     until(|| others.iter().all(|log| heard(log) >= own_place)).await;
     cluster.kill(victim).await;

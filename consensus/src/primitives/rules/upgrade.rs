@@ -123,35 +123,35 @@ mod tests {
     const OLD: SupportedRules = SupportedRules::FIRST;
     const NEW: SupportedRules = SupportedRules::RELEASED;
 
-    fn standing(supported: &[Option<SupportedRules>]) -> UpgradeContext {
+    fn upgrade_context(supported: &[Option<SupportedRules>]) -> UpgradeContext {
         let members = (1..).zip(supported).map(|(id, supported)| (RaftId::new(id), (ReplicaId::new(id), *supported))).collect();
         UpgradeContext { settled: true, version: RulesVersion::FIRST, leader: RaftId::new(1), members }
     }
 
     #[test]
     fn the_version_is_raised_when_every_member_supports_the_next_one() {
-        assert_eq!(plan(&standing(&[Some(NEW); 4])), Ok(UpgradePlan::Raise(RulesVersion::DROP_IN)));
-        let raised = UpgradeContext { version: RulesVersion::GOSSIP, ..standing(&[Some(NEW); 4]) };
+        assert_eq!(plan(&upgrade_context(&[Some(NEW); 4])), Ok(UpgradePlan::Raise(RulesVersion::DROP_IN)));
+        let raised = UpgradeContext { version: RulesVersion::GOSSIP, ..upgrade_context(&[Some(NEW); 4]) };
         assert_eq!(plan(&raised), Ok(UpgradePlan::Newest));
-        assert_eq!(plan(&standing(&[Some(OLD); 3])), Ok(UpgradePlan::Newest), "there is no newer one here");
+        assert_eq!(plan(&upgrade_context(&[Some(OLD); 3])), Ok(UpgradePlan::Newest), "there is no newer one here");
     }
 
     #[test]
     fn who_does_not_support_it_or_is_silent_is_named() {
         let (two, four) = (ReplicaId::new(2), ReplicaId::new(4));
-        let refused = plan(&standing(&[Some(NEW), Some(OLD), Some(NEW), Some(OLD)])).unwrap_err();
+        let refused = plan(&upgrade_context(&[Some(NEW), Some(OLD), Some(NEW), Some(OLD)])).unwrap_err();
         let lacking = vec![(two, OLD), (four, OLD)];
         assert_eq!(refused, UpgradeRefusal::Unsupported { version: RulesVersion::DROP_IN, lacking });
         assert!(refused.to_string().contains("replica 2 (version 1), replica 4 (version 1)"), "{refused}");
-        let silent = plan(&standing(&[Some(NEW), Some(NEW), Some(NEW), None]));
+        let silent = plan(&upgrade_context(&[Some(NEW), Some(NEW), Some(NEW), None]));
         assert_eq!(silent, Err(UpgradeRefusal::Unheard { replicas: vec![four] }), "a learner counts as a voter does");
-        assert!(matches!(plan(&standing(&[Some(OLD), Some(NEW), None])), Err(UpgradeRefusal::Unsupported { .. })));
-        assert!(matches!(plan(&standing(&[Some(OLD), None, None])), Err(UpgradeRefusal::Unheard { .. })));
+        assert!(matches!(plan(&upgrade_context(&[Some(OLD), Some(NEW), None])), Err(UpgradeRefusal::Unsupported { .. })));
+        assert!(matches!(plan(&upgrade_context(&[Some(OLD), None, None])), Err(UpgradeRefusal::Unheard { .. })));
     }
 
     #[test]
     fn not_while_the_members_change() {
-        let all = standing(&[Some(NEW); 3]);
+        let all = upgrade_context(&[Some(NEW); 3]);
         assert_eq!(plan(&UpgradeContext { settled: false, ..all }), Err(UpgradeRefusal::UnderWay));
     }
 
@@ -160,7 +160,7 @@ mod tests {
         #[test]
         fn nobody_is_left_behind(reported in prop::collection::vec(prop::option::of(prop::bool::ANY), 1..8)) {
             let reported: Vec<_> = reported.into_iter().map(|new| new.map(|new| if new { NEW } else { OLD })).collect();
-            if let Ok(UpgradePlan::Raise(version)) = plan(&standing(&reported)) {
+            if let Ok(UpgradePlan::Raise(version)) = plan(&upgrade_context(&reported)) {
                 prop_assert!(reported.iter().all(|supported| supported.is_some_and(|supported| supported.includes(version))));
             }
         }

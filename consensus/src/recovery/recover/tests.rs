@@ -3,15 +3,15 @@
 use super::*;
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::incarnation::tests::incarnation;
-use crate::recovery::durable_state::tests::promise;
+use crate::recovery::durable_state::tests::durable_state;
 
 /// An in-memory anchor whose contents the test can inspect.
 #[derive(Clone, Debug, Default)]
 struct TestAnchor(Arc<Mutex<Option<AnchorRecord>>>);
 
 impl TestAnchor {
-    fn promise(&self) -> Option<DurableState> {
-        self.0.lock().as_ref().map(|word| word.promise)
+    fn durable_state(&self) -> Option<DurableState> {
+        self.0.lock().as_ref().map(|word| word.durable_state)
     }
 }
 
@@ -47,7 +47,7 @@ fn said(takes_part: bool) -> SenderReport<'static> {
         takes_part,
         demands: const { &[incarnation(2, 20)] },
         begun: Slot::default(),
-        promise: &EMPTY,
+        durable_state: &EMPTY,
     }
 }
 
@@ -66,28 +66,28 @@ fn a_doubt_that_was_heard_makes_ones_own_word_doubtful_until_it_is_settled() {
 #[test]
 fn there_is_no_anchor_while_anything_is_owed() {
     let (recovery, anchor) = anchored();
-    let promised = promise(3, 1, Some((3, 10)));
+    let promised = durable_state(3, 1, Some((3, 10)));
     recovery.synced(promised).unwrap();
-    assert_eq!(anchor.promise(), Some(promised));
+    assert_eq!(anchor.durable_state(), Some(promised));
     recovery.record_sender(&said(true)).unwrap();
-    assert_eq!(anchor.promise(), None, "a restart must not excuse it from the demand");
-    recovery.synced(promise(3, 1, Some((3, 11)))).unwrap();
-    assert_eq!(anchor.promise(), None, "nor after a later sync");
+    assert_eq!(anchor.durable_state(), None, "a restart must not excuse it from the demand");
+    recovery.synced(durable_state(3, 1, Some((3, 11)))).unwrap();
+    assert_eq!(anchor.durable_state(), None, "nor after a later sync");
     recovery.settle(&VecDeque::from([incarnation(2, 20)])).unwrap();
-    assert_eq!(anchor.promise(), Some(promise(3, 1, Some((3, 11)))));
+    assert_eq!(anchor.durable_state(), Some(durable_state(3, 1, Some((3, 11)))));
     recovery.inner.campaigns.lock().may = false;
-    recovery.synced(promise(3, 1, Some((3, 12)))).unwrap();
-    assert_eq!(anchor.promise(), None, "the log that was heard of is still awaited");
+    recovery.synced(durable_state(3, 1, Some((3, 12)))).unwrap();
+    assert_eq!(anchor.durable_state(), None, "the log that was heard of is still awaited");
 }
 
 #[test]
 fn what_is_not_all_that_was_promised_has_no_anchor_any_more() {
     let (recovery, anchor) = anchored();
-    recovery.synced(promise(3, 1, Some((3, 11)))).unwrap();
-    assert!(anchor.promise().is_some());
+    recovery.synced(durable_state(3, 1, Some((3, 11)))).unwrap();
+    assert!(anchor.durable_state().is_some());
     recovery.distrust().unwrap();
-    recovery.synced(promise(3, 1, Some((3, 12)))).unwrap();
-    assert_eq!((anchor.promise(), recovery.status()), (None, RecoveryStatus::Recovering));
+    recovery.synced(durable_state(3, 1, Some((3, 12)))).unwrap();
+    assert_eq!((anchor.durable_state(), recovery.status()), (None, RecoveryStatus::Recovering));
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn the_next_process_and_whoever_calls_the_roll_know_who_has_taken_whose_place() 
         assert_eq!(recovery.record_sender(&undoubted(boot)).unwrap(), SenderCheck::Accepted);
     }
     let restarted = Recovery::new(DurableState::default());
-    restarted.mark_proven(&anchor.read(RaftId::new(1)).unwrap().successions);
+    restarted.mark_proven(&anchor.read(RaftId::new(1)).unwrap().boot_histories);
     assert_eq!(restarted.status(), RecoveryStatus::Whole);
     assert_eq!(restarted.reported_state(RaftId::new(2)), None, "what it has promised is for its own process to say");
     assert_eq!(

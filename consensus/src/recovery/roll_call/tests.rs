@@ -4,7 +4,7 @@ use crate::primitives::incarnation::RaftId;
 use crate::primitives::incarnation::tests::raft_ids;
 use crate::raft::VoteRecord;
 use crate::recovery::MemberBootHistory;
-use crate::recovery::durable_state::tests::promise;
+use crate::recovery::durable_state::tests::durable_state;
 
 fn membership(voters: &[u64], index: u64) -> StoredMembership {
     let configurations = vec![voters.iter().copied().map(RaftId::new).collect()];
@@ -12,10 +12,10 @@ fn membership(voters: &[u64], index: u64) -> StoredMembership {
     StoredMembership { set_by: Some((1, index)), membership: MembershipRecord { configurations, members } }
 }
 
-fn seen(memory: RecoveryStatus, promise: DurableState, membership: StoredMembership) -> RollCallResponse {
+fn seen(memory: RecoveryStatus, durable_state: DurableState, membership: StoredMembership) -> RollCallResponse {
     // Every responder knows the last user of replica 1's store as replica 1's current process.
-    let successions = MemberBootHistories::from([(RaftId::new(1), MemberBootHistory::of(LAST))]);
-    RollCallResponse { boot: 1, memory, promise, heard_of_you: None, successions, membership }
+    let boot_histories = MemberBootHistories::from([(RaftId::new(1), MemberBootHistory::of(LAST))]);
+    RollCallResponse { boot: 1, memory, durable_state, heard_of_you: None, boot_histories, membership }
 }
 
 const LAST: u64 = 7;
@@ -23,7 +23,7 @@ const LAST: u64 = 7;
 /// A test case in which replica 1 performs a roll call. It holds that replica's stored state and the other replicas' responses.
 struct Case {
     own: DurableState,
-    descent: StoreBootHistory,
+    store_boots: StoreBootHistory,
     membership: StoredMembership,
     answers: BTreeMap<RaftId, RollCallResponse>,
     excused: BTreeSet<RaftId>,
@@ -31,20 +31,21 @@ struct Case {
 
 impl Case {
     fn of(voters: &[u64], own: DurableState) -> Self {
-        let mut descent = StoreBootHistory::default();
-        descent.push(LAST);
-        Self { own, descent, membership: membership(voters, 0), answers: BTreeMap::new(), excused: BTreeSet::new() }
+        let mut store_boots = StoreBootHistory::default();
+        store_boots.push(LAST);
+        Self { own, store_boots, membership: membership(voters, 0), answers: BTreeMap::new(), excused: BTreeSet::new() }
     }
 
-    fn heard(mut self, from: u64, memory: RecoveryStatus, promise: DurableState) -> Self {
+    fn heard(mut self, from: u64, memory: RecoveryStatus, durable_state: DurableState) -> Self {
         let membership = self.membership.clone();
-        self.answers.insert(RaftId::new(from), seen(memory, promise, membership));
+        self.answers.insert(RaftId::new(from), seen(memory, durable_state, membership));
         self
     }
 
     fn conclude(&self) -> RollCallOutcome {
-        let Self { own, descent, membership, answers, excused } = self;
-        RollCall { own: RaftId::new(1), name: ReplicaId::new(1), promise: own, descent, membership, answers, excused }.conclude()
+        let Self { own, store_boots, membership, answers, excused } = self;
+        RollCall { own: RaftId::new(1), name: ReplicaId::new(1), durable_state: own, store_boots, membership, answers, excused }
+            .conclude()
     }
 
     /// Returns two conditions under which the restarted replica may rejoin, namely the term that it must adopt and the furthest
@@ -70,11 +71,11 @@ const OLD: Option<(u64, u64)> = Some((3, 10));
 
 #[test]
 fn three_voters_wait_for_both_others_whoever_they_are() {
-    let case = Case::of(&[1, 2, 3], promise(3, 1, OLD));
+    let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[2, 3]));
-    let case = case.heard(2, RecoveryStatus::Whole, promise(3, 1, OLD));
+    let case = case.heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[3]), "{{1, 3}} may have committed what 2 lags behind");
-    let case = case.heard(3, RecoveryStatus::Whole, promise(5, 3, Some((4, 12))));
+    let case = case.heard(3, RecoveryStatus::Whole, durable_state(5, 3, Some((4, 12))));
     assert_eq!(case.term_and_end(), (5, Some((4, 12))), "the highest of both, though 2 knew less");
     assert_eq!(case.terms().ahead_of(OLD), BTreeMap::from([(RaftId::new(3), (4, 12))]), "who could give it");
     assert!(!case.terms().doubtful && case.terms().unheard.is_empty());
@@ -82,60 +83,54 @@ fn three_voters_wait_for_both_others_whoever_they_are() {
 
 #[test]
 fn an_entry_that_only_a_learner_holds_is_not_awaited() {
-    let case = Case::of(&[1, 3], promise(3, 1, OLD)).heard(3, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
+    let case = Case::of(&[1, 3], durable_state(3, 1, OLD)).heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD)).heard(
         2,
         RecoveryStatus::Whole,
-        promise(4, 1, Some((4, 11))),
+        durable_state(4, 1, Some((4, 11))),
     );
     assert_eq!(case.term_and_end(), (4, OLD), "no voter would ever lead again");
 }
 
 #[test]
 fn the_own_disk_counts_too() {
-    let case = Case::of(&[1, 2, 3], promise(7, 1, Some((6, 9)))).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
-        3,
-        RecoveryStatus::Whole,
-        promise(3, 1, OLD),
-    );
+    let case = Case::of(&[1, 2, 3], durable_state(7, 1, Some((6, 9))))
+        .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
+        .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     assert_eq!((case.terms().term, case.terms().ahead_of(Some((6, 9)))), (7, BTreeMap::new()));
 }
 
 #[test]
 fn five_voters_need_three_others_and_doubt_who_was_not_heard() {
-    let case = Case::of(&[1, 2, 3, 4, 5], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
-        3,
-        RecoveryStatus::Whole,
-        promise(3, 1, OLD),
-    );
+    let case = Case::of(&[1, 2, 3, 4, 5], durable_state(3, 1, OLD))
+        .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
+        .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[4, 5]));
-    let case = case.heard(4, RecoveryStatus::Whole, promise(3, 1, OLD));
+    let case = case.heard(4, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     assert!(case.terms().doubtful, "5 may lead, with an acknowledgement of ours that we forgot");
     assert_eq!(case.terms().unheard, raft_ids([5]));
-    assert!(!case.heard(5, RecoveryStatus::Whole, promise(3, 1, OLD)).terms().doubtful);
+    assert!(!case.heard(5, RecoveryStatus::Whole, durable_state(3, 1, OLD)).terms().doubtful);
 }
 
 #[test]
 fn another_doubtful_memory_makes_this_one_doubtful() {
     for memory in [RecoveryStatus::Recovering, RecoveryStatus::Doubtful] {
-        let case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
-            3,
-            memory,
-            promise(3, 1, OLD),
-        );
+        let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
+            .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
+            .heard(3, memory, durable_state(3, 1, OLD));
         assert!(case.terms().doubtful, "{memory:?}");
     }
 }
 
 #[test]
 fn the_log_of_a_voter_that_was_given_up_is_never_the_latest_again() {
-    let heard = Case::of(&[1, 2, 3], promise(7, 1, OLD)).heard(2, RecoveryStatus::Recovering, promise(8, 1, OLD));
+    let heard = Case::of(&[1, 2, 3], durable_state(7, 1, OLD)).heard(2, RecoveryStatus::Recovering, durable_state(8, 1, OLD));
     let mut without = Case { excused: raft_ids([3]), ..heard };
     assert!(without.terms().term > 1_000_000, "it may be some terms further");
-    without = without.heard(3, RecoveryStatus::Whole, promise(12, 1, OLD));
+    without = without.heard(3, RecoveryStatus::Whole, durable_state(12, 1, OLD));
     assert_eq!(without.terms().term, 12, "it was heard");
     let of_five = |memory| {
-        let five = Case::of(&[1, 2, 3, 4, 5], promise(7, 1, OLD));
-        [2, 3, 4].into_iter().fold(five, |case, id| case.heard(id, memory, promise(7, 2, OLD)))
+        let five = Case::of(&[1, 2, 3, 4, 5], durable_state(7, 1, OLD));
+        [2, 3, 4].into_iter().fold(five, |case, id| case.heard(id, memory, durable_state(7, 2, OLD)))
     };
     assert_eq!(of_five(RecoveryStatus::Whole).terms().term, 7, "the others lead on, and have forgotten nothing");
     assert!(of_five(RecoveryStatus::Doubtful).terms().term > 1_000_000);
@@ -148,7 +143,7 @@ fn the_log_of_a_voter_that_was_given_up_is_never_the_latest_again() {
 
 #[test]
 fn a_single_voter_is_always_in_doubt_and_waits_for_nobody() {
-    assert!(Case::of(&[1], promise(3, 1, OLD)).terms().doubtful);
+    assert!(Case::of(&[1], durable_state(3, 1, OLD)).terms().doubtful);
 }
 
 #[test]
@@ -159,64 +154,60 @@ fn an_unused_cluster_waits_for_all_and_has_nothing_to_close() {
     assert_eq!(case.conclude(), missing(&[3]));
     let case = case.heard(3, RecoveryStatus::Recovering, DurableState::default());
     assert_eq!(case.terms(), RejoinConditions { term: 0, awaited: BTreeMap::new(), doubtful: false, unheard: BTreeSet::new() });
-    let used = case.heard(3, RecoveryStatus::Recovering, promise(1, 3, None));
+    let used = case.heard(3, RecoveryStatus::Recovering, durable_state(1, 3, None));
     assert!(used.terms().doubtful, "somebody has voted: the others may have forgotten that");
 }
 
 #[test]
 fn a_store_that_the_last_process_never_had_is_refused_if_who_knows_that_one_has_a_log() {
     let knows = |promised| {
-        let mut case = Case::of(&[1, 2, 3], promise(5, 1, Some((5, 99)))).heard(2, RecoveryStatus::Whole, promised);
-        case.answers.get_mut(&RaftId::new(2)).unwrap().successions.insert(RaftId::new(1), MemberBootHistory::of(8));
+        let mut case = Case::of(&[1, 2, 3], durable_state(5, 1, Some((5, 99)))).heard(2, RecoveryStatus::Whole, promised);
+        case.answers.get_mut(&RaftId::new(2)).unwrap().boot_histories.insert(RaftId::new(1), MemberBootHistory::of(8));
         case
     };
-    let mut case = knows(promise(3, 1, OLD));
+    let mut case = knows(durable_state(3, 1, OLD));
     let refused = case.conclude();
     assert!(matches!(refused, RollCallOutcome::Refused(StartRefusal::Exchanged { .. })), "whatever it holds: {refused:?}");
-    case.descent.push(8);
-    case.descent.push(9);
+    case.store_boots.push(8);
+    case.store_boots.push(9);
     assert_eq!(case.conclude(), missing(&[3]), "2 may not have heard the next one");
     assert_eq!(knows(DurableState::default()).conclude(), missing(&[3]), "of a time before the cluster");
 }
 
 #[test]
 fn a_log_that_no_voter_has_heard_of_is_in_doubt() {
-    let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
-        3,
-        RecoveryStatus::Whole,
-        promise(3, 1, OLD),
-    );
-    case.answers.get_mut(&RaftId::new(2)).unwrap().successions.clear();
+    let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
+        .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
+        .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().boot_histories.clear();
     assert!(!case.terms().doubtful, "one of them has heard who had it");
-    case.answers.get_mut(&RaftId::new(3)).unwrap().successions.clear();
+    case.answers.get_mut(&RaftId::new(3)).unwrap().boot_histories.clear();
     assert!(case.terms().doubtful, "it may be of a cluster before");
 }
 
 #[test]
 fn voters_without_a_log_do_not_vouch_for_one() {
     let heard = |by_3| {
-        let case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD));
+        let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
         case.heard(3, RecoveryStatus::Whole, by_3).terms().doubtful
     };
     assert!(heard(DurableState::default()), "it has lost its store, or this one is of another cluster");
-    assert!(heard(promise(3, 1, None)), "it may have voted since");
-    assert!(!heard(promise(3, 1, OLD)));
+    assert!(heard(durable_state(3, 1, None)), "it may have voted since");
+    assert!(!heard(durable_state(3, 1, OLD)));
 }
 
 #[test]
 fn who_is_excused_is_not_waited_for_and_leaves_a_doubt() {
-    let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD));
+    let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     case.excused.insert(RaftId::new(3));
     assert!(case.terms().doubtful);
 }
 
 #[test]
 fn the_latest_membership_says_who_must_be_heard() {
-    let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD)).heard(
-        3,
-        RecoveryStatus::Whole,
-        promise(3, 1, OLD),
-    );
+    let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
+        .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
+        .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     case.answers.get_mut(&RaftId::new(2)).unwrap().membership = membership(&[1, 2, 4], 9);
     assert_eq!(case.conclude(), missing(&[4]));
     let mut joint = membership(&[1, 2, 3], 9);
@@ -227,10 +218,10 @@ fn the_latest_membership_says_who_must_be_heard() {
 
 #[test]
 fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
-    let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(3, 1, OLD));
-    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(promise(3, 1, OLD));
+    let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[3]));
-    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(promise(3, 1, Some((3, 11))));
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(durable_state(3, 1, Some((3, 11))));
     let RollCallOutcome::Refused(refusal) = case.conclude() else { panic!("taken back") };
     let text = refusal.to_string();
     assert!(text.contains("rolled back") && text.contains("replica 2") && text.contains("cluster heal 1"), "{text}");
@@ -238,9 +229,10 @@ fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
 
 #[test]
 fn a_vote_that_another_has_seen_counts_as_a_promise() {
-    let mut case = Case::of(&[1, 2, 3], promise(3, 1, OLD)).heard(2, RecoveryStatus::Whole, promise(4, 2, OLD));
+    let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(4, 2, OLD));
     let voted = VoteRecord { term: 4, voted_for: RaftId::new(2), committed: false };
-    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(DurableState { vote: Some(voted), ..promise(4, 2, OLD) });
+    case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you =
+        Some(DurableState { vote: Some(voted), ..durable_state(4, 2, OLD) });
     assert!(matches!(case.conclude(), RollCallOutcome::Refused(StartRefusal::RolledBack { .. })));
 }
 
@@ -249,7 +241,7 @@ fn a_new_store_of_a_new_id_has_nothing_to_forget() {
     let mut case = Case::of(&[2, 3, 4], DurableState::default());
     case.membership.set_by = None;
     assert_eq!(case.conclude(), missing(&[2, 3, 4]));
-    case.answers.insert(RaftId::new(2), seen(RecoveryStatus::Whole, promise(3, 2, OLD), membership(&[2, 3, 4], 5)));
+    case.answers.insert(RaftId::new(2), seen(RecoveryStatus::Whole, durable_state(3, 2, OLD), membership(&[2, 3, 4], 5)));
     assert!(!case.terms().doubtful);
     case.answers.get_mut(&RaftId::new(2)).unwrap().membership = membership(&[1, 2, 3], 5);
     assert_eq!(case.conclude(), missing(&[3]), "it is a voter there: its store may have been another one");

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::duties::{DutiesRequest, DutiesResponse};
-use crate::order::{LeadershipRequest, LeadershipRequestOutcome};
+use crate::leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 
 /// The channel on which the outcome of an admin command is sent back.
 pub type CommandReply<T> = oneshot::Sender<Result<T, CommandRefused>>;

@@ -12,7 +12,7 @@
 
 mod admin;
 mod duties;
-mod order;
+mod leadership_request;
 pub mod view;
 
 pub use admin::{
@@ -20,4 +20,4 @@ pub use admin::{
     RulesUpgraded,
 };
 pub use duties::{DropInRequest, DutiesRequest, DutiesResponse};
-pub use order::{LeadershipRequest, LeadershipRequestOutcome};
+pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};

@@ -191,8 +191,8 @@ impl Archiver {
     /// blocks of a real reorg have current timestamps.
     fn is_too_early_for_lower_head(&mut self) -> bool {
         let since = *self.lower_head_since.get_or_insert_with(Instant::now);
-        let patience = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_DELAY_L1_SLOTS).max(2);
-        since.elapsed() < Duration::from_secs(patience)
+        let max_wait = self.l1.schedule().ethereum_slot_duration.saturating_mul(LOWER_HEAD_DELAY_L1_SLOTS).max(2);
+        since.elapsed() < Duration::from_secs(max_wait)
     }
 
     /// Reports a failed poll of L1 to the archiver's readers, by publishing the unchanged view `seen` with `error` attached. The

@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 #![allow(dead_code, unreachable_pub, reason = "helpers of other tests, of which not all is needed")]
 
+#[path = "../tests/builders/mod.rs"]
+mod builders;
 #[path = "../../world-state/tests/database/mod.rs"]
 mod database;
-#[path = "../tests/made/mod.rs"]
-mod made;
 
 use alloy_primitives::hex;
 use ollin_avm::{Assembler, CallEnd, ExceptionalHalt, Opcode, Tag};
@@ -15,8 +15,8 @@ use ollin_fuzz::Fuzz;
 use ollin_protocol::field::Fr;
 use serde_json::Value;
 
+use self::builders::{CONDITIONS, call, deploy_at, endless, transaction};
 use self::database::Database;
-use self::made::{CONDITIONS, call, deploy_at, endless, transaction};
 use crate::{
     AllowList, BlockExecution, ExecutionFailure, ExecutionRuntime, Payment, PublishedContracts, SkipReason, deployment_nullifier,
 };

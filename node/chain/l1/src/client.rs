@@ -78,13 +78,13 @@ impl L1 {
     }
 
     /// Extends a minimal `RollupBasics` handle into a full `L1` handle. It reads the remaining addresses and constants of a 4.1.2
-    /// rollup, and keeps using the endpoints of `outline`.
+    /// rollup, and keeps using the endpoints of `basics`.
     ///
     /// # Errors
     /// [`L1Error`] if a read fails. A rollup of another release may lack the functions that are called.
-    pub async fn from_basics(outline: RollupBasics) -> Result<Self, L1Error> {
-        let (contracts, constants) = discover(&outline).await?;
-        let RollupBasics { reader, http, config, prober, .. } = outline;
+    pub async fn from_basics(basics: RollupBasics) -> Result<Self, L1Error> {
+        let (contracts, constants) = discover(&basics).await?;
+        let RollupBasics { reader, http, config, prober, .. } = basics;
         let inner = Inner {
             reader,
             http,

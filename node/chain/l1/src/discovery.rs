@@ -55,14 +55,14 @@ pub struct RollupConstants {
 /// Reads the rollup's contract addresses and constants, which never change.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/rollup.ts`.
-pub(crate) async fn discover(outline: &RollupBasics) -> Result<(RollupContracts, RollupConstants), L1Error> {
-    let (reader, registry, rollup) = (&outline.reader, outline.config.registry, outline.rollup().address);
+pub(crate) async fn discover(basics: &RollupBasics) -> Result<(RollupContracts, RollupConstants), L1Error> {
+    let (reader, registry, rollup) = (&basics.reader, basics.config.registry, basics.rollup().address);
     let (inbox, outbox) = futures::try_join!(
         reader.call("Rollup.getInbox", rollup, IRollup::getInboxCall {}),
         reader.call("Rollup.getOutbox", rollup, IRollup::getOutboxCall {}),
     )?;
     let contracts = RollupContracts { registry, rollup, inbox, outbox, multicall: MULTICALL3 };
-    Ok((contracts, constants(outline).await?))
+    Ok((contracts, constants(basics).await?))
 }
 
 /// The addresses of contracts related to the rollup. No duty needs them, but `node_getNodeInfo` reports them.
@@ -114,8 +114,8 @@ pub(crate) async fn read_related_contracts(
     })
 }
 
-async fn constants(outline: &RollupBasics) -> Result<RollupConstants, L1Error> {
-    let (reader, RollupId { chain_id, address: rollup }) = (&outline.reader, outline.rollup());
+async fn constants(basics: &RollupBasics) -> Result<RollupConstants, L1Error> {
+    let (reader, RollupId { chain_id, address: rollup }) = (&basics.reader, basics.rollup());
     let (version, proof_epochs, committee, start, mana_limit, genesis_archive) = futures::try_join!(
         reader.call("Rollup.getVersion", rollup, IRollup::getVersionCall {}),
         reader.call("Rollup.getProofSubmissionEpochs", rollup, IRollup::getProofSubmissionEpochsCall {}),
@@ -124,8 +124,8 @@ async fn constants(outline: &RollupBasics) -> Result<RollupConstants, L1Error> {
         reader.call("Rollup.getManaLimit", rollup, IRollup::getManaLimitCall {}),
         reader.call("Rollup.archiveAt", rollup, IRollup::archiveAtCall { checkpointNumber: U256::ZERO }),
     )?;
-    let [vk_tree_root, protocol_contracts_hash] = outline.circuits.map(|word| to_field("eth_getStorageAt", word));
-    let Schedule { genesis_time, slot_duration, epoch_duration, .. } = outline.schedule();
+    let [vk_tree_root, protocol_contracts_hash] = basics.circuits.map(|word| to_field("eth_getStorageAt", word));
+    let Schedule { genesis_time, slot_duration, epoch_duration, .. } = basics.schedule();
     Ok(RollupConstants {
         chain_id,
         rollup_version: to_u64("Rollup.getVersion", version)?,

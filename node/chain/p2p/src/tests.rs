@@ -8,7 +8,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 struct Node {
     handle: NetworkHandle,
@@ -49,7 +49,7 @@ impl Node {
     }
 
     async fn until(&self, holds: impl Fn(&NetworkView) -> bool) {
-        tokio::time::timeout(PATIENCE, self.handle.view().wait_for(|view| holds(view))).await.unwrap().unwrap();
+        tokio::time::timeout(MAX_WAIT, self.handle.view().wait_for(|view| holds(view))).await.unwrap().unwrap();
     }
 
     async fn meshed(&self, peers: usize) {
@@ -57,7 +57,7 @@ impl Node {
     }
 
     async fn hear(&mut self) -> ReceivedGossip {
-        tokio::time::timeout(PATIENCE, self.inbound.attestations.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(MAX_WAIT, self.inbound.attestations.recv()).await.unwrap().unwrap()
     }
 }
 

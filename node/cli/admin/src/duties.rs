@@ -100,8 +100,12 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
     };
     // Parse the exported file, to be sure that the importing cluster will be able to read it.
     let interchange = Interchange::parse(file.as_bytes()).context("the exported file")?;
-    let unreleased: Vec<&Address> =
-        interchange.attesters().iter().filter(|(_, standing)| !standing.released).map(|(attester, _)| attester).collect();
+    let unreleased: Vec<&Address> = interchange
+        .attesters()
+        .iter()
+        .filter(|(_, attester_entry)| !attester_entry.released)
+        .map(|(attester, _)| attester)
+        .collect();
     if !unreleased.is_empty() {
         eprintln!(
             "ollin: {} of these attesters are not released: this cluster still signs for them, so the file does not prevent double signing",
@@ -246,11 +250,11 @@ fn read_stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Addres
     let interchange = interchange.map_err(|fault| refused(format!("{}: {:#}", file.display(), anyhow::Error::new(fault))))?;
     match interchange.attesters().get(attester) {
         None => Err(refused(format!("{} does not list attester {attester}", file.display()))),
-        Some(standing) if !standing.released => Err(refused(format!(
+        Some(attester_entry) if !attester_entry.released => Err(refused(format!(
             "attester {attester} was not released by the cluster that wrote {}: release it there",
             file.display()
         ))),
-        Some(standing) => Ok((standing.stop_line, (interchange.chain_id(), interchange.rollup()))),
+        Some(attester_entry) => Ok((attester_entry.stop_line, (interchange.chain_id(), interchange.rollup()))),
     }
 }
 

@@ -152,14 +152,14 @@ async fn send_with_retries(target: &MembershipOptions, change: &MemberChange) ->
             in_the_way = (refused.code.clone(), Instant::now());
         }
         let waited = in_the_way.1.elapsed();
-        let patience = match refused.code.as_str() {
+        let max_wait = match refused.code.as_str() {
             "lags" => Duration::from_secs(target.timeout),
             "recent" | "not_there" | "under_way" | "not_leader" | "busy" | "unknown" => {
                 TEMPORARY_REFUSAL_TIMEOUT.min(Duration::from_secs(target.timeout))
             }
             _ => return Err(refused),
         };
-        if waited >= patience {
+        if waited >= max_wait {
             // A temporary condition that did not clear is reported as a refusal. A learner that is still catching up is reported
             // as a timeout instead.
             if refused.code != "lags" {

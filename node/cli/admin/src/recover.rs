@@ -78,7 +78,7 @@ fn as_json(recovered: &RecoveredCluster) -> serde_json::Value {
     let RecoveredCluster { highest_slot, audit, already, .. } = recovered;
     let attesters: Vec<_> = attesters
         .iter()
-        .map(|(attester, standing)| json!({ "attester": attester, "released": standing.released, "frozen": standing.frozen.is_some() }))
+        .map(|(attester, condition)| json!({ "attester": attester, "released": condition.released, "frozen": condition.frozen.is_some() }))
         .collect();
     json!({
         "done": "recovered", "replica": replica, "raft_id": raft_id, "cluster_id": cluster_id, "retired": retired, "lost": lost,
@@ -99,11 +99,11 @@ fn as_text(recovered: &RecoveredCluster, arguments: &RecoverArgs) -> String {
     if *uncommitted > 0 {
         text += &format!("the last {uncommitted} entries before that were not known to be committed; they count from here on\n");
     }
-    for (attester, standing) in attesters {
-        let released = standing.released.map(|slot| format!("released after slot {slot}"));
-        let frozen = standing.frozen.map(|_| "frozen: its key signs elsewhere".to_owned());
-        let standing = released.or(frozen).unwrap_or_else(|| "signs".to_owned());
-        text += &format!("attester {attester}: {standing}\n");
+    for (attester, condition) in attesters {
+        let released = condition.released.map(|slot| format!("released after slot {slot}"));
+        let frozen = condition.frozen.map(|_| "frozen: its key signs elsewhere".to_owned());
+        let condition = released.or(frozen).unwrap_or_else(|| "signs".to_owned());
+        text += &format!("attester {attester}: {condition}\n");
     }
     text += "check the attesters first: any release or freeze that only the lost replicas had recorded is forgotten\n";
     text += &format!(

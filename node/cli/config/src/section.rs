@@ -356,7 +356,7 @@ impl ClusterConfig {
         let listen = reader.optional("cluster.listen", parse::socket);
         let profile = reader.required("cluster.timer_profile", parse::timer_profile);
         let timers = profile.map(|profile| timers(reader, profile.timers()));
-        let patience = reader.required("cluster.hand_over_patience_ms", parse::milliseconds(0, 120_000));
+        let max_wait = reader.required("cluster.hand_over_patience_ms", parse::milliseconds(0, 120_000));
         let anchor_directory = reader.optional("cluster.anchor_directory", parse::path);
         let snapshot_every = reader.required("cluster.snapshot_every", parse::number(100, 1_000_000));
         Some(Self {
@@ -366,7 +366,7 @@ impl ClusterConfig {
             listen,
             profile: profile?,
             timers: timers?,
-            hand_over_timeout: patience?,
+            hand_over_timeout: max_wait?,
             anchor_directory,
             snapshot_every: snapshot_every?,
         })

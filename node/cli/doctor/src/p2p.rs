@@ -147,7 +147,7 @@ mod tests {
         SocketAddrV4::new(Ipv4Addr::new(127, high, low, host), 21_400)
     }
 
-    async fn ailments(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<Diagnosis> {
+    async fn diagnoses(settings: &P2pCheckSettings, section: Option<&Value>) -> Vec<Diagnosis> {
         examine(settings, section).await.iter().filter_map(|line| line.code).collect()
     }
 
@@ -155,15 +155,15 @@ mod tests {
     async fn the_ports_must_be_free_before_the_start_and_served_after_it() {
         let (address, joined) = (address(201), json!({"in_use": true, "peers": 2}));
         let settings = P2pCheckSettings { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
-        assert_eq!(ailments(&settings, None).await, []);
+        assert_eq!(diagnoses(&settings, None).await, []);
         assert_eq!(
-            ailments(&settings, Some(&joined)).await,
+            diagnoses(&settings, Some(&joined)).await,
             [Diagnosis::P2pNotServed, Diagnosis::P2pNotServed, Diagnosis::P2pPortUntold]
         );
 
         let _sockets = (TcpListener::bind(address).unwrap(), UdpSocket::bind(address).unwrap());
-        assert_eq!(ailments(&settings, None).await, [Diagnosis::P2pPortTaken; 2]);
-        assert_eq!(ailments(&settings, Some(&joined)).await, []);
+        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::P2pPortTaken; 2]);
+        assert_eq!(diagnoses(&settings, Some(&joined)).await, []);
     }
 
     #[test]
@@ -180,21 +180,21 @@ mod tests {
         let _listener = TcpListener::bind(address(204)).unwrap();
         let listed = [Some(address(204)), Some(address(205)), None].map(|address| ListedPeer { id: "peer".to_owned(), address });
         let settings = P2pCheckSettings { bootnodes: 0, listed: listed.into(), ..settings() };
-        assert_eq!(ailments(&settings, None).await, [Diagnosis::ListedPeerUnreachable; 2]);
+        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::ListedPeerUnreachable; 2]);
     }
 
     #[tokio::test]
     async fn knowing_nobody_is_a_warning_unless_the_replica_has_peers() {
         let (settings, with) =
             (P2pCheckSettings { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
-        assert_eq!(ailments(&settings, None).await, [Diagnosis::NobodyToDial]);
-        assert_eq!(ailments(&settings, Some(&with(0))).await, [Diagnosis::NobodyToDial, Diagnosis::NoPeers]);
-        assert_eq!(ailments(&settings, Some(&with(1))).await, []);
+        assert_eq!(diagnoses(&settings, None).await, [Diagnosis::NobodyToDial]);
+        assert_eq!(diagnoses(&settings, Some(&with(0))).await, [Diagnosis::NobodyToDial, Diagnosis::NoPeers]);
+        assert_eq!(diagnoses(&settings, Some(&with(1))).await, []);
     }
 
     #[tokio::test]
     async fn a_replica_that_runs_without_p2p_is_reported_once() {
         let settings = P2pCheckSettings { tcp: Some(address(206)), ..settings() };
-        assert_eq!(ailments(&settings, Some(&json!({"in_use": false}))).await, [Diagnosis::P2pNotServed]);
+        assert_eq!(diagnoses(&settings, Some(&json!({"in_use": false}))).await, [Diagnosis::P2pNotServed]);
     }
 }

@@ -79,13 +79,13 @@ fn check_leadership(whole @ RawClusterStatus(status): &RawClusterStatus) -> Chec
 
 fn warning(warning: &Value) -> Option<CheckResult> {
     let (code, message) = (warning["code"].as_str()?, warning["message"].as_str()?);
-    let ailment = match code {
+    let diagnosis = match code {
         // Skip these warnings, because the doctor's own checks cover them.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
         "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Diagnosis::Hindered,
         _ => Diagnosis::ReplicaWarns,
     };
-    Some(ailment.with_message(format!("{code}: {message}")))
+    Some(diagnosis.with_message(format!("{code}: {message}")))
 }
 
 /// Returns a warning if `member` is unreachable. A leader's status states which members are reachable. In any other replica's

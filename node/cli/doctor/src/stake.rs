@@ -39,17 +39,19 @@ pub(crate) async fn examine(l1: &L1, attesters: &[AttesterEntry], lines: &mut Ve
     Ok(())
 }
 
-fn registration(attester: Address, standing: &StakeStatus, terms: &StakingTerms, queue: &[Address]) -> CheckResult {
-    let balance = stake(standing.effective_balance, terms);
-    let exit =
-        standing.exit.as_ref().map(|exit| format!("{} are free from {}", stake(exit.amount, terms), date(exit.finalizable_at)));
+fn registration(attester: Address, stake_status: &StakeStatus, terms: &StakingTerms, queue: &[Address]) -> CheckResult {
+    let balance = stake(stake_status.effective_balance, terms);
+    let exit = stake_status
+        .exit
+        .as_ref()
+        .map(|exit| format!("{} are free from {}", stake(exit.amount, terms), date(exit.finalizable_at)));
     let exit = exit.unwrap_or_default();
-    match (standing.state, queue.iter().position(|queued| *queued == attester)) {
+    match (stake_status.state, queue.iter().position(|queued| *queued == attester)) {
         (StakeState::None, None) => Diagnosis::Unregistered.with_message(format!("{attester} has no stake in this rollup")),
         (StakeState::None, Some(index)) => {
             Diagnosis::Queued.with_message(format!("{attester} is number {} in the entry queue", index + 1))
         }
-        (StakeState::Validating, _) if standing.effective_balance < terms.activation_threshold => {
+        (StakeState::Validating, _) if stake_status.effective_balance < terms.activation_threshold => {
             let least = stake(terms.local_ejection_threshold.max(terms.ejection_threshold), terms);
             Diagnosis::Slashed.with_message(format!("{attester} was slashed to {balance}, and is ejected below {least}"))
         }

@@ -72,10 +72,10 @@ async fn filter_unregistered(rollup: &StakeContext, all: Vec<Registration>) -> R
     let (queue, mut newcomers) = (rollup.l1.entry_queue().await?, Vec::new());
     for registration in all {
         let attester = registration.attester;
-        let standing = rollup.l1.stake_status(&rollup.terms, attester).await?;
-        if standing.state == StakeState::Validating || queue.contains(&attester) {
+        let stake_status = rollup.l1.stake_status(&rollup.terms, attester).await?;
+        if stake_status.state == StakeState::Validating || queue.contains(&attester) {
             eprintln!("attester {attester} has its deposit already");
-        } else if standing.withdrawer.is_some() {
+        } else if stake_status.withdrawer.is_some() {
             let message = format!("attester {attester} was registered before, and no address is admitted twice: make new keys");
             return Err(StakeError::refused("used", message));
         } else {

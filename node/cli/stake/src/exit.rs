@@ -35,16 +35,16 @@ pub(crate) struct FinalizeArgs {
 pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Result<StakePlan, StakeError> {
     let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
     let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
-    let standing = l1.stake_status(terms, attester).await?;
-    let (StakeState::Validating | StakeState::Zombie, Some(withdrawer)) = (standing.state, standing.withdrawer) else {
-        return Err(wrong_state(attester, standing.state));
+    let stake_status = l1.stake_status(terms, attester).await?;
+    let (StakeState::Validating | StakeState::Zombie, Some(withdrawer)) = (stake_status.state, stake_status.withdrawer) else {
+        return Err(wrong_state(attester, stake_status.state));
     };
     if let Some(sender) = wallet.address().filter(|sender| *sender != withdrawer) {
         let message = format!("the key is that of {sender}, and the withdrawer is {withdrawer}: give its key, or --print");
         return Err(StakeError::refused("not_withdrawer", message));
     }
     let recipient = arguments.recipient.unwrap_or(withdrawer);
-    let (amount, when, consequence) = match standing.exit {
+    let (amount, when, consequence) = match stake_status.exit {
         Some(exit) => (
             exit.amount,
             date(exit.finalizable_at),
@@ -58,7 +58,7 @@ pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Res
                 "Takes attester {attester} out of the set for good: it cannot register again.\nIt stays in committees that are drawn \
                  already, and can still be slashed: if this is mined now, keep the replicas running until {free}."
             );
-            (standing.effective_balance, format!("about {}", date(now.saturating_add(terms.exit_delay_s))), consequence)
+            (stake_status.effective_balance, format!("about {}", date(now.saturating_add(terms.exit_delay_s))), consequence)
         }
     };
     let explanation =
@@ -70,9 +70,9 @@ pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Res
 pub(crate) async fn finalize(rollup: &StakeContext, arguments: &FinalizeArgs) -> Result<StakePlan, StakeError> {
     let (StakeContext { l1, terms, .. }, attester) = (rollup, arguments.attester);
     let wallet = StakeWallet::open(rollup, &arguments.wallet).await?;
-    let standing = l1.stake_status(terms, attester).await?;
-    let Some(StakeExit { amount, recipient: Some(recipient), finalizable_at }) = standing.exit else {
-        return Err(wrong_state(attester, standing.state));
+    let stake_status = l1.stake_status(terms, attester).await?;
+    let Some(StakeExit { amount, recipient: Some(recipient), finalizable_at }) = stake_status.exit else {
+        return Err(wrong_state(attester, stake_status.state));
     };
     let now = l1.head().await?.timestamp;
     if now < finalizable_at {

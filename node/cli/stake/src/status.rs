@@ -113,14 +113,14 @@ async fn attester(
     queue: &[Address],
     past: Option<&Performance>,
 ) -> Result<AttesterReport, L1Error> {
-    let standing = rollup.l1.stake_status(&rollup.terms, address).await?;
+    let stake_status = rollup.l1.stake_status(&rollup.terms, address).await?;
     Ok(AttesterReport {
         address,
-        state: standing.state,
+        state: stake_status.state,
         queue_position: queue.iter().position(|queued| *queued == address).map(|index| index + 1),
-        effective_balance: standing.effective_balance,
-        withdrawer: standing.withdrawer,
-        exit: standing.exit.map(|exit| ExitReport {
+        effective_balance: stake_status.effective_balance,
+        withdrawer: stake_status.withdrawer,
+        exit: stake_status.exit.map(|exit| ExitReport {
             amount: exit.amount,
             recipient: exit.recipient,
             finalizable_at: exit.finalizable_at,

@@ -249,14 +249,14 @@ mod tests {
             (DEVELOPMENT_CHAIN, Usage::DropIn, SigningHistory::Unknown, AT_WORK, None),
         ] {
             let binding = &Binding { chain_id, rollup: Address::ZERO, attesters: [(Address::ZERO, usage)].into() };
-            let hearing = DoppelgangerCheck {
+            let check = DoppelgangerCheck {
                 binding,
                 history: before,
                 accept: &[word.to_owned()],
                 slots: None,
                 gossiped: BTreeMap::new(),
             };
-            assert_eq!(hearing.require_known_history().err().map(|refused| refused.code).as_deref(), refusal, "{hearing:?}");
+            assert_eq!(check.require_known_history().err().map(|refused| refused.code).as_deref(), refusal, "{check:?}");
         }
     }
 

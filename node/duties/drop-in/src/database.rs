@@ -42,11 +42,11 @@ pub(crate) struct DatabaseClient {
 }
 
 /// Serves one connection to a replica's database port until the client closes it.
-pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, desk: Arc<SigningService>) {
-    let name = database_name(desk.parts.log.cluster_id());
-    let Some((mut wire, client)) = admit(arrival, &access, &name, &desk.activity).await else { return };
-    if let Err(ended) = answer_statements(&mut wire, &client, &access, &desk).await {
-        close(wire, client.peer, ended, &desk.activity).await;
+pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, service: Arc<SigningService>) {
+    let name = database_name(service.parts.log.cluster_id());
+    let Some((mut wire, client)) = admit(arrival, &access, &name, &service.activity).await else { return };
+    if let Err(ended) = answer_statements(&mut wire, &client, &access, &service).await {
+        close(wire, client.peer, ended, &service.activity).await;
     }
 }
 
@@ -102,17 +102,17 @@ async fn answer_statements(
     wire: &mut PgConnection,
     client: &DatabaseClient,
     access: &AccessControl,
-    desk: &SigningService,
+    service: &SigningService,
 ) -> Result<(), CloseReason> {
     let mut session = Session::new(client.kind, client.names.clone());
     loop {
         match client.kind {
-            ClientKind::Direct => desk.last_use.touch(),
-            ClientKind::Companion if session.is_between_requests() => await_request_or_stop(wire, desk).await?,
+            ClientKind::Direct => service.last_use.touch(),
+            ClientKind::Companion if session.is_between_requests() => await_request_or_stop(wire, service).await?,
             ClientKind::Companion => {}
         }
         let message = wire.receive().await?;
-        let outcome = match session.step(message, desk.log.require_family(), &mut wire.outbox) {
+        let outcome = match session.step(message, service.log.require_family(), &mut wire.outbox) {
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {
@@ -120,23 +120,23 @@ async fn answer_statements(
                 if client.kind == ClientKind::Companion && matches!(portal.statement, Statement::Harmless(_)) {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
                     // counted as a refusal.
-                    session.conclude(execute::probe(desk, &portal).await, &mut wire.outbox);
+                    session.conclude(execute::probe(service, &portal).await, &mut wire.outbox);
                     continue;
                 }
-                execute::execute(desk, &portal).await
+                execute::execute(service, &portal).await
             }
             Err(error) => Err(error),
         };
-        session.conclude(outcome.inspect_err(|error| report(&desk.activity, client.peer, error)), &mut wire.outbox);
+        session.conclude(outcome.inspect_err(|error| report(&service.activity, client.peer, error)), &mut wire.outbox);
     }
 }
 
 /// Waits for a companion's next request. If this replica shuts down first, the connection is closed, and the companion uses
 /// another replica.
-async fn await_request_or_stop(wire: &mut PgConnection, desk: &SigningService) -> Result<(), CloseReason> {
+async fn await_request_or_stop(wire: &mut PgConnection, service: &SigningService) -> Result<(), CloseReason> {
     wire.flush().await?;
     if wire.inbox.is_empty() {
-        desk.stop.run_until_cancelled(wire.read_more()).await.ok_or(CloseReason::Closed)??;
+        service.stop.run_until_cancelled(wire.read_more()).await.ok_or(CloseReason::Closed)??;
     }
     Ok(())
 }

@@ -54,60 +54,60 @@ impl Ports {
     ///
     /// The signing log must keep running until this function returns.
     pub async fn run(mut self, parts: PortsContext, stop: CancellationToken) {
-        let (desk, recorder) = SigningService::new(parts, self.activity.clone(), stop.clone());
+        let (service, recorder) = SigningService::new(parts, self.activity.clone(), stop.clone());
         let (access, activity) = (Arc::clone(&self.access), self.activity.clone());
         let refreshing = stop.run_until_cancelled(access.refresh_forever(&activity));
         let serving = async {
-            // The recorder stops once `desk` is dropped at the end of this block.
-            let desk = Arc::new(desk);
+            // The recorder stops once `service` is dropped at the end of this block.
+            let service = Arc::new(service);
             tokio::select! {
-                () = self.serve_and_drain(&desk, &stop) => {}
-                never = desk.keep_probing() => match never {},
+                () = self.serve_and_drain(&service, &stop) => {}
+                never = service.keep_probing() => match never {},
             }
         };
         tokio::join!(serving, recorder.run(), refreshing);
     }
 
-    async fn serve_and_drain(&mut self, desk: &Arc<SigningService>, stop: &CancellationToken) {
-        self.serve_until(desk, |_| stop.is_cancelled()).await;
+    async fn serve_and_drain(&mut self, service: &Arc<SigningService>, stop: &CancellationToken) {
+        self.serve_until(service, |_| stop.is_cancelled()).await;
         let stopped = Instant::now();
-        self.serve_until(desk, |connections| connections.is_empty() || desk.last_use.is_drain_over(stopped)).await;
+        self.serve_until(service, |connections| connections.is_empty() || service.last_use.is_drain_over(stopped)).await;
         drain::abort_connections(&mut self.connections).await;
     }
 
-    async fn serve_until(&mut self, desk: &Arc<SigningService>, is_done: impl Fn(&JoinSet<()>) -> bool) {
+    async fn serve_until(&mut self, service: &Arc<SigningService>, is_done: impl Fn(&JoinSet<()>) -> bool) {
         let mut ticks = interval(drain::POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = ticks.tick() => {
                     while self.connections.try_join_next().is_some() {}
-                    self.update_listeners(desk).await;
+                    self.update_listeners(service).await;
                     if is_done(&self.connections) {
                         return;
                     }
                 }
-                () = self.accept(desk) => {}
+                () = self.accept(service) => {}
             }
         }
     }
 
-    async fn accept(&mut self, desk: &Arc<SigningService>) {
-        let (access, desk) = (Arc::clone(&self.access), Arc::clone(desk));
+    async fn accept(&mut self, service: &Arc<SigningService>) {
+        let (access, service) = (Arc::clone(&self.access), Arc::clone(service));
         tokio::select! {
-            arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, desk)),
-            arrival = self.signer.accept() => self.connections.spawn(signer::serve(arrival, access, desk)),
+            arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, service)),
+            arrival = self.signer.accept() => self.connections.spawn(signer::serve(arrival, access, service)),
         };
     }
 
     /// Opens or closes the listening sockets to match this replica's current availability.
-    async fn update_listeners(&mut self, desk: &Arc<SigningService>) {
-        desk.report_early_claim();
-        let signers_fail = desk.signers_fail();
-        if signers_fail || desk.can_finish().is_err() {
-            desk.cannot_sign.notify_waiters();
+    async fn update_listeners(&mut self, service: &Arc<SigningService>) {
+        service.report_early_claim();
+        let signers_fail = service.signers_fail();
+        if signers_fail || service.can_finish().is_err() {
+            service.cannot_sign.notify_waiters();
         }
-        let closed = match desk.availability() {
+        let closed = match service.availability() {
             // Keep the database port open, because nodes that hold their own keys can still claim duties. The keystore failure
             // has its own warning.
             Ok(()) if signers_fail => {
@@ -118,7 +118,7 @@ impl Ports {
             Err(unavailable) => {
                 // Accept the connections in the kernel's backlog first. Closing the sockets would reset them, and a node does not
                 // retry an `UPDATE` or a signer call.
-                while self.accept(desk).now_or_never().is_some() {}
+                while self.accept(service).now_or_never().is_some() {}
                 self.database.close();
                 self.signer.close();
                 Some(unavailable.to_string())

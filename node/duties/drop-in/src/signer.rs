@@ -23,8 +23,8 @@ pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, respo
 use typed_data::Domains;
 
 /// Serves a connection until the client closes it, or this replica can no longer sign.
-pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, desk: Arc<SigningService>) {
-    serve_http(arrival, &access, &*desk).await;
+pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, service: Arc<SigningService>) {
+    serve_http(arrival, &access, &*service).await;
 }
 
 impl SignerBackend for SigningService {
@@ -68,17 +68,17 @@ impl SignerBackend for SigningService {
     }
 }
 
-async fn execute(desk: &SigningService, call: SignerCall) -> Result<Value, SignerCallError> {
+async fn execute(service: &SigningService, call: SignerCall) -> Result<Value, SignerCallError> {
     let signature = match call {
-        SignerCall::Accounts => return Ok(desk.accounts().iter().map(|address| format!("{address:#x}")).collect()),
-        SignerCall::Sign(attester, hash) => desk.sign(attester, MessageToSign::Prefixed(hash), None).await?,
-        SignerCall::SignTypedData(attester, text) => desk.sign(attester, domains(desk)?.read(&text)?, Some(&text)).await?,
+        SignerCall::Accounts => return Ok(service.accounts().iter().map(|address| format!("{address:#x}")).collect()),
+        SignerCall::Sign(attester, hash) => service.sign(attester, MessageToSign::Prefixed(hash), None).await?,
+        SignerCall::SignTypedData(attester, text) => service.sign(attester, domains(service)?.read(&text)?, Some(&text)).await?,
     };
     metrics::counter!("ollin_official_signatures_total").increment(1);
     Ok(signature.to_string().into())
 }
 
-fn domains(desk: &SigningService) -> Result<Domains, SignRequestError> {
-    let (family, chain, parts) = (desk.log.require_family()?, desk.chain()?, &desk.parts);
+fn domains(service: &SigningService) -> Result<Domains, SignRequestError> {
+    let (family, chain, parts) = (service.log.require_family()?, service.chain()?, &service.parts);
     Ok(Domains { family, chain, slashing_proposer: parts.slashing_proposer, governance_proposer: parts.governance_proposer })
 }

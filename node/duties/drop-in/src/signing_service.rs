@@ -108,7 +108,7 @@ impl SigningService {
     pub(crate) fn new(parts: PortsContext, activity: PortActivity, stop: CancellationToken) -> (Self, SignatureRecorder) {
         let waits = PortTimeouts::for_election_time(parts.timers.longest_time_to_election());
         let (log, (unrecorded, recorder)) = (parts.log.drop_in(), SignatureRecorder::new(waits.leader));
-        let desk = Self {
+        let service = Self {
             parts,
             log,
             activity,
@@ -123,7 +123,7 @@ impl SigningService {
             holders_seen: ExpiringMap::new(waits.request),
             unrecorded,
         };
-        (desk, recorder)
+        (service, recorder)
     }
 
     /// Checks that this replica can accept new claims.

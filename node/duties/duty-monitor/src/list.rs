@@ -46,7 +46,7 @@ impl SigningStateView {
         });
         let total = duties.len();
         let newest = duties.iter().rev().take(limit);
-        let standing = |(address, state): (Address, AttesterState)| AttesterSummary {
+        let summarize = |(address, state): (Address, AttesterState)| AttesterSummary {
             address,
             drop_in: state.usage == Usage::DropIn,
             key: has_key(&address),
@@ -66,7 +66,7 @@ impl SigningStateView {
             watermark: self.watermark,
             closed: self.closed,
             audit: AuditPosition { records: self.audit.count, hash: hex::encode(self.audit.hash) },
-            attesters: self.attesters.into_iter().map(standing).collect(),
+            attesters: self.attesters.into_iter().map(summarize).collect(),
             total,
             duties: newest.map(|(duty, root)| listed(duty, Some(root).filter(|_| shows_root(duty.slot)))).collect(),
         }

@@ -233,8 +233,8 @@ impl MissedDutyRecorder {
     }
 
     async fn evaluate_drop_in(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
-        let RecorderSources { log, chain: ChainHandles { rollup: outline, head, .. }, .. } = &self.sources;
-        let (proposer, committee) = match outline.proposer_and_committee(slot).await {
+        let RecorderSources { log, chain: ChainHandles { rollup: basics, head, .. }, .. } = &self.sources;
+        let (proposer, committee) = match basics.proposer_and_committee(slot).await {
             Err(error) if error.is_revert_or_missing_contract() => {
                 tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
                 (None, Vec::new())
@@ -248,7 +248,7 @@ impl MissedDutyRecorder {
         // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
         // missing.
         if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
-            match outline.has_grown_in(slot, &head).await {
+            match basics.has_grown_in(slot, &head).await {
                 Ok(true) => missed.extend(unattested),
                 Ok(false) => {}
                 Err(error @ L1Error::Unreachable(_)) => return Err(error),

@@ -201,14 +201,14 @@ impl Keystore {
     /// [`SignError`], in which case no signature has been released.
     pub async fn sign_non_duty(
         &self,
-        waiver: NonDutyGrant,
+        non_duty_grant: NonDutyGrant,
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<Signature, SignError> {
         let TargetRollup { chain_id, rollup } = self.target_rollup();
-        let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = waiver.message();
+        let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = non_duty_grant.message();
         let root = message.root(chain_id, rollup);
-        match self.signer(waiver.attester())? {
+        match self.signer(non_duty_grant.attester())? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
             Signer::Varying(remote) => {
                 let signed = remote.sign_non_duty(

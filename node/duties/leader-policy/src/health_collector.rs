@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nix::sys::statvfs::statvfs;
 use ollin_consensus::SigningLog;
 
-use crate::chain::ChainHandles;
+use crate::chain_handles::ChainHandles;
 use crate::fitness::{HealthReport, LeaveIntent};
 use crate::signers::SigningFaults;
 

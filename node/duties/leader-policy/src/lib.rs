@@ -11,7 +11,7 @@
 //! An operator's request to transfer or drain reaches the same loop through a [`LeaderPolicyHandle`]. [`TimerProfile`] and
 //! [`check_timers`] check that Raft's timers suit the network and the disk.
 
-mod chain;
+mod chain_handles;
 pub mod fitness;
 #[cfg(test)]
 mod fuzz;
@@ -27,7 +27,7 @@ pub mod signers;
 mod stragglers;
 mod timers;
 
-pub use chain::ChainHandles;
+pub use chain_handles::ChainHandles;
 pub use handle::LeaderPolicyHandle;
 pub use leader_history::LeaderHistory;
 pub use measure::{TimersTooShort, check_timers};

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::ChainHandles;
+use crate::chain_handles::ChainHandles;
 use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
     HandOverRules, HealthReport, LeaveIntent, StayReason, SuccessorCandidate, decide, should_skip_election,

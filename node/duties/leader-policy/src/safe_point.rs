@@ -3,7 +3,7 @@
 use ollin_clock::slot_to_build;
 use ollin_consensus::{DutyKind, SigningLog};
 
-use crate::chain::ChainHandles;
+use crate::chain_handles::ChainHandles;
 
 /// The progress of the slot that is currently being built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +32,8 @@ fn safe(facts: SlotMilestones) -> bool {
 /// unfinished work stops delaying a hand-over once its slot is over.
 pub(super) fn is_safe(log: &SigningLog, chain: Option<&ChainHandles>) -> bool {
     // A replica that builds no blocks has no work to interrupt.
-    let Some(ChainHandles { rollup: outline, archiver: Some(archiver), peers, .. }) = chain else { return true };
-    let Some(slot) = slot_to_build(&outline.schedule()) else {
+    let Some(ChainHandles { rollup: basics, archiver: Some(archiver), peers, .. }) = chain else { return true };
+    let Some(slot) = slot_to_build(&basics.schedule()) else {
         return true;
     };
     let duties = log.duties_in_slot(slot);

@@ -10,7 +10,7 @@ use ollin_guard::Usage;
 use ollin_keystore::Keystore;
 use tokio_util::sync::CancellationToken;
 
-use crate::chain::ChainHandles;
+use crate::chain_handles::ChainHandles;
 use crate::fitness::KeyCoverage;
 
 /// The interval between health checks of the remote signers.

@@ -59,16 +59,16 @@ mod tests {
             at: MinedAt { tx_hash: B256::ZERO, l1_block: block(7), l1_block_hash: B256::ZERO },
             attempts: Vec::new(),
         };
-        let standing = |at: Option<u64>, count, finalized| {
+        let nonce_status = |at: Option<u64>, count, finalized| {
             follow(&mined, &NonceObservation { block: at.map(block), count, finalized: block(finalized) })
         };
-        assert_eq!(standing(Some(7), 4, 6), NonceStatus::Spent);
-        assert_eq!(standing(Some(7), 4, 7), NonceStatus::Final);
-        assert_eq!(standing(Some(9), 4, 8), NonceStatus::Spent, "a reorg has moved it");
-        assert_eq!(standing(Some(7), 3, 9), NonceStatus::Spent, "its count lags");
-        assert_eq!(standing(None, 4, 6), NonceStatus::Spent, "its receipt lags, or another took its place");
-        assert_eq!(standing(None, 4, 7), NonceStatus::Final);
-        assert_eq!(standing(None, 3, 9), NonceStatus::Gone);
+        assert_eq!(nonce_status(Some(7), 4, 6), NonceStatus::Spent);
+        assert_eq!(nonce_status(Some(7), 4, 7), NonceStatus::Final);
+        assert_eq!(nonce_status(Some(9), 4, 8), NonceStatus::Spent, "a reorg has moved it");
+        assert_eq!(nonce_status(Some(7), 3, 9), NonceStatus::Spent, "its count lags");
+        assert_eq!(nonce_status(None, 4, 6), NonceStatus::Spent, "its receipt lags, or another took its place");
+        assert_eq!(nonce_status(None, 4, 7), NonceStatus::Final);
+        assert_eq!(nonce_status(None, 3, 9), NonceStatus::Gone);
         let is_asked = |count, finalized| needs_receipt(&mined, count, block(finalized));
         assert!(is_asked(3, 6) && is_asked(4, 7) && !is_asked(4, 6));
     }

@@ -64,8 +64,8 @@ impl PublishJob {
     }
 
     /// Records why the checkpoint is not on L1 yet. A repeated reason is logged only once.
-    pub(crate) fn note_problem(&mut self, hindrance: PublishMissCause, reason: String) {
-        if self.obstacle.note(hindrance, reason.clone()) {
+    pub(crate) fn note_problem(&mut self, miss_cause: PublishMissCause, reason: String) {
+        if self.obstacle.note(miss_cause, reason.clone()) {
             tracing::warn!(slot = %self.slot, publisher = %self.publisher, reason, "not published yet");
         }
     }
@@ -91,7 +91,7 @@ impl PublishJob {
 
     /// Returns the final report for a slot whose checkpoint did not reach L1.
     pub(crate) fn into_miss_report(self) -> PublishReport {
-        let (hindrance, detail) = self.obstacle.into_cause();
-        PublishReport { slot: self.slot, cause: hindrance, detail }
+        let (miss_cause, detail) = self.obstacle.into_cause();
+        PublishReport { slot: self.slot, cause: miss_cause, detail }
     }
 }

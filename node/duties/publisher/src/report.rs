@@ -38,11 +38,11 @@ pub(crate) struct LatestMissCause(Option<(PublishMissCause, String)>);
 impl LatestMissCause {
     /// Records the current reason, and returns true if it has changed. A new reason replaces the previous reason, except that
     /// `Late` never does, because the earlier problem is what caused the delay.
-    pub(crate) fn note(&mut self, hindrance: PublishMissCause, detail: String) -> bool {
-        if hindrance == PublishMissCause::Late && self.0.is_some() {
+    pub(crate) fn note(&mut self, miss_cause: PublishMissCause, detail: String) -> bool {
+        if miss_cause == PublishMissCause::Late && self.0.is_some() {
             return false;
         }
-        let noted = Some((hindrance, detail));
+        let noted = Some((miss_cause, detail));
         let news = self.0 != noted;
         self.0 = noted;
         news
@@ -64,8 +64,8 @@ mod tests {
         let sent = || (PublishMissCause::NotMined, "attempt 0 was sent".to_owned());
         let told = |noted: &[(PublishMissCause, String)]| {
             let mut obstacle = LatestMissCause::default();
-            for (hindrance, detail) in noted {
-                obstacle.note(*hindrance, detail.clone());
+            for (miss_cause, detail) in noted {
+                obstacle.note(*miss_cause, detail.clone());
             }
             obstacle.into_cause()
         };

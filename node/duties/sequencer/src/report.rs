@@ -50,7 +50,7 @@ pub enum MissCause {
 impl SlotReport {
     /// Creates a report for a temporary problem. Returns `None` if the retry is routine and indicates no problem.
     pub(crate) fn waiting(slot: Slot, retry: &Retry) -> Option<Self> {
-        let hindrance = match retry {
+        let miss_cause = match retry {
             Retry::Unavailable(TransientError::NotSynced | TransientError::Archiver(_)) => MissCause::L1Behind,
             Retry::Unavailable(TransientError::OutOfTime) => MissCause::Late,
             Retry::Collecting(_) => MissCause::TooFewAttestations,
@@ -70,13 +70,13 @@ impl SlotReport {
             Retry::Signer(_) => MissCause::SignerFailed,
             Retry::Unanswered | Retry::NextBlock => return None,
         };
-        Some(Self { slot, cause: hindrance, detail: retry.to_string() })
+        Some(Self { slot, cause: miss_cause, detail: retry.to_string() })
     }
 
     /// Creates a report for a slot that was given up. Returns `None` if the slot was not ours, or if its checkpoint is with the
     /// publisher or on L1.
     pub(crate) fn concluded(slot: Slot, outcome: &SlotOutcome) -> Option<Self> {
-        let hindrance = match outcome {
+        let miss_cause = match outcome {
             SlotOutcome::BundleClaimed
             | SlotOutcome::Left(LeaveReason::NotOurs | LeaveReason::BundleClaimed | LeaveReason::Landed) => return None,
             SlotOutcome::Left(LeaveReason::TooLateToStart | LeaveReason::SlotOver) => MissCause::Late,
@@ -87,7 +87,7 @@ impl SlotReport {
             SlotOutcome::NotBuilt(_) => MissCause::NotBuilt,
             SlotOutcome::NotSigned(_) => MissCause::SignerFailed,
         };
-        Some(Self { slot, cause: hindrance, detail: outcome.to_string() })
+        Some(Self { slot, cause: miss_cause, detail: outcome.to_string() })
     }
 }
 

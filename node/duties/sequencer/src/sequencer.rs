@@ -106,7 +106,7 @@ impl Sequencer {
         keystore: Arc<Keystore>,
         l1: L1,
         executor: Executor,
-        readiness: DraftSender,
+        draft_sender: DraftSender,
         config: ProposerConfig,
         reports: mpsc::Sender<SlotReport>,
     ) -> Self {
@@ -118,7 +118,7 @@ impl Sequencer {
             },
             view: L1View { l1, archiver: executor.archiver().clone() },
             executor,
-            draft_sender: readiness,
+            draft_sender,
             config,
             schedule,
             reports,

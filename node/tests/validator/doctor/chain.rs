@@ -46,7 +46,7 @@ pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }:
         let [from, to] = ["fromBlock", "toBlock"].map(|end| number(&request["params"][0][end]).unwrap_or(0));
         (to - from < 10).then_some(result)
     };
-    for (url, ailment) in [
+    for (url, diagnosis) in [
         (answering(l1, "eth_chainId", json!("0x7")).await, Diagnosis::L1WrongChain),
         (answering(l1, "eth_syncing", json!({"currentBlock": "0x1", "highestBlock": "0x99"})).await, Diagnosis::L1Syncing),
         (answering(l1, "eth_getBlockByNumber", json!({"number": "0x1", "timestamp": "0x1"})).await, Diagnosis::L1Stalled),
@@ -57,7 +57,7 @@ pub(super) async fn endpoints(patient @ DoctorFixture { l1, host, cluster, .. }:
         (without(l1, "eth_blobBaseFee").await, Diagnosis::L1NoBlobFees),
         (without(l1, "eth_getBalance").await, Diagnosis::L1Unread),
     ] {
-        patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", url), &[ailment]).await;
+        patient.expect_diagnoses(&host.with("ETHEREUM_HOSTS", url), &[diagnosis]).await;
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
     // A test cannot fill or slow down a shared disk, so it sets requirements that no disk can meet.
     let modest = DiskRequirements { max_sync_time: Duration::MAX, recommended_free_bytes: 0, min_free_bytes: 0 };
     let nowhere = format!("{}:{UNUSED}", cluster.ip(1)).parse().unwrap();
-    for (disk, ailment) in [
+    for (disk, diagnosis) in [
         (DiskRequirements { max_sync_time: Duration::ZERO, ..modest }, Diagnosis::DiskSlow),
         (DiskRequirements { recommended_free_bytes: u64::MAX, ..modest }, Diagnosis::DiskLow),
         (DiskRequirements { min_free_bytes: u64::MAX, ..modest }, Diagnosis::DiskFull),
@@ -52,10 +52,10 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
         let report = ollin_doctor::examine(&settings).await;
         assert_eq!(
             Vec::from_iter(report.lines.iter().filter(|line| line.subject == "disk").filter_map(|line| line.code)),
-            [ailment]
+            [diagnosis]
         );
         assert!(["[32mok", "31mFAIL"].iter().all(|colour| format!("{report:#}").contains(colour)));
-        patient.provoked.borrow_mut().insert(ailment);
+        patient.provoked.borrow_mut().insert(diagnosis);
     }
 }
 

@@ -40,22 +40,23 @@ impl DoctorFixture {
         crate::relay::answering(&self.l1, "eth_getLogs", json!([])).await
     }
 
-    /// Runs the doctor on `host` repeatedly until it reports every diagnosis in `ailments`, and returns the last run's output.
-    pub(super) async fn expect_diagnoses(&self, host: &OperatorShell, ailments: &[Diagnosis]) -> FinishedCommand {
+    /// Runs the doctor on `host` repeatedly until it reports every diagnosis in `diagnoses`, and returns the last run's output.
+    pub(super) async fn expect_diagnoses(&self, host: &OperatorShell, diagnoses: &[Diagnosis]) -> FinishedCommand {
         let lines = |ran: &FinishedCommand| -> Vec<Value> { serde_json::from_value(ran.json()["checks"].take()).unwrap() };
-        let has_all =
-            |ran: &FinishedCommand| ailments.iter().all(|ailment| lines(ran).iter().any(|line| line["code"] == json!(ailment)));
-        let ran = until(&format!("{ailments:?}"), async || host.run("doctor --json").await, has_all).await;
+        let has_all = |ran: &FinishedCommand| {
+            diagnoses.iter().all(|diagnosis| lines(ran).iter().any(|line| line["code"] == json!(diagnosis)))
+        };
+        let ran = until(&format!("{diagnoses:?}"), async || host.run("doctor --json").await, has_all).await;
         let lines = lines(&ran);
         for line in &lines {
             assert_eq!(line["cure"].is_string(), line["verdict"] != "ok", "{line}");
-            if ailments.iter().any(|ailment| line["code"] == json!(ailment)) {
+            if diagnoses.iter().any(|diagnosis| line["code"] == json!(diagnosis)) {
                 println!("{} {}", line["code"], line["message"]);
             }
         }
         let has = |verdict: &str| lines.iter().any(|line| line["verdict"] == verdict);
         ran.assert_omits(&hex::encode(self.l1.info().validators[0].private_key));
-        self.provoked.borrow_mut().extend(ailments);
+        self.provoked.borrow_mut().extend(diagnoses);
         ran.assert_exit(if has("fail") { 2 } else { has("warn").into() })
     }
 }

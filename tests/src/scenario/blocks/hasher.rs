@@ -7,7 +7,7 @@ use ollin_protocol::field::Fr;
 use ollin_protocol::tx::Tx;
 
 use crate::replica::ReplicaProcess;
-use crate::workload::made::{self, returning};
+use crate::workload::builders::{self, returning};
 use crate::world::World;
 use crate::{contract, traffic};
 
@@ -20,7 +20,7 @@ pub(super) fn publication(world: &World) -> Result<(Tx, Fr)> {
 }
 
 pub(super) fn call(world: &World, address: Fr) -> Tx {
-    traffic::build_public_tx(world, &[], &[made::call(address, &[])])
+    traffic::build_public_tx(world, &[], &[builders::call(address, &[])])
 }
 
 /// Returns the longest time, in milliseconds, that `replica` took to execute and hash a block, according to its log file.

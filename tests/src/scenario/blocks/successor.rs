@@ -170,13 +170,13 @@ pub(super) async fn transfer_between_blocks(world: &mut World, outcome: &mut Sce
 pub(super) async fn without_bodies(world: &mut World, outcome: &mut ScenarioOutcome) -> Result<Vec<TxHash>> {
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     wait_between_slots(world).await?;
-    let (points, patience) = (world.replica(leader)?.failpoints().clone(), world.clock().slots(2));
+    let (points, max_wait) = (world.replica(leader)?.failpoints().clone(), world.clock().slots(2));
     points.arm_for_block(Failpoint::BlockSigned, 0)?;
-    let slot = points.wait_for_hit(Failpoint::BlockSigned, patience).await?.slot;
+    let slot = points.wait_for_hit(Failpoint::BlockSigned, max_wait).await?.slot;
     let sent = traffic::send_round_robin(world, 1).await?;
     points.arm_for_block(Failpoint::ClaimCommitted, 1)?;
     points.release(Failpoint::BlockSigned)?;
-    points.wait_for_hit(Failpoint::ClaimCommitted, patience).await?;
+    points.wait_for_hit(Failpoint::ClaimCommitted, max_wait).await?;
     (1..=3).try_for_each(|id| world.kill(id).map(drop))?;
     for id in (1..=3).filter(|id| *id != leader) {
         for store in ["pool", "archiver"] {

@@ -40,9 +40,9 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
     let patient = ControlledReplica::restart(world, others(world, leader)?[0]).await?;
     may_lead(world, &mut outcome, leader, patient.id).await?;
-    for ailment in [FitnessFault::Clock, FitnessFault::Archiver] {
-        patient.set_fault(Some(ailment))?;
-        let next = check_hands_over(world, &mut outcome, patient.id, ailment).await?;
+    for diagnosis in [FitnessFault::Clock, FitnessFault::Archiver] {
+        patient.set_fault(Some(diagnosis))?;
+        let next = check_hands_over(world, &mut outcome, patient.id, diagnosis).await?;
         patient.set_fault(None)?;
         may_lead(world, &mut outcome, next, patient.id).await?;
     }
@@ -53,23 +53,23 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
 }
 
 /// Checks that leadership leaves the unfit leader `id`, and that a transfer back to it is refused. Returns the new leader.
-async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64, ailment: FitnessFault) -> Result<u64> {
+async fn check_hands_over(world: &World, outcome: &mut ScenarioOutcome, id: u64, diagnosis: FitnessFault) -> Result<u64> {
     let started = Instant::now();
     // Wait for the old leader's own status to change first. Until then it is still the leader, even if another replica's outdated
     // status shows that replica as active.
     let gives_up = || async { (status(world, id).await.ok()?.replica.duty_state != DutyState::Active).then_some(()) };
     until(format!("replica {id} to give up leadership"), HAND_OVER_TIMEOUT, gives_up)
         .await
-        .with_context(|| format!("{ailment:?}"))?;
+        .with_context(|| format!("{diagnosis:?}"))?;
     let (next, _) =
-        world.wait_for_leader(Some(id), HAND_OVER_TIMEOUT).await.with_context(|| format!("{ailment:?}: leadership stayed"))?;
+        world.wait_for_leader(Some(id), HAND_OVER_TIMEOUT).await.with_context(|| format!("{diagnosis:?}: leadership stayed"))?;
     let (took, clock) = (started.elapsed(), world.clock());
     // Find the first slot whose building had not started when leadership moved.
     let slot = (clock.slot_now()..).find(|slot| clock.build_start_ms(*slot) > now_ms()).context("slots without end")?;
     let unable = |one: &ReplicaFitness| one.class == Some(FitnessName::Unable);
     let why = fitness(world, next, id, unable).await?.reasons.join("; ");
-    outcome.table.row([format!("{ailment:?}"), format!("{} ms", took.as_millis()), why.clone()]);
-    let named = match ailment {
+    outcome.table.row([format!("{diagnosis:?}"), format!("{} ms", took.as_millis()), why.clone()]);
+    let named = match diagnosis {
         FitnessFault::Clock => "its clock is",
         FitnessFault::Archiver => "its archiver is",
     };
@@ -127,8 +127,8 @@ impl ControlledReplica {
         Ok(Self { id, clock, endpoint })
     }
 
-    fn set_fault(&self, ailment: Option<FitnessFault>) -> Result<()> {
-        self.endpoint.set(if ailment == Some(FitnessFault::Archiver) { L1ProxyMode::NoLogs } else { L1ProxyMode::Honest });
-        self.clock.set_offset(if ailment == Some(FitnessFault::Clock) { CLOCK_OFFSET_S } else { 0 })
+    fn set_fault(&self, diagnosis: Option<FitnessFault>) -> Result<()> {
+        self.endpoint.set(if diagnosis == Some(FitnessFault::Archiver) { L1ProxyMode::NoLogs } else { L1ProxyMode::Honest });
+        self.clock.set_offset(if diagnosis == Some(FitnessFault::Clock) { CLOCK_OFFSET_S } else { 0 })
     }
 }

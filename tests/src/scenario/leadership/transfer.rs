@@ -26,8 +26,8 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, seed: u64, coun
         let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
         let [asked, to] = others(world, leader)?;
         let instant = now_ms() + random.random_range(0..world.clock().slot_duration * 1000);
-        let patience = Duration::from_secs(world.clock().slot_duration + 5);
-        until("the drawn instant", patience, || std::future::ready((now_ms() >= instant).then_some(()))).await?;
+        let max_wait = Duration::from_secs(world.clock().slot_duration + 5);
+        until("the drawn instant", max_wait, || std::future::ready((now_ms() >= instant).then_some(()))).await?;
         let slot = world.clock().slot_now();
         let started = Instant::now();
         let (exit, said) = cluster(world, asked, &["transfer", "--to", &to.to_string()]).await?;

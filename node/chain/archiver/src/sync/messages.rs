@@ -48,8 +48,8 @@ impl Synchronizer {
         // Missing messages usually mean that an endpoint has the head block but not yet its logs. Search further back only after
         // a delay, because that search may cover months of blocks.
         let missed = self.missed_since.get_or_insert_with(Instant::now).elapsed();
-        let patience = Duration::from_secs(self.schedule.ethereum_slot_duration.saturating_mul(FULL_SCAN_DELAY_L1_SLOTS));
-        let again = if missed < patience { self.messages_read } else { L1BlockNumber::new(0) };
+        let max_wait = Duration::from_secs(self.schedule.ethereum_slot_duration.saturating_mul(FULL_SCAN_DELAY_L1_SLOTS));
+        let again = if missed < max_wait { self.messages_read } else { L1BlockNumber::new(0) };
         let mut from = last.map_or(self.l1.constants().l1_start_block, |message| message.l1_block);
         from = from.max(self.messages_read.saturating_sub(REWIND_BLOCKS));
         while !agrees(&last) && from <= head.number {

@@ -13,10 +13,10 @@ use url::Url;
 
 use crate::proposer::{Proposer, PublishMode, l1_config, until};
 use crate::provider::{KEY, Limit, start_http_mock, start_proxy};
-use crate::{PATIENCE, Running, dev_l1};
+use crate::{MAX_WAIT, Running, dev_l1};
 
 /// A development L1 on which one inbox message and one checkpoint were published a few blocks ago.
-struct Chain {
+struct LimitsFixture {
     dev: DevL1,
     slot: Slot,
     block: L1BlockNumber,
@@ -24,7 +24,7 @@ struct Chain {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_is_read_whole_through_the_limits_of_providers() {
-    let chain = Chain::make().await;
+    let chain = LimitsFixture::make().await;
     chain.ranges_are_divided().await;
     chain.a_rate_limit_costs_no_progress().await;
     chain.pruned_logs_are_not_taken_for_none().await;
@@ -34,7 +34,7 @@ async fn a_chain_is_read_whole_through_the_limits_of_providers() {
     chain.other_clients_are_understood().await;
 }
 
-impl Chain {
+impl LimitsFixture {
     async fn make() -> Self {
         let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
         let (l1, directory) = (L1::connect(l1_config(&dev)).await.unwrap(), tempfile::tempdir().unwrap());
@@ -47,7 +47,7 @@ impl Chain {
         let block = published.receipt.block;
         // Wait until the chain is longer than the widest range limit on log queries in these tests.
         let later = block.saturating_add(3).max(l1.constants().l1_start_block.saturating_add(12));
-        until("later blocks", PATIENCE, async || l1.block_at(later).await.unwrap()).await;
+        until("later blocks", MAX_WAIT, async || l1.block_at(later).await.unwrap()).await;
         Self { dev, slot: published.slot, block }
     }
 

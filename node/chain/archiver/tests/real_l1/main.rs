@@ -24,7 +24,7 @@ use url::Url;
 
 use proposer::{Proposer, PublishMode, l1_config, until};
 
-const PATIENCE: Duration = Duration::from_secs(15);
+const MAX_WAIT: Duration = Duration::from_secs(15);
 
 /// A handle to an archiver that a test runs in a background task.
 struct Running {
@@ -48,7 +48,7 @@ impl Running {
 
     async fn view(&self, what: &str, condition: impl Fn(&ArchiverView) -> bool) -> Arc<ArchiverView> {
         let view = self.handle.view();
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + MAX_WAIT;
         loop {
             let seen = view.borrow().clone();
             if condition(&seen) {
@@ -89,7 +89,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
     let message = dev.send_inbox_message(word(1), word(2), word(3)).await.unwrap();
     assert_eq!(message.checkpoint, 2);
     let second = CheckpointNumber::new(2);
-    let open = until("the message", PATIENCE, async || {
+    let open = until("the message", MAX_WAIT, async || {
         Some(archiver.handle.message_tree(second).unwrap()).filter(|tree| tree.leaves.len() == 1)
     })
     .await;

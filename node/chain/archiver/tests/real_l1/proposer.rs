@@ -174,8 +174,8 @@ impl Proposer<'_> {
         let schedule = self.l1.schedule();
         // With four attesters and 12 s slots, a given attester is the proposer once in 48 s on average, but may have to wait for
         // minutes.
-        let patience = Duration::from_secs(if self.only.is_some() { 600 } else { 40 });
-        until("a fresh slot", patience, async || {
+        let max_wait = Duration::from_secs(if self.only.is_some() { 600 } else { 40 });
+        until("a fresh slot", max_wait, async || {
             let head = self.l1.head().await.unwrap();
             let slot = schedule.slot_at(head.timestamp)?;
             let view = self.archiver.view().borrow().clone();

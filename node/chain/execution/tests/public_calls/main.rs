@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "tests, helpers included")]
 #![allow(dead_code, unreachable_pub, reason = "helpers of other crates' tests, of which not all is needed")]
 
+#[path = "../builders/mod.rs"]
+mod builders;
 #[path = "../../../world-state/tests/database/mod.rs"]
 mod database;
 #[path = "../../../../../consensus/aztec-protocol/tests/fixture/mod.rs"]
 mod fixture;
-#[path = "../made/mod.rs"]
-mod made;
 mod rules;
 mod vectors;

@@ -14,20 +14,20 @@ use ollin_protocol::hash::{poseidon2_hash_bytes, poseidon2_hash_with_separator};
 use ollin_protocol::tx::{CONTRACT_CLASS_REGISTRY, ContractClass, ContractClassLogHash, PrivateLog, Tx};
 use ollin_world_state::Fork;
 
+use crate::builders::{CONDITIONS, Call, TEARDOWN_GAS, call, deploy, endless, padded, part, returning, transaction};
 use crate::database::Database;
-use crate::made::{CONDITIONS, Call, TEARDOWN_GAS, call, deploy, endless, padded, part, returning, transaction};
 
 const ONE: Fr = Fr::from_u64(1);
 const FEE_JUICE: Fr = Fr::from_u64(5);
 const NOBODY: Fr = Fr::from_u64(99);
 
-struct Chain {
+struct RulesFixture {
     fork: Fork,
     runtime: Arc<ExecutionRuntime>,
     _database: Database,
 }
 
-impl Chain {
+impl RulesFixture {
     fn with<const N: usize>(programs: [Vec<u8>; N], allow_list: &str) -> (Self, [Fr; N]) {
         let (database, mut contracts) = (Database::begin(&FundedAccounts::TestAccounts.genesis()), PublishedContracts::default());
         let (mut fork, addresses) = (database.state().fork().unwrap(), programs.map(|code| deploy(&mut contracts, &code)));
@@ -92,7 +92,7 @@ fn publish_instance(tx: &mut Tx, address: Fr, class_id: Fr) {
 
 #[test]
 fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
-    let ((chain, []), contract) = (Chain::with([], ""), Fr::from_u64(200));
+    let ((chain, []), contract) = (RulesFixture::with([], ""), Fr::from_u64(200));
     let (mut block, mut reverting) =
         (chain.block(CONDITIONS), transaction(1, &[], &[call(contract, &[]), call(NOBODY, &[])], None));
     let class = publish_class(&mut reverting, &constant(7));
@@ -114,8 +114,8 @@ fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
 
 /// Sets up a chain with a pending contract upgrade. It deploys two contracts that return 1 and 2. The first contract then sets
 /// its upgrade delay to `delay`, and schedules an upgrade to the second contract's class.
-fn upgraded(delay: u64) -> (Chain, Fr, Arc<PublishedContracts>) {
-    let (mut chain, [contract, _]) = Chain::with([constant(1), constant(2)], "");
+fn upgraded(delay: u64) -> (RulesFixture, Fr, Arc<PublishedContracts>) {
+    let (mut chain, [contract, _]) = RulesFixture::with([constant(1), constant(2)], "");
     let ask = |function, argument| Call { sender: contract, ..call(Fr::from_u64(2), &[selector(function), argument]) };
     let calls = [ask("set_update_delay(u64)", Fr::from_u64(delay)), ask("update((Field))", class_of(101))];
     let class_nullifier = poseidon2_hash_with_separator(&[CONTRACT_CLASS_REGISTRY, class_of(101)], 57_496_191);
@@ -152,7 +152,7 @@ fn a_contract_whose_stored_time_of_change_has_wrapped_runs_its_announced_class_a
 
 #[test]
 fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
-    let (chain, []) = Chain::with([], "");
+    let (chain, []) = RulesFixture::with([], "");
     let claiming = |owner, amount| {
         let calldata = [selector("_increase_public_balance((Field),u128)"), owner, Fr::from_u128(amount)];
         let mut tx = transaction(1, &[Call { sender: FEE_JUICE, ..call(FEE_JUICE, &calldata) }], &[], None);
@@ -172,7 +172,7 @@ fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
 #[test]
 fn the_setup_runs_only_what_is_on_the_list() {
     let list = format!("I:{}:0x00000001:os+cl=1, C:{}:0x00000001:rn", Fr::from_u64(100), class_of(101));
-    let (chain, [by_address, by_class, unlisted]) = Chain::with([1, 2, 3].map(constant), &list);
+    let (chain, [by_address, by_class, unlisted]) = RulesFixture::with([1, 2, 3].map(constant), &list);
     let null = "0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000".parse().unwrap();
     for (setup, verdict) in [
         (Call { sender: by_address, ..call(by_address, &[ONE]) }, None),
@@ -196,7 +196,7 @@ fn the_setup_runs_only_what_is_on_the_list() {
 #[test]
 fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
     let slow = endless(Assembler::default().op(Opcode::Sstore, &[1, 1]), |code| code.op(Opcode::Poseidon2, &[1, 1]));
-    let (chain, [quick, slow]) = Chain::with([constant(1), slow], "");
+    let (chain, [quick, slow]) = RulesFixture::with([constant(1), slow], "");
     let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
     built.offer(&calling(1, quick), BlockCapacity::UNLIMITED, None).unwrap();
     assert!(matches!(
@@ -209,7 +209,7 @@ fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
 
 #[test]
 fn teardown_gas_that_is_not_used_counts_as_mana() {
-    let (chain, [contract]) = Chain::with([constant(1)], "");
+    let (chain, [contract]) = RulesFixture::with([constant(1)], "");
     let (mut block, teardown) = (chain.block(BlockConditions { mana_limit: 6_540_000, ..CONDITIONS }), call(contract, &[]));
     assert_eq!((0..6).filter(|seed| block.add(&transaction(*seed, &[], &[], Some(&teardown))).is_ok()).count(), 4);
     assert_eq!(block.seal().unwrap().0.mana, 4 * u64::from(540_000 + TEARDOWN_GAS.l2_gas));
@@ -225,7 +225,7 @@ fn a_teardown_gets_no_gas_that_is_not_billed() {
 
 #[test]
 fn classes_count_beyond_a_revert() {
-    let (chain, contracts) = Chain::with([1; 22].map(constant), "");
+    let (chain, contracts) = RulesFixture::with([1; 22].map(constant), "");
     let calls = contracts.map(|contract| call(contract, &[]));
     let ends = |teardown| {
         let executed = chain.block(CONDITIONS).simulate(&transaction(1, &[], &calls, Some(teardown))).unwrap();
@@ -243,14 +243,14 @@ fn return_data_of_four_billion_cells_is_not_copied() {
         code.set(2, Tag::U32, u32::MAX).set(3, Tag::Field, 100);
         (0..500).fold(code, |code, _| code.op(Opcode::Call, &[2, 2, 3, 2, 0])).op(Opcode::ReturndataSize, &[1])
     });
-    let (chain, contracts) = Chain::with([callee, caller], "");
+    let (chain, contracts) = RulesFixture::with([callee, caller], "");
     assert_eq!(contracts.map(|contract| answer(&chain.block(CONDITIONS), contract)), [0, u32::MAX.into()]);
 }
 
 #[test]
 fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
     let exists = returning(|code| code.set(2, Tag::Field, 1).set(3, Tag::U64, 64).op(Opcode::NoteHashExists, &[2, 3, 1]));
-    let (chain, [contract]) = Chain::with([exists], "");
+    let (chain, [contract]) = RulesFixture::with([exists], "");
     let (mut block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
     part(&mut tx).non_revertible.side_effects.note_hashes = padded([ONE]);
     assert_eq!((answer(&block, contract), block.simulate(&tx).unwrap().calls[0].output[0]), (0, ONE));
@@ -260,7 +260,7 @@ fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
 
 #[test]
 fn only_a_preview_that_waives_payment_does_without_a_payer_or_a_balance() {
-    let (chain, [contract]) = Chain::with([constant(7)], "");
+    let (chain, [contract]) = RulesFixture::with([constant(7)], "");
     let (block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
     for (payer, balances) in [(NOBODY, vec![Fr::ZERO]), (Fr::ZERO, vec![])] {
         tx.data.fee_payer = payer;
@@ -276,7 +276,7 @@ fn the_calls_of_a_preview_share_its_room_for_debug_logs_and_a_block_has_none() {
         code.set(3, Tag::U8, 4).set(4, Tag::U8, b'x').set(5, Tag::U32, 50_000).set(6, Tag::Field, 1);
         code.with(Opcode::DebugLog, &[3, 4, 6, 5], 1)
     });
-    let (chain, [contract]) = Chain::with([printing], "");
+    let (chain, [contract]) = RulesFixture::with([printing], "");
     let (block, tx) = (chain.block(CONDITIONS), transaction(1, &[], &vec![call(contract, &[]); 3], None));
     let (previewed, executed) = (block.preview(&tx, Payment::Enforced).unwrap(), block.simulate(&tx).unwrap());
     assert_eq!([0, 1, 2].map(|index| previewed.calls[index].debug_logs.len()), [1, 1, 0]);

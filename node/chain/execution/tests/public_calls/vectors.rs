@@ -16,9 +16,9 @@ use ollin_protocol::units::BlockNumber;
 use ollin_world_state::Fork;
 use serde_json::{Value, json};
 
+use crate::builders::{CONDITIONS, Call, deploy_at, padded, part, transaction};
 use crate::database::Database;
 use crate::fixture::{Fixture, address, bytes, count, fr, frs, gas_fees, integer, list, number, state, text, tx_effect};
-use crate::made::{CONDITIONS, Call, deploy_at, padded, part, transaction};
 
 #[test]
 fn every_opcode_has_the_official_result_and_gas() {

@@ -157,8 +157,8 @@ mod tests {
         assert_eq!((file.duties().len(), unproven, file.stop_line()), (3, 0, Slot::new(9)));
         let kinds: Vec<DutyKind> = file.duties().keys().map(|duty| duty.kind).collect();
         assert!(kinds.contains(&DutyKind::BlockProposal { index: BlockIndex::new(2) }));
-        let standing = file.attesters().values().next().unwrap();
-        assert!(standing.released && standing.stop_line == Slot::new(9), "its writers have no rights any more");
+        let attester_entry = file.attesters().values().next().unwrap();
+        assert!(attester_entry.released && attester_entry.stop_line == Slot::new(9), "its writers have no rights any more");
         assert_eq!(Interchange::parse(file.to_json().as_bytes()).unwrap(), file);
     }
 

@@ -167,13 +167,13 @@ impl PathFinding {
     }
 
     fn of_file(file: &Interchange) -> Self {
-        let standings = || file.attesters().values();
+        let attester_entries = || file.attesters().values();
         Self::Interchange {
             chain_id: file.chain_id(),
             rollup: file.rollup(),
             attesters: file.attesters().len(),
-            unreleased: standings().filter(|standing| !standing.released).count(),
-            frozen: standings().filter(|standing| standing.frozen.is_some()).count(),
+            unreleased: attester_entries().filter(|attester_entry| !attester_entry.released).count(),
+            frozen: attester_entries().filter(|attester_entry| attester_entry.frozen.is_some()).count(),
             duties: file.duties().len(),
             stop_line: file.stop_line().get(),
         }

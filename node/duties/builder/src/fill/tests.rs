@@ -1,9 +1,9 @@
 #![allow(dead_code, unreachable_pub, reason = "helpers of other crates' tests, of which not all is needed")]
 
+#[path = "../../../../chain/execution/tests/builders/mod.rs"]
+mod builders;
 #[path = "../../../../chain/world-state/tests/database/mod.rs"]
 mod database;
-#[path = "../../../../chain/execution/tests/made/mod.rs"]
-mod made;
 
 use ollin_avm::{Assembler, Opcode, Tag};
 use ollin_dev_l1::{FundedAccounts, test_transaction};
@@ -11,8 +11,8 @@ use ollin_execution::{AllowList, BlockCapacity, ExecutionRuntime, MinimumCost, P
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::tx::{Gas, KernelEnd, PrivateLog, SideEffects};
 
+use self::builders::{CONDITIONS, VERSION, call, deploy, endless, padded, transaction};
 use self::database::Database;
-use self::made::{CONDITIONS, VERSION, call, deploy, endless, padded, transaction};
 use super::*;
 
 /// The id of a test contract that hashes until it runs out of gas.
@@ -64,13 +64,13 @@ fn filled(offered: &[Tx], budget: &BlockBudget) -> (Vec<usize>, Vec<usize>) {
 fn filled_with(offered: &[Tx], budget: &BlockBudget, suspects: &mut Suspects) -> (Vec<usize>, Vec<usize>) {
     let (database, mut contracts) = (Database::begin(&FundedAccounts::TestAccounts.genesis()), PublishedContracts::default());
     let hashing = endless(&Assembler::default(), |code| code.op(Opcode::Poseidon2, &[0, 0]));
-    let writing = made::returning(|code| {
+    let writing = builders::returning(|code| {
         (1..=63).fold((0..2_000).fold(code, |code, _| code.op(Opcode::Poseidon2, &[8, 8])), |code, slot| {
             code.set(1, Tag::Field, slot).op(Opcode::Sstore, &[1, 1])
         })
     });
     let mut fork = database.state().fork().unwrap();
-    for code in [hashing, writing, made::returning(|code| code)] {
+    for code in [hashing, writing, builders::returning(|code| code)] {
         fork.insert_nullifier(deployment_nullifier(deploy(&mut contracts, &code))).unwrap();
     }
     offered.iter().for_each(|tx| fork.write_public_data(fee_juice_balance_slot(tx.data.fee_payer), Fr::from_u128(u128::MAX)));

@@ -19,45 +19,45 @@ const MAX_LISTED_DUTIES: usize = 20_000;
 const NOTHING_DELETED: StatementResult = StatementResult::Done("DELETE 0");
 
 /// Executes a companion's health probe, which succeeds only while this replica would accept an `INSERT`.
-pub(super) async fn probe(desk: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
-    desk.availability()?;
-    execute(desk, portal).await
+pub(super) async fn probe(service: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
+    service.availability()?;
+    execute(service, portal).await
 }
 
-pub(super) async fn execute(desk: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
+pub(super) async fn execute(service: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
     let (family, mut parameters) = (portal.family, ParameterReader::new(&portal.values));
-    desk.can_finish()?;
+    service.can_finish()?;
     Ok(match &portal.statement {
         Statement::Insert => {
             let asked = parameters.insert(family)?;
-            require_rollup(desk, asked.rollup)?;
-            desk.admit_insert(&asked.insert.token)?;
-            let inserted = desk.insert(&asked.insert).await?;
-            StatementResult::Rows(vec![row::inserted(&asked, &inserted, desk.now_ms())])
+            require_rollup(service, asked.rollup)?;
+            service.admit_insert(&asked.insert.token)?;
+            let inserted = service.insert(&asked.insert).await?;
+            StatementResult::Rows(vec![row::inserted(&asked, &inserted, service.now_ms())])
         }
         Statement::Update => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
-            let is_taken = held.rollup == desk.chain()?.rollup && desk.update(held.duty, signature).await?;
+            let is_taken = held.rollup == service.chain()?.rollup && service.update(held.duty, signature).await?;
             if !is_taken {
                 // If this replica has halted meanwhile, it cannot tell whether the signature may be used. Report it as
                 // unavailable, so that a companion may try another replica.
-                desk.log.ready().map_err(ReplicaUnavailable::from)?;
+                service.log.ready().map_err(ReplicaUnavailable::from)?;
             }
             // A 4.x node still uses its signature after `UPDATE 0`. Only an error makes it discard the signature.
-            if !is_taken && family == Family::V4 && desk.log.is_withdrawn(&held.duty) {
+            if !is_taken && family == Family::V4 && service.log.is_withdrawn(&held.duty) {
                 return Err(SqlError::Withdrawn(held.duty));
             }
             StatementResult::Done(if is_taken { "UPDATE 1" } else { "UPDATE 0" })
         }
         Statement::GiveBack => {
             let held = parameters.held()?;
-            let is_free = held.rollup == desk.chain()?.rollup && desk.give_back(held.duty, held.token).await?;
+            let is_free = held.rollup == service.chain()?.rollup && service.give_back(held.duty, held.token).await?;
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
         }
-        Statement::DeleteOtherRollups => require_rollup(desk, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
+        Statement::DeleteOtherRollups => require_rollup(service, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
         Statement::DeleteStuck => {
             // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
-            desk.record_request(&parameters.node()?);
+            service.record_request(&parameters.node()?);
             NOTHING_DELETED
         }
         Statement::DeleteOld => NOTHING_DELETED,
@@ -67,21 +67,21 @@ pub(super) async fn execute(desk: &SigningService, portal: &Portal) -> Result<St
             Family::V5 => &["1_initial-schema", "2_add-checkpoint-number"],
         }),
         Statement::Begin => return Err(SqlError::ReadOnly),
-        Statement::LatestDuties => StatementResult::Rows(row::latest(&desk.log.latest(MAX_LISTED_DUTIES))),
-        Statement::DutiesByNode => StatementResult::Rows(row::by_node(&desk.log.latest(MAX_LISTED_DUTIES), desk.now_ms())),
+        Statement::LatestDuties => StatementResult::Rows(row::latest(&service.log.latest(MAX_LISTED_DUTIES))),
+        Statement::DutiesByNode => StatementResult::Rows(row::by_node(&service.log.latest(MAX_LISTED_DUTIES), service.now_ms())),
         Statement::Constant(_, value) => column(&[value]),
         Statement::Harmless(harmless) => match **harmless {
             HarmlessStatement::Empty => StatementResult::Empty,
             HarmlessStatement::Command(tag) => StatementResult::Done(tag),
             HarmlessStatement::Values(_) | HarmlessStatement::Tables => {
-                StatementResult::Rows(harmless.rows(&row::timestamp(desk.now_ms()).unwrap_or_default()))
+                StatementResult::Rows(harmless.rows(&row::timestamp(service.now_ms()).unwrap_or_default()))
             }
         },
     })
 }
 
-fn require_rollup(desk: &SigningService, found: Address) -> Result<(), SqlError> {
-    let bound = desk.chain()?.rollup;
+fn require_rollup(service: &SigningService, found: Address) -> Result<(), SqlError> {
+    let bound = service.chain()?.rollup;
     if found == bound { Ok(()) } else { Err(SqlError::OtherRollup { found, bound }) }
 }
 

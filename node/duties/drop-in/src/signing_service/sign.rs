@@ -79,7 +79,7 @@ impl SigningService {
     /// Released attesters stay in the list, because a node refuses to start if an attester in its keystore is missing from the
     /// signer.
     pub(crate) fn accounts(&self) -> Vec<Address> {
-        let drop_in = self.parts.log.attesters().into_iter().filter(|(_, standing)| standing.usage == Usage::DropIn);
+        let drop_in = self.parts.log.attesters().into_iter().filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn);
         drop_in.map(|(address, _)| address).filter(|address| self.keystore(*address).is_ok()).collect()
     }
 
@@ -88,7 +88,8 @@ impl SigningService {
     /// The replica's account list would then be empty, and a node that received that list would refuse to start.
     pub(crate) fn require_some_key(&self) -> Result<(), SignRequestError> {
         let attesters = self.parts.log.attesters().into_iter();
-        let in_use = attesters.filter(|(_, standing)| standing.usage == Usage::DropIn && standing.released.is_none());
+        let in_use =
+            attesters.filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn && attester_entry.released.is_none());
         in_use.map(|(address, _)| self.keystore(address).map(drop)).reduce(Result::or).unwrap_or(Ok(()))
     }
 
@@ -114,8 +115,8 @@ impl SigningService {
         let deadline = Instant::now() + self.waits.request;
         self.can_finish()?;
         let keystore = self.keystore(attester)?;
-        if let Some(waiver) = message.no_duty().and_then(|no_duty| self.log.grant_non_duty(attester, no_duty)) {
-            return Ok(keystore.sign_non_duty(waiver, typed_data, deadline).await.map_err(Box::new)?);
+        if let Some(non_duty_grant) = message.no_duty().and_then(|no_duty| self.log.grant_non_duty(attester, no_duty)) {
+            return Ok(keystore.sign_non_duty(non_duty_grant, typed_data, deadline).await.map_err(Box::new)?);
         }
         let grant = self.grant(attester, message, deadline).await?;
         let signed = keystore.sign_with_typed_data(grant, typed_data, deadline).await.map_err(Box::new)?;

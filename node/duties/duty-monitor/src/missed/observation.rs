@@ -69,7 +69,7 @@ impl SlotObservations {
             sealed,
             leaders,
             halted,
-            reported_cause: hindrance,
+            reported_cause: miss_cause,
             unattested,
         } = later;
         self.samples = self.samples.saturating_add(looks);
@@ -86,7 +86,7 @@ impl SlotObservations {
             }
         }
         self.halted = halted;
-        self.reported_cause = hindrance.or(self.reported_cause.take());
+        self.reported_cause = miss_cause.or(self.reported_cause.take());
         self.unattested = unattested.or(self.unattested.take());
     }
 }
@@ -242,9 +242,9 @@ mod tests {
             (refused(Refusal::Sealed), MissReason::Sealed),
             (refused(Refusal::Closed { duty, closed: SLOT }), MissReason::Closed),
         ];
-        for (hindrance, reason) in of_sequencer {
+        for (miss_cause, reason) in of_sequencer {
             let mut seen = ObservationLog::default();
-            seen.sequencer(SlotReport { slot: SLOT, cause: hindrance, detail: "why".to_owned() });
+            seen.sequencer(SlotReport { slot: SLOT, cause: miss_cause, detail: "why".to_owned() });
             assert_eq!(seen.of(SLOT).reported_cause, Some((reason, "why".to_owned())));
         }
         let of_publisher = [
@@ -257,9 +257,9 @@ mod tests {
             (PublishMissCause::SignerFailed, MissReason::SignerFailed),
             (PublishMissCause::Late, MissReason::Late),
         ];
-        for (hindrance, reason) in of_publisher {
+        for (miss_cause, reason) in of_publisher {
             let mut seen = ObservationLog::default();
-            seen.publisher(PublishReport { slot: SLOT, cause: hindrance, detail: "why".to_owned() });
+            seen.publisher(PublishReport { slot: SLOT, cause: miss_cause, detail: "why".to_owned() });
             assert_eq!(seen.of(SLOT).reported_cause, Some((reason, "why".to_owned())));
         }
     }
@@ -283,12 +283,12 @@ mod tests {
     #[test]
     fn what_kept_a_slot_waiting_is_told_and_not_that_it_then_was_late() {
         let mut seen = ObservationLog::default();
-        let report = |hindrance| SlotReport { slot: SLOT, cause: hindrance, detail: String::new() };
+        let report = |miss_cause| SlotReport { slot: SLOT, cause: miss_cause, detail: String::new() };
         seen.sequencer(report(MissCause::Late));
         seen.sequencer(report(MissCause::L1Down));
         seen.sequencer(report(MissCause::Late));
         assert_eq!(seen.of(SLOT).reported_cause.unwrap().0, MissReason::L1Down);
-        let published = |hindrance| PublishReport { slot: SLOT, cause: hindrance, detail: String::new() };
+        let published = |miss_cause| PublishReport { slot: SLOT, cause: miss_cause, detail: String::new() };
         seen.publisher(published(PublishMissCause::NotMined));
         seen.publisher(published(PublishMissCause::Late));
         seen.sequencer(report(MissCause::Late));

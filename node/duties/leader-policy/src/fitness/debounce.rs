@@ -26,7 +26,7 @@ impl DebouncedClass {
     ///
     /// The first class other than `Unable` takes effect without a delay. Every replica starts as unable until it has read L1, and
     /// should be able to lead as soon as it has.
-    pub fn observe(&mut self, now_ms: u64, seen: &Assessment, patience: DebounceDelays) -> FitnessClass {
+    pub fn observe(&mut self, now_ms: u64, seen: &Assessment, delays: DebounceDelays) -> FitnessClass {
         let class = seen.class;
         let Some(settled) = self.settled else {
             self.settled = Some(class).filter(|class| *class != FitnessClass::Unable);
@@ -45,7 +45,7 @@ impl DebouncedClass {
             Some(_) | None => now_ms,
         };
         self.pending_change = Some((class, since));
-        let wait = if class == FitnessClass::Unable { patience.unable_ms } else { patience.other_ms };
+        let wait = if class == FitnessClass::Unable { delays.unable_ms } else { delays.other_ms };
         if now_ms.saturating_sub(since) < wait {
             return settled;
         }

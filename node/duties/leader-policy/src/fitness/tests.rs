@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 
 const SLOT_MS: u64 = 72_000;
-const PATIENCE: DebounceDelays = DebounceDelays { unable_ms: 2_000, other_ms: 10_000 };
+const DELAYS: DebounceDelays = DebounceDelays { unable_ms: 2_000, other_ms: 10_000 };
 
 fn well() -> HealthReport {
     HealthReport {
@@ -133,37 +133,37 @@ fn one_clock_of_three_that_is_off_is_the_one_that_is_blamed() {
 fn a_replica_is_unable_after_a_while_and_of_another_class_after_a_longer_one() {
     let seen = |class| Assessment { class, reasons: vec![] };
     let mut steady = DebouncedClass::default();
-    assert_eq!(steady.observe(0, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Fit);
-    assert_eq!(steady.observe(1_000, &seen(FitnessClass::Unable), PATIENCE), FitnessClass::Fit);
+    assert_eq!(steady.observe(0, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Fit);
+    assert_eq!(steady.observe(1_000, &seen(FitnessClass::Unable), DELAYS), FitnessClass::Fit);
     assert_eq!(
-        steady.observe(2_000, &seen(FitnessClass::Degraded), PATIENCE),
+        steady.observe(2_000, &seen(FitnessClass::Degraded), DELAYS),
         FitnessClass::Fit,
         "worse all the time, if not equally"
     );
-    assert_eq!(steady.observe(3_000, &seen(FitnessClass::Unable), PATIENCE), FitnessClass::Unable);
-    assert_eq!(steady.observe(4_000, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Unable);
+    assert_eq!(steady.observe(3_000, &seen(FitnessClass::Unable), DELAYS), FitnessClass::Unable);
+    assert_eq!(steady.observe(4_000, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Unable);
     assert_eq!(
-        steady.observe(9_000, &seen(FitnessClass::Unable), PATIENCE),
+        steady.observe(9_000, &seen(FitnessClass::Unable), DELAYS),
         FitnessClass::Unable,
         "a relapse starts the wait anew"
     );
-    assert_eq!(steady.observe(10_000, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Unable);
-    assert_eq!(steady.observe(20_000, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Fit);
+    assert_eq!(steady.observe(10_000, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Unable);
+    assert_eq!(steady.observe(20_000, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Fit);
     assert_eq!(
-        steady.observe(20_001, &seen(FitnessClass::Draining), PATIENCE),
+        steady.observe(20_001, &seen(FitnessClass::Draining), DELAYS),
         FitnessClass::Draining,
         "an operator's word counts at once"
     );
-    assert_eq!(steady.observe(20_002, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Fit, "and its withdrawal");
+    assert_eq!(steady.observe(20_002, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Fit, "and its withdrawal");
 }
 
 #[test]
 fn a_replica_that_starts_unable_counts_as_fit_as_soon_as_it_is() {
     let seen = |class| Assessment { class, reasons: vec![] };
     let mut steady = DebouncedClass::default();
-    assert_eq!(steady.observe(0, &seen(FitnessClass::Unable), PATIENCE), FitnessClass::Unable);
-    assert_eq!(steady.observe(500, &seen(FitnessClass::Fit), PATIENCE), FitnessClass::Fit);
-    assert_eq!(steady.observe(1_000, &seen(FitnessClass::Unable), PATIENCE), FitnessClass::Fit, "from here on it must last");
+    assert_eq!(steady.observe(0, &seen(FitnessClass::Unable), DELAYS), FitnessClass::Unable);
+    assert_eq!(steady.observe(500, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Fit);
+    assert_eq!(steady.observe(1_000, &seen(FitnessClass::Unable), DELAYS), FitnessClass::Fit, "from here on it must last");
 }
 
 fn candidate(id: u64, class: FitnessClass) -> SuccessorCandidate {
@@ -253,7 +253,7 @@ fn played(events: &[Event]) -> Vec<u64> {
             let mut classes = BTreeMap::new();
             for (id, steady) in &mut steady {
                 let assessment = Assessment { class: seen[id], reasons: vec![] };
-                classes.insert(*id, steady.observe(now_ms, &assessment, PATIENCE));
+                classes.insert(*id, steady.observe(now_ms, &assessment, DELAYS));
             }
             let others: Vec<_> =
                 classes.iter().filter(|(id, _)| **id != leader).map(|(id, class)| candidate(*id, *class)).collect();

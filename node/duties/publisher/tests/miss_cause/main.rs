@@ -39,8 +39,8 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
     let sequencer = async |manner, is_it: fn(&MissCause) -> bool, words| {
         TestSequencerNode::start(&dev, manner).await.await_sequencer_report(is_it, words).await
     };
-    let publisher = async |manner, hindrance, words| {
-        TestSequencerNode::start(&dev, manner).await.await_publisher_report(hindrance, words).await
+    let publisher = async |manner, miss_cause, words| {
+        TestSequencerNode::start(&dev, manner).await.await_publisher_report(miss_cause, words).await
     };
     tokio::join!(
         sequencer(

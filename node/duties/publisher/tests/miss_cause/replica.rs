@@ -151,9 +151,9 @@ impl TestSequencerNode {
         .await;
     }
 
-    /// Waits for a publisher report that has this `hindrance` and contains `words`.
-    pub(crate) async fn await_publisher_report(&mut self, hindrance: PublishMissCause, words: &str) {
-        await_report(&mut self.publisher, |report| report.cause == hindrance && report.detail.contains(words)).await;
+    /// Waits for a publisher report that has this `miss_cause` and contains `words`.
+    pub(crate) async fn await_publisher_report(&mut self, miss_cause: PublishMissCause, words: &str) {
+        await_report(&mut self.publisher, |report| report.cause == miss_cause && report.detail.contains(words)).await;
     }
 
     /// Ignores the sequencer's reports about all slots that have already begun.
