@@ -16,7 +16,7 @@ use crate::setting::BenchSettings;
 
 /// The smallest execution time of the official simulator that is reported, in microseconds. Times are computed by subtracting the
 /// time of an empty call, so a result below this limit is only noise.
-const MIN_MEASURABLE_US: u64 = 1_000;
+const MIN_MEASURABLE_US: u64 = 5_000;
 
 /// The names of the contract functions that serve as hashing workloads. They spend nearly all their time executing AVM opcodes.
 const HASH_FUNCTIONS: [&str; 4] = ["keccak_hash_1400", "sha256_hash_1536", "poseidon2_hash_1000fields", "pedersen_hash"];

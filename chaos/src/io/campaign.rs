@@ -171,7 +171,7 @@ impl Campaign {
                 match result {
                     Ok(made) => {
                         if plan.point.is_some() {
-                            println!("{} {} {}: {:?}", role.name(), made.fault, made.place, made.verdict);
+                            println!("{} {} {}: {}", role.name(), made.fault, made.place, made.verdict);
                         }
                         tally.add(made);
                     }
@@ -429,7 +429,7 @@ impl Worker {
         let Recording { died, stderr: complained, .. } = self.workshop.run(&[], None)?;
         let told = self.workshop.events()?;
         let verdict = judge::check_run_end(told.get(before..).unwrap_or_default(), died.as_deref(), None);
-        Ok((verdict != DiskFaultVerdict::Continues).then(|| format!("the cluster afterwards: {verdict:?} {complained}")))
+        Ok((verdict != DiskFaultVerdict::Continues).then(|| format!("the cluster afterwards: {verdict} {complained}")))
     }
 
     fn delay(&mut self, delay: Delay) -> Result<Option<DiskFaultVerdict>, CampaignError> {

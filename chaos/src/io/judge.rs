@@ -28,6 +28,18 @@ pub enum DiskFaultVerdict {
     Violation { reason: String },
 }
 
+impl std::fmt::Display for DiskFaultVerdict {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Continues => f.write_str("the replica continues"),
+            Self::StartsRollCall => f.write_str("the replica starts a roll call"),
+            Self::StartsRollCallAfterLoss => f.write_str("the replica has lost data, and starts a roll call"),
+            Self::Refuses { message } => write!(f, "the replica refuses to start: {message}"),
+            Self::Violation { reason } => write!(f, "violation: {reason}"),
+        }
+    }
+}
+
 fn violation(reason: impl Into<String>) -> DiskFaultVerdict {
     DiskFaultVerdict::Violation { reason: reason.into() }
 }

@@ -142,9 +142,11 @@ impl RollupConnector {
             VoteContracts::default()
         };
         if self.has_signer_port && votes.governance.and(votes.slashing).is_none() {
+            let named = |contract: Option<alloy_primitives::Address>| {
+                contract.map_or_else(|| "none".to_owned(), |address| address.to_string())
+            };
             tracing::warn!(
-                governance = votes.governance.map(tracing::field::display),
-                slashing = votes.slashing.map(tracing::field::display),
+                votes = format!("governance {}, slashing {}", named(votes.governance), named(votes.slashing)),
                 "L1 does not name both contracts that count votes: the signer port refuses votes for a missing one"
             );
         }
