@@ -33,7 +33,8 @@ const MAX_UNANCHORED: usize = 256;
 const MAX_UNANCHORED_BYTES: usize = 32 << 20;
 /// The maximum number of transactions that are delayed until official nodes have executed their anchor block.
 const MAX_HELD_BACK: usize = 4096;
-/// The number of peers' proofs that may be verified or queued before the loop stops reading gossip.
+/// The number of peers' proofs that may be verified or queued before the loop stops reading gossip. Transactions that have
+/// waited for their anchor block may come on top of that, so that a flood cannot starve them.
 const MAX_VERIFYING: usize = 16;
 /// The interval at which transactions that wait for their anchor block, here or on official nodes, are checked again.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -170,11 +171,7 @@ impl Relay<'_> {
     async fn check_waiting(&mut self) {
         self.shown.follow(&self.tips(), Instant::now());
         for waiting in std::mem::take(&mut self.unanchored) {
-            if self.verifying.len() < MAX_VERIFYING {
-                self.begin_admission(waiting).await;
-            } else {
-                self.unanchored.push(waiting);
-            }
+            self.begin_admission(waiting).await;
         }
         for outgoing in std::mem::take(&mut self.held_back) {
             self.send_to_peers(outgoing).await;
