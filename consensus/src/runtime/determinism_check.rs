@@ -25,7 +25,7 @@ const EXEMPT: [(&str, &str); 6] = [
     ("simulation/", "is the other runtime"),
     ("failpoint.rs", "holds a real process where a scenario wants it"),
     ("leadership/watchdog.rs", "watches real disks from a thread that no executor can hold up"),
-    ("discard.rs", "names a directory, for an operator"),
+    ("offline/discard.rs", "names a directory, for an operator"),
 ];
 
 /// The allowed source lines that look like violations but read openraft's clock, which already comes from the `runtime` module.

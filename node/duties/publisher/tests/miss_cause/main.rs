@@ -53,7 +53,7 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
             |it| *it == MissCause::Late,
             "the deadline for starting the slot"
         ),
-        sequencer(ReplicaSetup { handing_over: true, ..manner() }, |it| *it == MissCause::HandingOver, "leadership"),
+        sequencer(ReplicaSetup { handing_over: true, ..manner() }, |it| *it == MissCause::HandingOver, "hand-over"),
         sequencer(
             ReplicaSetup { slots_to_floor: 100, ..manner() },
             |it| matches!(it, MissCause::Refused(Refusal::BelowFloor { .. })),
