@@ -16,7 +16,7 @@ use crate::state::attempt::RecordedAttempt;
 /// A permission to sign one root for one duty. A process gets it only after its own claim is committed. See
 /// [`crate::SigningLog::claim`].
 ///
-/// It grants, it does not oblige: the holder still checks that the payload is worth sending.
+/// A grant permits signing but does not require it. The caller still checks that the payload is worth sending.
 ///
 /// Other crates pass a grant on. They cannot build one, nor change what it permits:
 ///
