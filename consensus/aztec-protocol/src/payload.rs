@@ -236,15 +236,19 @@ impl AttestationPayload {
     }
 }
 
-/// Encodes the calldata of the slot's L1 transaction. This is a Multicall3 `aggregate3` call that holds the bundle's
-/// invalidation, if any, followed by `propose`. Each inner call may fail on its own, because someone else may already have sent
-/// the invalidation.
+/// Returns the calls that publish a bundle, which are its invalidation, if any, followed by `propose`. Each call may fail on its
+/// own, because someone else may already have sent the invalidation.
 ///
 /// Source: npm @aztec/ethereum 4.1.2, `src/contracts/multicall.ts`; npm @aztec/sequencer-client 4.1.2,
 /// `src/publisher/sequencer-publisher.ts`.
-pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {
+pub fn bundle_calls(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<BundledCall> {
     let invalidation = bundle.invalidation.as_ref().map(Invalidation::encode);
     let calls = invalidation.into_iter().chain([bundle.propose_call(signature).encode()]);
-    let bundled: Vec<_> = calls.map(|calldata| BundledCall { target: rollup, allow_failure: true, calldata }).collect();
-    encode_aggregate3(&bundled)
+    calls.map(|calldata| BundledCall { target: rollup, allow_failure: true, calldata }).collect()
+}
+
+/// Encodes the calldata of an L1 transaction that carries only a bundle. It is a Multicall3 `aggregate3` call of
+/// [`bundle_calls`].
+pub fn encode_bundle_calldata(rollup: Address, bundle: &BundlePayload, signature: &Signature) -> Vec<u8> {
+    encode_aggregate3(&bundle_calls(rollup, bundle, signature))
 }

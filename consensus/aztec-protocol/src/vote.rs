@@ -1,11 +1,12 @@
 //! Defines the governance and slashing votes that a slot's proposer casts on L1. A vote's signing root is its EIP-712 digest.
 
-use alloy_primitives::{Address, U256, keccak256};
+use alloy_primitives::{Address, B256, U256, keccak256};
 use alloy_sol_types::{Eip712Domain, SolCall, SolStruct};
 use serde::{Deserialize, Serialize};
 
+use crate::multicall::BundledCall;
 use crate::official::Family;
-use crate::signature::RawSignature;
+use crate::signature::{RawSignature, Signature};
 use crate::units::{SigningRoot, Slot};
 
 /// The size of the preimage of an EIP-712 digest, in bytes.
@@ -19,6 +20,7 @@ mod abi {
         struct Signature { uint8 v; bytes32 r; bytes32 s; }
         function signalWithSig(address payload, Signature signature);
         function vote(bytes votes, Signature signature);
+        function executeRound(uint256 round, address[][] committees);
     }
 }
 
@@ -53,8 +55,21 @@ pub struct SlashingVote {
     pub slot: Slot,
 }
 
-/// The penalty that a slashing vote proposes for one validator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The call that carries out the slashes on which a finished round of slashing votes has agreed. Anybody may make it, so no
+/// attester signs it.
+///
+/// Source: npm @aztec/l1-artifacts 4.1.2, `TallySlashingProposer`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoundExecution {
+    /// The L1 contract that collects slashing votes.
+    pub contract: Address,
+    pub round: u64,
+    /// The committee of each epoch that the round has voted on. It is left empty for an epoch in which nobody is slashed.
+    pub committees: Vec<Vec<Address>>,
+}
+
+/// The penalty that a slashing vote proposes for one validator. The variants are ordered by severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SlashLevel {
     None,
     /// The validator loses the smallest of the three penalties that the slashing contract defines.
@@ -78,6 +93,14 @@ impl GovernanceSignal {
         let signal = abi::Signal { payload: self.payload, slot: U256::from(self.slot.get()), instance: self.instance };
         message(&signal, &domain(Self::DOMAIN, self.chain_id, self.verifying_contract))
     }
+
+    /// Returns the `signalWithSig` call that casts this signal with the proposer's `signature`.
+    pub fn call(&self, signature: &Signature) -> BundledCall {
+        call_that_may_fail(
+            self.verifying_contract,
+            &abi::signalWithSigCall { payload: self.payload, signature: signature.into() },
+        )
+    }
 }
 
 impl SlashingVote {
@@ -97,10 +120,36 @@ impl SlashingVote {
         SigningRoot::new(keccak256(self.message_in(family)))
     }
 
+    /// Returns the `vote` call that casts this vote with the proposer's `signature`.
+    pub fn call(&self, signature: &Signature) -> BundledCall {
+        call_that_may_fail(
+            self.verifying_contract,
+            &abi::voteCall { votes: self.votes.clone().into(), signature: signature.into() },
+        )
+    }
+
     fn message_in(&self, family: Family) -> [u8; MESSAGE_BYTES] {
         let vote = abi::Vote { votes: self.votes.clone().into(), slot: U256::from(self.slot.get()) };
         message(&vote, &domain(family.slashing_domain(), self.chain_id, self.verifying_contract))
     }
+}
+
+impl RoundExecution {
+    /// Returns the `executeRound` call.
+    pub fn call(&self) -> BundledCall {
+        let call = abi::executeRoundCall { round: U256::from(self.round), committees: self.committees.clone() };
+        call_that_may_fail(self.contract, &call)
+    }
+
+    /// Returns a hash of the call's target and calldata. The signing log records this hash, because the committees take
+    /// kilobytes.
+    pub fn hash(&self) -> B256 {
+        keccak256([self.contract.as_slice(), &self.call().calldata].concat())
+    }
+}
+
+fn call_that_may_fail(target: Address, call: &impl SolCall) -> BundledCall {
+    BundledCall { target, allow_failure: true, calldata: call.abi_encode() }
 }
 
 /// Decodes the governance payload address and the signature from the calldata of `signalWithSig`. The other signed values are not
@@ -130,6 +179,13 @@ pub fn decode_vote_call(calldata: &[u8]) -> alloy_sol_types::Result<(Vec<u8>, Ra
 impl From<abi::Signature> for RawSignature {
     fn from(signature: abi::Signature) -> Self {
         Self { v: signature.v, r: signature.r, s: signature.s }
+    }
+}
+
+impl From<&Signature> for abi::Signature {
+    fn from(signature: &Signature) -> Self {
+        let RawSignature { v, r, s } = (*signature).into();
+        Self { v, r, s }
     }
 }
 

@@ -279,6 +279,7 @@ fn votes(vectors: &mut Fixture) {
         signed_by(entry, signal.signing_root());
         let (payload, signature) = decode_signal_call(&bytes(&entry["calldata"])).unwrap();
         assert_eq!((payload, signature.parse().unwrap()), (signal.payload, text(&entry["signature"]).parse().unwrap()));
+        assert_eq!(signal.call(&signature.parse().unwrap()).calldata, bytes(&entry["calldata"]));
     });
     vectors.each("slashVotes", |entry| {
         let level = |units: &Value| [SlashLevel::None, SlashLevel::Small, SlashLevel::Medium, SlashLevel::Large][count(units)];
@@ -294,6 +295,7 @@ fn votes(vectors: &mut Fixture) {
         };
         signed_by(entry, vote.signing_root());
         let (votes, signature) = decode_vote_call(&bytes(&entry["calldata"])).unwrap();
+        assert_eq!(vote.call(&signature.parse().unwrap()).calldata, bytes(&entry["calldata"]));
         assert_eq!((votes, signature.parse().unwrap()), (vote.votes, text(&entry["signature"]).parse().unwrap()));
     });
 }
