@@ -14,6 +14,7 @@ use alloy::sol_types::SolValue;
 use alloy::sol_types::abi::decode_params;
 use alloy::sol_types::abi::token::{DynSeqToken, PackedSeqToken, WordToken};
 use alloy::transports::RpcError;
+use ollin_protocol::multicall::{BundledCall, encode_aggregate3};
 use serde::Deserialize;
 
 use crate::client::L1;
@@ -47,6 +48,15 @@ pub struct SimulatedPropose {
     pub gas: u64,
     /// The simulation method, which determines whether `gas` was measured.
     pub method: SimulationMethod,
+}
+
+/// The result of simulating a Multicall3 transaction whose inner calls may each fail.
+#[derive(Clone, Debug)]
+pub struct SimulatedCalls {
+    /// The gas that the whole transaction used, as in [`SimulatedPropose::gas`].
+    pub gas: u64,
+    /// The result of each inner call, in order.
+    pub results: Vec<Result<(), RevertReason>>,
 }
 
 /// An error from simulating a bundle. The bundle should not be sent now.
@@ -105,6 +115,38 @@ impl L1 {
     ) -> Result<SimulatedPropose, SimulationError> {
         let rollup = self.contracts().rollup;
         let position = propose_position(multicall_data, rollup).ok_or(SimulationError::NoPropose { rollup })?;
+        let (returned, simulated) = self.simulate_multicall(from, multicall_data, timestamp).await?;
+        require_inner_success(&returned, position)?;
+        Ok(simulated)
+    }
+
+    /// Simulates a Multicall3 transaction with these `calls`, at the same time as [`Self::simulate_bundle`] does, and reports the
+    /// result of each call.
+    ///
+    /// # Errors
+    /// [`SimulationError`] if the simulation cannot be run, or if the transaction fails as a whole.
+    pub async fn simulate_calls(
+        &self,
+        from: Address,
+        calls: &[BundledCall],
+        timestamp: u64,
+    ) -> Result<SimulatedCalls, SimulationError> {
+        let (returned, simulated) = self.simulate_multicall(from, &encode_aggregate3(calls), timestamp).await?;
+        let results = (0..calls.len()).map(|position| match require_inner_success(&returned, position) {
+            Err(SimulationError::Refused { revert }) => Ok(Err(revert)),
+            checked => checked.map(Ok),
+        });
+        Ok(SimulatedCalls { gas: simulated.gas, results: results.collect::<Result<_, _>>()? })
+    }
+
+    /// Simulates a call of Multicall3, and returns its return data and its gas.
+    async fn simulate_multicall(
+        &self,
+        from: Address,
+        multicall_data: &[u8],
+        timestamp: u64,
+    ) -> Result<(Bytes, SimulatedPropose), SimulationError> {
+        let rollup = self.contracts().rollup;
         let head = self.head().await?;
         let block_overrides = BlockOverrides {
             time: Some(timestamp.max(head.timestamp.saturating_add(1))),
@@ -118,16 +160,14 @@ impl L1 {
             .with_to(self.contracts().multicall)
             .with_input(Bytes::copy_from_slice(multicall_data))
             .with_gas_limit(TRANSACTION_GAS_LIMIT);
-        let (returned, simulated) = match self.simulate(&request, &block_overrides, &state_overrides).await? {
-            Some(call) => read_simulated_call(call)?,
+        match self.simulate(&request, &block_overrides, &state_overrides).await? {
+            Some(call) => read_simulated_call(call),
             None => {
                 let call = self.provider().call(request).overrides(state_overrides).with_block_overrides(block_overrides);
                 let simulated = SimulatedPropose { gas: TRANSACTION_GAS_LIMIT, method: SimulationMethod::Call };
-                (name_call_error("Multicall3.aggregate3", call.await)?, simulated)
+                Ok((name_call_error("Multicall3.aggregate3", call.await)?, simulated))
             }
-        };
-        require_inner_success(&returned, position)?;
-        Ok(simulated)
+        }
     }
 
     /// Runs `request` with `eth_simulateV1`. Returns `None` if the endpoint lacks that method.

@@ -83,7 +83,7 @@ impl RollupBasics {
     }
 }
 
-async fn governance_proposer(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
+pub(crate) async fn governance_proposer(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
     let governance = reader.call("Registry.getGovernance", registry, IRegistry::getGovernanceCall {}).await?;
     reader.call("Governance.governanceProposer", governance, IGovernance::governanceProposerCall {}).await
 }
