@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::calldata::fetch_propose;
 use crate::error::SyncError;
 use crate::fault::CheckpointFault;
+use crate::offence::Offence;
 use crate::store::ArchiverStore;
 
 /// The number of checkpoints that are fetched concurrently.
@@ -24,7 +25,7 @@ pub(crate) enum FetchedCheckpoint {
     /// The checkpoint's `propose` call cannot be found or parsed, so the checkpoint can be neither verified nor invalidated.
     Unreadable(CheckpointFault),
     /// The checkpoint's attestations are invalid.
-    Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation> },
+    Unattested { slot: Slot, reason: String, invalidation: Option<Invalidation>, offence: Option<Offence> },
     /// The checkpoint's attestations are valid, or are not needed because the escape hatch is open.
     Attested(Box<AttestedCheckpoint>),
 }
@@ -76,7 +77,8 @@ pub(crate) async fn fetch(
         let committee = l1.committee(slot).await?;
         if let Err(fault) = raw.attestations.validate(&committee, &raw.attestation_root()) {
             let invalidation = Invalidation::for_fault(&fault, checkpoint, raw.attestations, committee);
-            return Ok(Some(FetchedCheckpoint::Unattested { slot, reason: fault.to_string(), invalidation }));
+            let offence = Offence::confirmed_by_l1(l1, head, (event, slot), invalidation.as_ref()).await?;
+            return Ok(Some(FetchedCheckpoint::Unattested { slot, reason: fault.to_string(), invalidation, offence }));
         }
         raw.signers = signers(&raw.attestations, committee);
     }

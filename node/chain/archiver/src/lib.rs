@@ -27,6 +27,7 @@ mod fault;
 #[cfg(test)]
 mod fuzz;
 mod inbox;
+mod offence;
 mod proposed;
 mod recent_attestations;
 mod record;
@@ -44,6 +45,7 @@ pub use calldata::{CalldataError, fetch_propose, recover_propose};
 pub use error::ArchiverError;
 pub use fault::CheckpointFault;
 pub use inbox::InboxFault;
+pub use offence::{Offence, OffenceKind};
 pub use proposed::{LatestState, ProposedBlock, ProposedBlocks};
 pub use recent_attestations::{ObservedAttestation, find_recent_attestations};
 pub use record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint, StoredMessage};

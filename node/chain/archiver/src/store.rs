@@ -6,6 +6,7 @@ mod contract;
 mod executed;
 mod index;
 mod migration;
+mod offence;
 mod open;
 mod proposed;
 
@@ -51,6 +52,7 @@ impl ArchiverTable {
     const META: Self = Self(b'0');
     const CHECKPOINT: Self = Self(b'c');
     const INVALID: Self = Self(b'i');
+    const OFFENCE: Self = Self(b'o');
     const MESSAGE: Self = Self(b'm');
     const BLOCK: Self = Self(b'b');
     const EFFECT: Self = Self(b'e');

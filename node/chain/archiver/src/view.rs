@@ -16,6 +16,7 @@ use ollin_world_state::{ContractSource, StateReadError, StateView, WorldState};
 use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
+use crate::offence::Offence;
 use crate::proposed::{LatestState, ProposedBlock, ProposedBlocks};
 use crate::record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint};
 use crate::store::{ArchiverStore, Durability};
@@ -142,6 +143,15 @@ impl ArchiverHandle {
     /// [`ArchiverError`] if the store cannot be read.
     pub fn checkpoint(&self, number: CheckpointNumber) -> Result<Option<StoredCheckpoint>, ArchiverError> {
         self.store.checkpoint(number)
+    }
+
+    /// Returns the offences that this replica has seen in slot `first` and later, oldest first. It sees an offence only if it
+    /// reads the checkpoint before somebody invalidates it.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store cannot be read.
+    pub fn offences_from(&self, first: Slot) -> Result<Vec<Offence>, ArchiverError> {
+        self.store.offences_from(first)
     }
 
     /// Makes proposed blocks visible to readers until their checkpoint is on L1 or their slot has passed. Blocks that do not

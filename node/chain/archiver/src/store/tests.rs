@@ -199,3 +199,18 @@ fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
     let in_memory = [7, 8].map(|contract| proposed.updates[&Fr::from_u64(contract)].1.new_class_id.to_u64());
     assert_eq!(in_memory, [Some(20), Some(81)], "blocks that L1 does not hold yet have the same order");
 }
+
+#[test]
+fn offences_are_listed_by_slot_until_they_are_too_old_for_any_vote() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
+    let insert = |slot| {
+        let (kind, l1_block) = (crate::OffenceKind::TooFewAttestations, L1BlockNumber::new(1));
+        store.insert_offence(&crate::Offence { slot: Slot::new(slot), kind, l1_block, l1_block_hash: B256::ZERO }).unwrap();
+    };
+    let slots_from = |first| store.offences_from(Slot::new(first)).unwrap().iter().map(|one| one.slot.get()).collect::<Vec<_>>();
+    [300, 5, 9, 9].into_iter().for_each(insert);
+    assert_eq!([slots_from(0), slots_from(9), slots_from(301)], [vec![5, 9, 300], vec![9, 300], vec![]]);
+    insert(16_393);
+    assert_eq!(slots_from(0), [9, 300, 16_393]);
+}

@@ -25,11 +25,14 @@ impl Synchronizer {
         published: FetchedCheckpoint,
     ) -> Result<Option<CheckpointFault>, SyncError> {
         let checkpoint = event.checkpoint;
+        if let FetchedCheckpoint::Unattested { offence: Some(offence), .. } = &published {
+            self.store.insert_offence(offence)?;
+        }
         match published {
             _ if checkpoint <= self.tip.checkpoint => {}
             _ if self.tip.checkpoint.next() != Some(checkpoint) => self.skip_descendant(event)?,
             FetchedCheckpoint::Unreadable(fault) => return Ok(Some(fault)),
-            FetchedCheckpoint::Unattested { slot, reason, invalidation } => {
+            FetchedCheckpoint::Unattested { slot, reason, invalidation, .. } => {
                 tracing::warn!(%checkpoint, %slot, fault = reason, "checkpoint skipped: its attestations are not valid");
                 self.remember_invalid(event, Some(slot), reason, invalidation)?;
             }

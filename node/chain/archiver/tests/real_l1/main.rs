@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alloy::primitives::{Address, B256};
-use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, find_recent_attestations};
+use ollin_archiver::{Archiver, ArchiverHandle, ArchiverView, OffenceKind, find_recent_attestations};
 use ollin_dev_l1::{DevL1, Options, Prover, RollupProfile};
 use ollin_l1::{L1, L1ClientConfig, L1Error, SendError, SimulationError, SimulationMethod};
 use ollin_protocol::genesis::Genesis;
-use ollin_protocol::units::CheckpointNumber;
+use ollin_protocol::units::{CheckpointNumber, Slot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use url::Url;
@@ -222,6 +222,9 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
         let view = archiver.at_checkpoint(checkpoint).await;
         assert_eq!((&view.tip.chain, view.invalid.as_slice()), (&next.built.state, [].as_slice()));
     }
+    // Each offence outlasts its checkpoint.
+    let offences: Vec<_> = archiver.handle.offences_from(Slot::new(0)).unwrap().iter().map(|offence| offence.kind).collect();
+    assert!(offences.ends_with(&[OffenceKind::TooFewAttestations, OffenceKind::WrongAttestation]), "{offences:?}");
     drop(proposer);
     archiver.stop().await;
     dev.stop().await;
