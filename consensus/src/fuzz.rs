@@ -26,13 +26,14 @@ use crate::primitives::incarnation::tests::incarnation;
 use crate::primitives::rules::RulesVersion;
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, RollCallResponse};
-use crate::state::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome};
+use crate::state::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome, ProposerCalls};
 use crate::state::audit::AuditRecord;
 use crate::state::audit::file::{AuditCheck, Header, record_line};
 use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::state::drop_in::tests::{hold, word};
 use crate::state::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
 use crate::state::holder::HoldRequest;
+use crate::state::votes::VotePolicy;
 use crate::state::{EntryApplyError, ReplicatedState};
 use crate::store::StoreIdentity;
 
@@ -58,6 +59,10 @@ fn attempt(fee: u128, content: AttemptContent) -> AttemptRequest {
     AttemptRequest { slot: SLOT, publisher: PUBLISHER, nonce: 0, content, gas_limit: 21_000, fees }
 }
 
+pub(crate) fn vote_policy() -> VotePolicy {
+    VotePolicy { governance_payload: Some(PUBLISHER), slash_always: Some([ATTESTER, PUBLISHER].into()), slash_never: None }
+}
+
 /// Returns sample log commands of various kinds, ordered so that most of them change the replicated state when they are applied
 /// in sequence.
 pub(crate) fn commands() -> Vec<Command> {
@@ -71,6 +76,13 @@ pub(crate) fn commands() -> Vec<Command> {
         tx_hash: B256::repeat_byte(5),
         l1_block: L1BlockNumber::new(7),
         l1_block_hash: B256::repeat_byte(6),
+    };
+    let calls = ProposerCalls {
+        attester: ATTESTER,
+        has_bundle: true,
+        has_signal: false,
+        has_slashing_vote: false,
+        execution: Some(B256::ZERO),
     };
     vec![
         Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, [ATTESTER]))),
@@ -91,6 +103,10 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Hold(HoldRequest { duty: held, ..hold(21, 1, "a") }),
         Command::GiveBack { duty: held, token: word("a") },
         Command::Guard(GuardCommand::ReleaseAttester { attester: ATTESTER, last_slot: Slot::new(30) }),
+        Command::Upgrade { version: RulesVersion::GOSSIP },
+        Command::Upgrade { version: RulesVersion::VOTES },
+        Command::SetVotePolicy(vote_policy()),
+        Command::Attempt(AttemptRequest { nonce: 1, ..attempt(1, AttemptContent::Calls(calls)) }),
     ]
 }
 

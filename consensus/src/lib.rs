@@ -69,7 +69,7 @@ mod view;
 
 pub use config::{ConsensusConfig, ConsensusConfigError, RaftTimers};
 pub use leadership::{HandOverError, HandOverRefusal, HandedOver, Leadership, LogFitness};
-pub use log::grant::{AttemptGrant, Grant};
+pub use log::grant::{AttemptGrant, BoundVotes, Grant};
 pub use log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 pub use log::signature::{SignerError, UnrecordedSignature};
 pub use log::{
@@ -95,11 +95,13 @@ pub use recovery::{
     default_anchor_directory,
 };
 pub use state::attempt::{
-    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt,
+    AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, ProposerCalls, PublisherState,
+    RecordedAttempt,
 };
 pub use state::entry::EntryError;
 pub use state::holder::{BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, NodeId};
 pub use state::one_builder::BuilderRefusal;
+pub use state::votes::{MAX_LISTED_VALIDATORS, VotePolicy, VotePolicyRefusal};
 pub use store::directory::{DirectoryError, require_unused};
 pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};
 pub use transport::admission::AdmissionRefusal;

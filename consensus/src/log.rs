@@ -23,6 +23,7 @@ mod start;
 #[cfg(test)]
 pub(crate) mod tests;
 mod upgrade;
+mod vote_policy;
 pub(crate) mod writer;
 
 use std::collections::BTreeSet;

@@ -1,5 +1,5 @@
-//! The replicated state machine. It holds the guard, the recorded signatures, the holders, the attempt ledger, the members with
-//! their Raft ids, and the last applied log position.
+//! The replicated state machine. It holds the guard, the recorded signatures, the holders, the attempt ledger, the vote
+//! policy, the members with their Raft ids, and the last applied log position.
 
 pub mod attempt;
 pub mod audit;
@@ -13,6 +13,7 @@ pub(crate) mod one_builder;
 pub(crate) mod relayed;
 mod signature_register;
 pub(crate) mod submission;
+pub(crate) mod votes;
 
 use std::collections::VecDeque;
 
@@ -26,11 +27,12 @@ use crate::primitives::chain::{EntryHash, Position};
 use crate::primitives::checksummed::{self, ChecksummedError};
 use crate::primitives::incarnation::Incarnation;
 use crate::primitives::rules::{RulesVersion, SupportedRules};
-use crate::state::attempt::{AttemptContent, AttemptLedger};
+use crate::state::attempt::AttemptLedger;
 use crate::state::audit::AuditTrail;
 use crate::state::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
 use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
 use crate::state::lineage::Lineage;
+use crate::state::votes::VotePolicy;
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
 
@@ -53,6 +55,7 @@ pub struct ReplicatedState {
     lineage: Lineage,
     family: Option<Family>,
     holders: HolderRegister,
+    vote_policy: VotePolicy,
 }
 
 /// The state machine's reply to a command, with the id by which the process that proposed the command recognizes the reply.
@@ -130,8 +133,8 @@ impl StateBytesError {
 }
 
 /// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
-/// family of official nodes and the duties' holders to this struct. Under version 1 it omits them, so that the first release can
-/// still read it.
+/// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy. Under
+/// earlier versions it omits these parts, so that earlier releases can still read it.
 #[derive(Serialize, Deserialize)]
 struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
@@ -213,12 +216,10 @@ impl ReplicatedState {
                 StateMachineReply::Guard(reply)
             }
             Command::Attempt(request) => {
-                let bundle_root = match &request.content {
-                    AttemptContent::Bundle { duty } => self.guard.bound(duty).map(|bound| bound.root),
-                    AttemptContent::Cancellation => None,
-                };
-                StateMachineReply::Attempt(self.attempts.record(request, bundle_root))
+                let bundle_root = request.bundle_duty().and_then(|duty| self.guard.bound(&duty)).map(|bound| bound.root);
+                StateMachineReply::Attempt(self.check_votes(request).and_then(|()| self.attempts.record(request, bundle_root)))
             }
+            Command::SetVotePolicy(change) => StateMachineReply::VotePolicy(self.set_vote_policy(change)),
             Command::Outcome(outcome) => StateMachineReply::Outcome(self.attempts.record_outcome(outcome)),
             Command::ReserveId { replica } => StateMachineReply::Reserved(self.roster.reserve(*replica, index)),
             Command::Enlist { id, token } => StateMachineReply::Enlisted(self.roster.enlist(*id, *token)),
@@ -338,8 +339,10 @@ impl ReplicatedState {
         };
         if self.rules < RulesVersion::DROP_IN {
             checksummed::encode(&record)
-        } else {
+        } else if self.rules < RulesVersion::VOTES {
             checksummed::encode(&(record, self.family, &self.holders))
+        } else {
+            checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy))
         }
     }
 
@@ -361,8 +364,11 @@ impl ReplicatedState {
         if !SupportedRules::BUILD.includes(version) {
             return Err(StateBytesError::Rules { version, supported: SupportedRules::BUILD });
         }
-        let (record, family, holders): (SerializedState, _, _) = if version < RulesVersion::DROP_IN {
-            (checksummed::decode(bytes)?, None, HolderRegister::default())
+        let (record, family, holders, vote_policy): (SerializedState, _, _, _) = if version < RulesVersion::DROP_IN {
+            (checksummed::decode(bytes)?, None, HolderRegister::default(), VotePolicy::default())
+        } else if version < RulesVersion::VOTES {
+            let (record, family, holders) = checksummed::decode(bytes)?;
+            (record, family, holders, VotePolicy::default())
         } else {
             checksummed::decode(bytes)?
         };
@@ -390,11 +396,24 @@ impl ReplicatedState {
         if membership.set_by > applied.map(|applied| (applied.term, applied.index)) {
             return Err(StateBytesError::Membership);
         }
-        let state =
-            Self { rules, applied, membership, guard, signatures, attempts, audit, roster, settled, lineage, family, holders };
+        let state = Self {
+            rules,
+            applied,
+            membership,
+            guard,
+            signatures,
+            attempts,
+            audit,
+            roster,
+            settled,
+            lineage,
+            family,
+            holders,
+            vote_policy,
+        };
         // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated
         // keys and overlong numbers.
-        if state.settled.len() > MAX_SETTLED_DEMANDS || state.encode() != bytes {
+        if state.settled.len() > MAX_SETTLED_DEMANDS || state.vote_policy.check_size().is_err() || state.encode() != bytes {
             return Err(StateBytesError::NotCanonical);
         }
         Ok(state)

@@ -409,6 +409,12 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UnboundBundle), rule: "R23", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
         Test(Consensus, "state::attempt::tests::only_a_bound_bundle_of_the_same_slot_is_recorded", "NoBundle"),
     ] },
+    Exhibit { fault: Switch(Fault::UnboundVote), rule: "R27", place: "consensus/src/state/votes.rs", catchers: &[
+        Test(Consensus, "state::votes::tests::an_attempt_carries_only_bound_votes", "left: Ok(0)"),
+    ] },
+    Exhibit { fault: Switch(Fault::VotesBeforeUpgrade), rule: "R13", place: "consensus/src/log/attempts.rs", catchers: &[
+        Test(Consensus, "log::tests::votes::votes_are_not_proposed_to_the_log_before_the_upgrade", "an older replica would halt"),
+    ] },
     Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::a_transaction_of_a_past_slot_is_never_started", "right: SlotOver"),
     ] },
@@ -426,6 +432,9 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     ] },
     Exhibit { fault: Switch(Fault::OtherBundleSent), rule: "R23", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::parts_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
+    ] },
+    Exhibit { fault: Switch(Fault::OtherCallSent), rule: "R27", place: "node/duties/keystore/src/transaction/calls.rs", catchers: &[
+        Test(Keystore, "transaction::tests::votes_and_executions_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
     ] },
     Exhibit { fault: Switch(Fault::OutletUnrecorded), rule: "S2", place: "node/duties/keystore/src/keystore.rs", catchers: &[
         Test(KeystoreTests, "what_cannot_be_signed_or_recorded_does_not_leave", "Ok(Signed"),

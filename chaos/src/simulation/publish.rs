@@ -102,6 +102,7 @@ impl SimulatedPublisher {
         let newest = open.last();
         let schedule = schedule();
         let facts = PublishFacts {
+            has_bundle: true,
             slot,
             open,
             spent: state.has_spent_open_nonce(count),

@@ -67,7 +67,8 @@ fn command(text: &str) -> Option<Vec<u8>> {
         ["unknown"] => return Some(vec![u8::MAX]),
         ["upgrade", "2"] => Command::Upgrade { version: RulesVersion::DROP_IN },
         ["upgrade", "3"] => Command::Upgrade { version: RulesVersion::GOSSIP },
-        ["upgrade", "4"] => Command::Upgrade { version: RulesVersion::GOSSIP.next() },
+        ["upgrade", "4"] => Command::Upgrade { version: RulesVersion::VOTES },
+        ["upgrade", "5"] => Command::Upgrade { version: RulesVersion::VOTES.next() },
         ["bind", attesters @ ..] => {
             let attesters = attesters.iter().map(|name| named(&ATTESTERS, name)).collect::<Option<Vec<_>>>()?;
             Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, attesters)))

@@ -230,6 +230,10 @@ faults! {
     FinalForgotten = "final-forgotten",
     /// an L1 attempt is recorded for a bundle that was never claimed
     UnboundBundle = "unbound-bundle",
+    /// an L1 attempt is recorded with a vote that was never claimed
+    UnboundVote = "unbound-vote",
+    /// an L1 attempt with votes is proposed to the log while older replicas cannot read it
+    VotesBeforeUpgrade = "votes-before-upgrade",
     /// an L1 transaction is sent after its slot has ended
     PastSlotSent = "past-slot-sent",
     /// an L1 attempt from an earlier slot is sent again instead of being replaced
@@ -242,6 +246,8 @@ faults! {
     AnyTarget = "any-target",
     /// a publisher's key signs an L1 transaction whose bundle differs from the recorded bundle
     OtherBundleSent = "other-bundle-sent",
+    /// a publisher's key signs an L1 transaction with a vote or a round's execution that differs from the recorded one
+    OtherCallSent = "other-call-sent",
     /// a signature is released although it could not be written to the outlet record
     OutletUnrecorded = "outlet-unrecorded",
     /// a signature from a local key is used although it does not recover to the key's address

@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use alloy_primitives::Address;
+use ollin_guard::Duty;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::{BundlePayload, DutyPayload};
 
 use super::SigningLog;
 use super::error::{AttemptError, SendRefusal};
-use crate::log::grant::AttemptGrant;
+use crate::log::grant::{AttemptGrant, BoundVotes};
 use crate::log_error::LogError;
+use crate::primitives::rules::RulesVersion;
 use crate::runtime;
 use crate::state::ReplicatedState;
-use crate::state::attempt::{AttemptContent, AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
+use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome, PublisherState, RecordedAttempt};
 use crate::state::submission;
 
 impl SigningLog {
@@ -25,6 +27,11 @@ impl SigningLog {
     pub async fn record_attempt(&self, request: AttemptRequest, deadline: Instant) -> Result<AttemptGrant, AttemptError> {
         let started = runtime::now();
         let unknown = || LogError::unknown(started);
+        // A replica of an earlier release would halt at an entry with votes, even if the state machine refuses it.
+        let version = self.rules();
+        if request.calls().is_some() && version < RulesVersion::VOTES && !planted(Fault::VotesBeforeUpgrade) {
+            return Err(SendRefusal::Ledger(AttemptRefusal::Rules { version }).into());
+        }
         let number = self.inner.writer.submit(submission::attempt(request), deadline).await?.map_err(SendRefusal::Ledger)?;
         let state = self.inner.state.read();
         let recorded = state.attempts().open_attempt(request.publisher, request.nonce, number);
@@ -73,13 +80,26 @@ impl SigningLog {
 }
 
 fn grant(state: &ReplicatedState, recorded: &RecordedAttempt) -> Result<AttemptGrant, AttemptError> {
-    Ok(AttemptGrant::new(*recorded, bundle(state, recorded)?))
+    let request = &recorded.request;
+    let signal = |payload| if let DutyPayload::GovernanceVote(signal) = payload { Some(signal) } else { None };
+    let slashing_vote = |payload| if let DutyPayload::SlashingVote(vote) = payload { Some(vote) } else { None };
+    let votes = BoundVotes {
+        signal: request.signal_duty().map(|duty| bound_vote(state, duty, signal)).transpose()?,
+        slashing_vote: request.slashing_vote_duty().map(|duty| bound_vote(state, duty, slashing_vote)).transpose()?,
+    };
+    Ok(AttemptGrant::new(*recorded, bundle(state, recorded)?, votes))
 }
 
-/// Returns the attempt's bundle from this replica's applied state, or `None` for a cancellation. Fails if the payload was
+/// Returns the vote that `duty` is bound to. `read` extracts the expected kind of vote from a payload.
+fn bound_vote<V>(state: &ReplicatedState, duty: Duty, read: fn(DutyPayload) -> Option<V>) -> Result<V, SendRefusal> {
+    let payload = state.guard().bound(&duty).and_then(|bound| DutyPayload::decode(bound.payload?).ok());
+    payload.and_then(read).ok_or(SendRefusal::PayloadGone { duty })
+}
+
+/// Returns the attempt's bundle from this replica's applied state, or `None` if it carries none. Fails if the payload was
 /// dropped, or if the duty is no longer bound to the root recorded with the attempt.
 fn bundle(state: &ReplicatedState, recorded: &RecordedAttempt) -> Result<Option<Arc<BundlePayload>>, AttemptError> {
-    let AttemptContent::Bundle { duty } = recorded.request.content else {
+    let Some(duty) = recorded.request.bundle_duty() else {
         return Ok(None);
     };
     let bound = state.guard().bound(&duty).filter(|bound| Some(bound.root) == recorded.root);

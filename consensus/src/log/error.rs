@@ -165,7 +165,7 @@ pub enum SendRefusal {
     /// The attempt is not recorded, or its nonce is already spent.
     #[error("attempt {number} at nonce {nonce} is not recorded or no longer open")]
     NotOpen { nonce: u64, number: u32 },
-    /// The bundle's payload was already dropped from the log, because its slot is final.
+    /// The payload of the bundle or of a vote was already dropped from the log, because its slot is final.
     #[error("the payload of {duty} is gone")]
     PayloadGone { duty: Duty },
 }

@@ -9,6 +9,7 @@ use ollin_guard::Duty;
 use ollin_protocol::payload::{BundlePayload, DutyPayload};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::SigningRoot;
+use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 
 use crate::log::writer::CommandWriter;
 use crate::state::attempt::RecordedAttempt;
@@ -101,26 +102,38 @@ impl Grant {
 /// ```
 /// ```compile_fail,E0624
 /// # use ollin_consensus::AttemptGrant;
-/// fn build() -> AttemptGrant { AttemptGrant::new(unreachable!(), None) }
+/// fn build() -> AttemptGrant { AttemptGrant::new(unreachable!(), None, Default::default()) }
 /// ```
 #[derive(Debug, PartialEq, Eq)]
 pub struct AttemptGrant {
     attempt: RecordedAttempt,
     bundle: Option<Arc<BundlePayload>>,
+    votes: BoundVotes,
+}
+
+/// The votes that a recorded L1 transaction carries, as the log has bound them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BoundVotes {
+    pub signal: Option<GovernanceSignal>,
+    pub slashing_vote: Option<SlashingVote>,
 }
 
 impl AttemptGrant {
-    pub(crate) fn new(attempt: RecordedAttempt, bundle: Option<Arc<BundlePayload>>) -> Self {
-        Self { attempt, bundle }
+    pub(crate) fn new(attempt: RecordedAttempt, bundle: Option<Arc<BundlePayload>>, votes: BoundVotes) -> Self {
+        Self { attempt, bundle, votes }
     }
 
     pub fn attempt(&self) -> &RecordedAttempt {
         &self.attempt
     }
 
-    /// Returns the claimed bundle that the transaction carries, or `None` for a cancellation.
+    /// Returns the claimed bundle that the transaction carries, if any.
     pub fn bundle(&self) -> Option<&Arc<BundlePayload>> {
         self.bundle.as_ref()
+    }
+
+    pub fn votes(&self) -> &BoundVotes {
+        &self.votes
     }
 }
 

@@ -87,6 +87,7 @@ impl SigningLog {
                     Some(ForwardedRequest::Enlist { id, token, rules, answer }) => drop(answer.send(self.enlist((id, token), rules).await)),
                     Some(ForwardedRequest::Upgrade { answer }) => drop(answer.send(self.raise_rules().await)),
                     Some(ForwardedRequest::Evidence { seen, answer }) => drop(answer.send(self.submit_evidence(seen).await)),
+                    Some(ForwardedRequest::VotePolicy { change, answer }) => drop(answer.send(self.submit_vote_policy(change).await)),
                     Some(ForwardedRequest::Members { order, answer }) => {
                         let changed = tokio::select! {
                             biased;

@@ -15,6 +15,7 @@ mod recovery;
 mod signature;
 mod survivor;
 mod upgrade;
+mod votes;
 
 use std::collections::BTreeSet;
 use std::time::Instant;

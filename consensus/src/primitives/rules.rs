@@ -29,9 +29,11 @@ impl RulesVersion {
     pub const DROP_IN: Self = Self(2);
     /// The version in which a foreign signature received by gossip counts as evidence and freezes its attester.
     pub const GOSSIP: Self = Self(3);
+    /// The version in which an L1 attempt may carry votes, and the replicated state holds a vote policy.
+    pub const VOTES: Self = Self(4);
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(4);
+    pub(crate) const NEXT: Self = Self(5);
 
     pub const fn get(self) -> u16 {
         self.0
@@ -66,7 +68,7 @@ impl SupportedRules {
     /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::GOSSIP };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::VOTES };
     /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
     /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
@@ -110,14 +112,14 @@ mod tests {
     #[test]
     fn a_program_supports_every_version_up_to_its_newest() {
         let included =
-            |supported: SupportedRules| (0..6).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+            |supported: SupportedRules| (0..7).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
-            [vec![1], vec![1, 2, 3], vec![1, 2, 3, 4]]
+            [vec![1], vec![1, 2, 3, 4], vec![1, 2, 3, 4, 5]]
         );
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
-            ["version 1", "versions 1 to 3"]
+            ["version 1", "versions 1 to 4"]
         );
     }
 }

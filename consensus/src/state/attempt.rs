@@ -13,14 +13,16 @@ mod outcome;
 mod tests;
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::Duty;
+use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
+
+use crate::primitives::rules::RulesVersion;
 
 pub use ledger::{AttemptLedger, MAX_ATTEMPTS, MAX_NONCES, MAX_PUBLISHERS, REMEMBERED_NONCES};
 pub use outcome::NonceOutcome;
 
-/// The content of an L1 transaction that a publisher sends.
+/// The content of an L1 transaction that a publisher sends. The position of a variant is part of the log's format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AttemptContent {
     /// The transaction is a blob transaction that publishes the claimed bundle of a slot.
@@ -31,6 +33,22 @@ pub enum AttemptContent {
     /// The transaction publishes nothing and only replaces the earlier attempts at its nonce. If an earlier attempt carried
     /// blobs, the cancellation must carry a blob too, or L1 pools refuse the replacement. See [`RecordedAttempt::holds_blobs`].
     Cancellation,
+    /// The transaction is a blob transaction with a proposer's calls for one slot. Without a bundle it carries a blob of zeros,
+    /// so that a later bundle can replace it in L1's pools. This content needs rules version 4.
+    Calls(ProposerCalls),
+}
+
+/// The calls in a proposer's L1 transaction. Each call that needs a signature refers to a duty of `attester` in the attempt's
+/// slot, which must be bound (safety rule R27).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ProposerCalls {
+    /// The slot's proposer.
+    pub attester: Address,
+    pub has_bundle: bool,
+    pub has_signal: bool,
+    pub has_slashing_vote: bool,
+    /// The hash of the call that executes a slashing round, if the transaction makes that call. See `RoundExecution::hash`.
+    pub execution: Option<B256>,
 }
 
 /// The fees that an L1 transaction offers, in wei.
@@ -70,15 +88,47 @@ pub struct AttemptRequest {
     pub fees: Fees,
 }
 
+impl AttemptRequest {
+    /// Returns the duty whose bundle the transaction publishes, or `None` if it publishes no checkpoint.
+    pub fn bundle_duty(&self) -> Option<Duty> {
+        match self.content {
+            AttemptContent::Bundle { duty } => Some(duty),
+            AttemptContent::Cancellation | AttemptContent::Calls(_) => {
+                self.duty_if(DutyKind::AttestationsAndSigners, |calls| calls.has_bundle)
+            }
+        }
+    }
+
+    /// Returns the duty whose governance signal the transaction carries, if any.
+    pub fn signal_duty(&self) -> Option<Duty> {
+        self.duty_if(DutyKind::GovernanceVote, |calls| calls.has_signal)
+    }
+
+    /// Returns the duty whose slashing vote the transaction carries, if any.
+    pub fn slashing_vote_duty(&self) -> Option<Duty> {
+        self.duty_if(DutyKind::SlashingVote, |calls| calls.has_slashing_vote)
+    }
+
+    /// Returns the transaction's calls, or `None` if it is a cancellation or carries only a bundle.
+    pub const fn calls(&self) -> Option<ProposerCalls> {
+        if let AttemptContent::Calls(calls) = self.content { Some(calls) } else { None }
+    }
+
+    fn duty_if(&self, kind: DutyKind, is_carried: fn(&ProposerCalls) -> bool) -> Option<Duty> {
+        self.calls().filter(is_carried).map(|calls| Duty { attester: calls.attester, slot: self.slot, kind })
+    }
+}
+
 /// An L1 transaction as recorded in the signing log. Sending it again produces the same bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecordedAttempt {
     /// The position of this attempt among the attempts at its nonce, counted from 0.
     pub number: u32,
     pub request: AttemptRequest,
-    /// True if the transaction must carry a blob. This applies to a bundle and to every later attempt at the same nonce.
+    /// True if the transaction must carry a blob. This applies to a proposer's calls and to every later attempt at the same
+    /// nonce.
     pub holds_blobs: bool,
-    /// The signing root that the bundle's duty is bound to, or `None` for a cancellation.
+    /// The signing root that the bundle's duty is bound to, or `None` if the transaction carries no bundle.
     pub root: Option<SigningRoot>,
 }
 
@@ -180,4 +230,13 @@ pub enum AttemptRefusal {
     /// The nonce was reported as final before it was reported as mined.
     #[error("nonce {nonce} of {publisher} is not mined")]
     NotMined { publisher: Address, nonce: u64 },
+    /// The attempt names a vote whose duty is not bound to a root.
+    #[error("{duty} is not bound, so no transaction may carry its vote")]
+    UnboundVote { duty: Duty },
+    /// The attempt carries votes, which the rules version in force does not allow.
+    #[error(
+        "version {version} of the rules is in force, and votes need version {}: run `ollin cluster upgrade`",
+        RulesVersion::VOTES
+    )]
+    Rules { version: RulesVersion },
 }

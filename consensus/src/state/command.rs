@@ -12,6 +12,7 @@ use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::rules::RulesVersion;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
+use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// The version of the command encoding. This build proposes and applies no other version.
 const VERSION: u8 = 4;
@@ -101,6 +102,9 @@ pub enum Command {
         root: SigningRoot,
         signature: Signature,
     },
+    /// The vote policy takes the values that are set in this command, and keeps its other values. The command needs rules
+    /// version 4.
+    SetVotePolicy(VotePolicy),
 }
 
 /// The result of applying a command to the replicated state.
@@ -121,6 +125,8 @@ pub enum StateMachineReply {
     Family(Result<(), DropInRefusal>),
     /// The result of an official node's claim. `Ok` means that the node may sign.
     Held(Result<(), HoldRefusal>),
+    /// The result of changing the vote policy.
+    VotePolicy(Result<(), VotePolicyRefusal>),
 }
 
 /// An error from decoding a command in the log. The replica stops before it applies the entry.

@@ -11,6 +11,7 @@ use crate::primitives::rules::RulesVersion;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::command::{Command, StateMachineReply};
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
+use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// A command whose reply is converted to a `T`.
 pub(crate) struct Submission<T> {
@@ -84,6 +85,11 @@ pub(crate) fn give_back(duty: Duty, token: HolderToken) -> Submission<()> {
 
 pub(crate) fn update(duty: Duty, root: SigningRoot, signature: Signature) -> Submission<()> {
     Submission { command: Command::Update { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
+}
+
+pub(crate) fn vote_policy(change: VotePolicy) -> Submission<Result<(), VotePolicyRefusal>> {
+    let read = |reply| if let StateMachineReply::VotePolicy(set) = reply { Some(set) } else { None };
+    Submission { command: Command::SetVotePolicy(change), read }
 }
 
 fn of_guard(reply: StateMachineReply) -> Option<GuardReply> {

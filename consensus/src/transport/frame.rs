@@ -21,6 +21,7 @@ use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, RecoveryStatus, RollCallResponse, SenderReport};
 use crate::state::entry::LogEntry;
 use crate::state::relayed::{RelayReceipt, RelayedRequest};
+use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// The version of the frame format. Appending a request variant does not need a new version, because an older release refuses
 /// only that request.
@@ -116,6 +117,8 @@ pub(crate) enum FrameRequest {
     Program(ReleaseInfo),
     /// The sender relays an official node's request, which the receiver should carry out if it is the leader.
     Relay(RelayedRequest),
+    /// The receiver should change the vote policy, if it is the leader.
+    VotePolicy(VotePolicy),
 }
 
 /// A Raft append request with the entries that follow `prev`. Without entries it is a heartbeat.
@@ -169,6 +172,7 @@ pub(crate) enum FrameResponse {
     Unknown,
     Program(ReleaseInfo),
     Receipt(RelayReceipt),
+    VotePolicy(Result<(), VotePolicyRefusal>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -294,6 +298,7 @@ impl FrameResponse {
             | Self::RollCall(_)
             | Self::Evidence(_)
             | Self::Upgrade(_)
+            | Self::VotePolicy(_)
             | Self::Ready(_) => false,
         }
     }

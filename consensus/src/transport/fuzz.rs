@@ -12,7 +12,7 @@ use super::inline::InlineMessage;
 use super::permission::Permission;
 use super::server::decode_snapshot;
 use super::validation;
-use crate::fuzz::{check_sealed, log, members, state_after, stored_membership};
+use crate::fuzz::{check_sealed, log, members, state_after, stored_membership, vote_policy};
 use crate::membership::{EnlistRefusal, EnlistToken, MemberChanged, MemberKind, MemberRefusal, MemberRequest};
 use crate::primitives::chain::{EntryHash, Position};
 use crate::primitives::checksummed;
@@ -79,6 +79,7 @@ pub(super) fn requests() -> Vec<FrameRequest> {
         FrameRequest::Found,
         FrameRequest::Enlist { token: EnlistToken::new([5; 16]), rules: SupportedRules::BUILD },
         FrameRequest::Upgrade,
+        FrameRequest::VotePolicy(vote_policy()),
         FrameRequest::Members(add),
         FrameRequest::Members(MemberRequest::Replace { old: ReplicaId::new(1), new: ReplicaId::new(4) }),
         FrameRequest::RollCall,

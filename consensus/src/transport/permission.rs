@@ -61,9 +61,12 @@ const fn needed(request: &FrameRequest) -> Permission {
         | FrameRequest::RollCall
         | FrameRequest::TakePart => Permission::Consensus,
         FrameRequest::Draft(_) | FrameRequest::Relay(_) => Permission::Claim,
-        FrameRequest::Found | FrameRequest::Yield | FrameRequest::Members(_) | FrameRequest::Upgrade | FrameRequest::Ask(_) => {
-            Permission::Order
-        }
+        FrameRequest::Found
+        | FrameRequest::Yield
+        | FrameRequest::Members(_)
+        | FrameRequest::Upgrade
+        | FrameRequest::VotePolicy(_)
+        | FrameRequest::Ask(_) => Permission::Order,
     }
 }
 
@@ -99,6 +102,7 @@ mod tests {
                     | FrameRequest::Yield
                     | FrameRequest::Members(_)
                     | FrameRequest::Upgrade
+                    | FrameRequest::VotePolicy(_)
                     | FrameRequest::Ask(_)
             );
             let lacks = if gives_order {
@@ -110,6 +114,6 @@ mod tests {
             assert_eq!(require(MemberKind::Witness, request), expected, "a witness asks: {request:?}");
         }
         let kinds: std::collections::HashSet<_> = all.iter().map(std::mem::discriminant).collect();
-        assert_eq!(kinds.len(), 20, "every kind of request is here");
+        assert_eq!(kinds.len(), 21, "every kind of request is here");
     }
 }

@@ -40,6 +40,7 @@ use crate::primitives::seen_signature::SeenSignature;
 use crate::raft::{Raft, RaftEntryOf, VoteRecord, from_log_id, log_id};
 use crate::state::entry::{LogEntry, StoredMembership};
 use crate::state::relayed::PendingRelay;
+use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 use crate::state::{ReplicatedState, StateBytesError};
 use crate::store::{SharedState, StateMachine};
 use crate::transport::admission::{CertificateReport, Enlistment};
@@ -78,6 +79,7 @@ pub(crate) enum ForwardedRequest {
     Members { order: MemberRequest, answer: ForwardedResponder<MemberChanged, MemberRefusal> },
     Evidence { seen: SeenSignature, answer: ForwardedResponder<(), CommandRejection> },
     Upgrade { answer: ForwardedResponder<Upgraded, UpgradeRefusal> },
+    VotePolicy { change: VotePolicy, answer: ForwardedResponder<(), VotePolicyRefusal> },
 }
 
 pub(crate) type ForwardedResponder<T, R> = oneshot::Sender<Result<T, LogError<R>>>;
@@ -343,6 +345,10 @@ impl FrameServer {
                     Some(UpgradeRefusal::UnderWay),
                 )
                 .await
+            }
+            FrameRequest::VotePolicy(change) => {
+                self.forward_to_log(|answer| ForwardedRequest::VotePolicy { change, answer }, FrameResponse::VotePolicy, None)
+                    .await
             }
             FrameRequest::Members(order) => {
                 self.forward_to_log(

@@ -22,6 +22,8 @@ pub enum LedgerAction {
     Lead(LedgerReplica),
     /// The leader prepares an attempt for sending. It either records a new attempt or reuses the newest recorded attempt.
     Publish(LedgerReplica),
+    /// The leader prepares an attempt that carries only the slot's votes. This is possible only in a configuration with votes.
+    Vote(LedgerReplica),
     /// A replica prepares an attempt for sending without recording it in the log. This is possible only if the rule
     /// `RecordedBeforeSent` is dropped.
     Hurry(LedgerReplica),
@@ -54,16 +56,19 @@ impl LedgerAction {
     /// Returns the replica named in this step, or `None` if the step names no replica.
     pub(super) fn replica(self) -> Option<LedgerReplica> {
         match self {
-            Self::Lead(replica) | Self::Publish(replica) | Self::Hurry(replica) | Self::Send(replica) | Self::Crash(replica) => {
-                Some(replica)
-            }
+            Self::Lead(replica)
+            | Self::Publish(replica)
+            | Self::Vote(replica)
+            | Self::Hurry(replica)
+            | Self::Send(replica)
+            | Self::Crash(replica) => Some(replica),
             Self::Learn | Self::Believe | Self::Mine | Self::Drop | Self::Reorg | Self::Finalize | Self::Tick => None,
         }
     }
 
     /// Returns every step of the model, whether or not it is possible in a given state.
     pub fn all() -> impl Iterator<Item = Self> {
-        let of_one = [Self::Lead, Self::Publish, Self::Hurry, Self::Send, Self::Crash];
+        let of_one = [Self::Lead, Self::Publish, Self::Vote, Self::Hurry, Self::Send, Self::Crash];
         let others = [Self::Learn, Self::Believe, Self::Mine, Self::Drop, Self::Reorg, Self::Finalize, Self::Tick];
         of_one.into_iter().flat_map(|action| LedgerReplica::ALL.map(action)).chain(others)
     }
@@ -74,6 +79,7 @@ impl fmt::Display for LedgerAction {
         match self {
             Self::Lead(replica) => write!(f, "lead {replica:?}"),
             Self::Publish(replica) => write!(f, "publish {replica:?}"),
+            Self::Vote(replica) => write!(f, "vote {replica:?}"),
             Self::Hurry(replica) => write!(f, "hurry {replica:?}"),
             Self::Send(replica) => write!(f, "send {replica:?}"),
             Self::Crash(replica) => write!(f, "crash {replica:?}"),

@@ -43,8 +43,9 @@ impl ModelL1 {
     /// Mines the pooled transaction at the next nonce, during slot `now`. The rollup accepts a checkpoint only in its own slot,
     /// and only once.
     pub(super) fn mine(&mut self, now: Slot) -> Option<()> {
-        let slot = self.pool.remove(&self.transaction_count())?.request.slot;
-        let taken = slot == now && !self.has_landed(slot);
+        let request = self.pool.remove(&self.transaction_count())?.request;
+        let slot = request.slot;
+        let taken = request.bundle_duty().is_some() && slot == now && !self.has_landed(slot);
         self.spent.push(taken.then_some(slot));
         Some(())
     }

@@ -5,7 +5,7 @@ use std::mem::take;
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::state::attempt::AttemptLedger;
-use ollin_consensus::{AttemptContent, AttemptRequest, Fees, NonceOutcome, PublisherState, RecordedAttempt};
+use ollin_consensus::{AttemptContent, AttemptRequest, Fees, NonceOutcome, ProposerCalls, PublisherState, RecordedAttempt};
 use ollin_guard::{Duty, DutyKind};
 use ollin_protocol::units::{L1BlockNumber, SigningRoot};
 use ollin_publisher::decide::{self, PublishFacts, decide};
@@ -21,6 +21,13 @@ use crate::model::log::ModelPayload;
 const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 /// The length of a slot, in seconds. The slot's L1 block comes one second after its start.
 const SLOT_SECONDS: u64 = 2;
+
+/// The content that the leader wants to send for the current slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    Bundle,
+    VotesAlone,
+}
 
 /// The transition function of the L1 publishing model, for one configuration and one set of dropped rules.
 #[derive(Clone, Debug)]
@@ -46,7 +53,8 @@ impl LedgerProtocol {
         }
         match action {
             LedgerAction::Lead(replica) => (state.leader != replica).then(|| LedgerState { leader: replica, ..state.clone() }),
-            LedgerAction::Publish(replica) => self.publish(state, replica),
+            LedgerAction::Publish(replica) => self.publish(state, replica, Wanted::Bundle),
+            LedgerAction::Vote(replica) => self.may_vote(state).then(|| self.publish(state, replica, Wanted::VotesAlone))?,
             LedgerAction::Hurry(replica) => self.prepare_unrecorded(state, replica),
             LedgerAction::Send(replica) => self.send(state, replica),
             LedgerAction::Crash(replica) => state.prepared[replica as usize].map(|_| with_prepared(state.clone(), replica, None)),
@@ -69,19 +77,28 @@ impl LedgerProtocol {
         Ok(!end.has_one_live_attempt())
     }
 
+    /// Checks whether votes may be sent alone. As in the production publisher, a slot gets at most one such mined transaction.
+    /// The limit of two nonces a slot keeps the model finite.
+    fn may_vote(&self, state: &LedgerState) -> bool {
+        let mined = state.ledger.publisher(PUBLISHER).mined;
+        let is_own = |attempt: &RecordedAttempt| attempt.request.slot == state.now && attempt.root.is_none();
+        let has_room = state.l1.transaction_count() < 2 * state.now.get();
+        self.world.has_votes && has_room && !mined.iter().flat_map(|mined| &mined.attempts).any(is_own)
+    }
+
     /// Runs one iteration of the leader's publisher for the current slot. Returns the state in which `replica` holds an attempt
     /// ready to send, or `None` if it is not the leader or has nothing to send.
-    fn publish(&self, state: &LedgerState, replica: LedgerReplica) -> Option<LedgerState> {
-        if state.leader != replica || state.l1.has_landed(state.now) {
+    fn publish(&self, state: &LedgerState, replica: LedgerReplica, wanted: Wanted) -> Option<LedgerState> {
+        if state.leader != replica || wanted == Wanted::Bundle && state.l1.has_landed(state.now) {
             return None;
         }
         let known = state.ledger.publisher(PUBLISHER);
         let newest = known.at_next_nonce().last().map(|newest| self.as_sent(*newest));
         let is_sent = newest.is_some() && state.prepared[replica as usize] == newest;
-        match (self.decide(state, &known, is_sent), newest) {
+        match (self.decide(state, &known, is_sent, wanted), newest) {
             (decide::PublishAction::Record, _) => {
                 let mut next = state.clone();
-                let attempt = self.record(&mut next.ledger, state, replica)?;
+                let attempt = self.record(&mut next.ledger, state, replica, wanted)?;
                 Some(with_prepared(next, replica, Some(attempt)))
             }
             (decide::PublishAction::Send, Some(_)) if !is_sent => Some(with_prepared(state.clone(), replica, newest)),
@@ -98,11 +115,12 @@ impl LedgerProtocol {
     ///
     /// `decide` also notices when the log treats a nonce as spent although L1 does not. That check is disabled if `NoSingleWord`
     /// or `MinedIsNotFinal` is dropped, because it would hide the violation that the dropped rule prevents.
-    fn decide(&self, state: &LedgerState, known: &PublisherState, is_sent: bool) -> decide::PublishAction {
+    fn decide(&self, state: &LedgerState, known: &PublisherState, is_sent: bool, wanted: Wanted) -> decide::PublishAction {
         let slot_start = state.now.get() * SLOT_SECONDS;
         let looks_again = self.keeps(LedgerRule::NoSingleWord) && self.keeps(LedgerRule::MinedIsNotFinal);
         decide(&PublishFacts {
             slot: state.now,
+            has_bundle: wanted == Wanted::Bundle,
             open: known.at_next_nonce(),
             spent: known.has_spent_open_nonce(state.l1.transaction_count()),
             behind_gap: looks_again && known.has_nonce_gap(state.l1.transaction_count()),
@@ -119,16 +137,29 @@ impl LedgerProtocol {
     }
 
     /// Records the next attempt in `ledger`, with the nonce and fees that the production publisher would choose.
-    fn record(&self, ledger: &mut AttemptLedger, state: &LedgerState, replica: LedgerReplica) -> Option<RecordedAttempt> {
+    fn record(
+        &self,
+        ledger: &mut AttemptLedger,
+        state: &LedgerState,
+        replica: LedgerReplica,
+        wanted: Wanted,
+    ) -> Option<RecordedAttempt> {
         let known = ledger.publisher(PUBLISHER);
         let nonce = known.next_nonce.unwrap_or(state.l1.transaction_count());
         let earlier: Vec<Fees> = known.at_next_nonce().iter().map(|attempt| attempt.request.fees).collect();
         let duty = Duty { slot: state.now, kind: DutyKind::AttestationsAndSigners, attester: Address::ZERO };
+        let votes = ProposerCalls {
+            attester: duty.attester,
+            has_bundle: false,
+            has_signal: true,
+            has_slashing_vote: false,
+            execution: None,
+        };
         let request = AttemptRequest {
             slot: state.now,
             publisher: PUBLISHER,
             nonce,
-            content: AttemptContent::Bundle { duty },
+            content: if wanted == Wanted::Bundle { AttemptContent::Bundle { duty } } else { AttemptContent::Calls(votes) },
             gas_limit: 1,
             fees: next_fees(&MARKET, &earlier, &FeeCaps::default()).ok()?,
         };
@@ -159,7 +190,7 @@ impl LedgerProtocol {
         if self.keeps(LedgerRule::RecordedBeforeSent) {
             return None;
         }
-        let attempt = self.record(&mut state.ledger.clone(), state, replica)?;
+        let attempt = self.record(&mut state.ledger.clone(), state, replica, Wanted::Bundle)?;
         Some(with_prepared(state.clone(), replica, Some(attempt)))
     }
 
@@ -172,8 +203,10 @@ impl LedgerProtocol {
             return None;
         }
         let mut next = state.clone();
-        let payload = if attempt.root == Some(root(ModelPayload::X)) { ModelPayload::X } else { ModelPayload::Y };
-        next.released.entry(slot).or_default().add(payload);
+        if let Some(sent) = attempt.root {
+            let payload = if sent == root(ModelPayload::X) { ModelPayload::X } else { ModelPayload::Y };
+            next.released.entry(slot).or_default().add(payload);
+        }
         next.l1.arrive(attempt);
         let newest = state.newest_at(nonce).map(|newest| self.as_sent(newest));
         let has_met = newest.is_some() && (newest == Some(attempt) || newest.as_ref() == state.l1.pool.get(&nonce));

@@ -18,20 +18,25 @@ pub struct LedgerConfig {
     pub attempts: usize,
     /// The maximum number of reorgs, each of which removes one block that is not final.
     pub reorgs: u8,
+    /// True if the leader may also send votes without a bundle, at any time in a slot.
+    pub has_votes: bool,
 }
 
 impl LedgerConfig {
     /// A configuration with one slot, whose attempt can be replaced with higher fees.
-    pub const ONE_SLOT: Self = Self { name: "l1", replicas: 3, slots: 1, attempts: 2, reorgs: 1 };
+    pub const ONE_SLOT: Self = Self { name: "l1", replicas: 3, slots: 1, attempts: 2, reorgs: 1, has_votes: false };
     /// A configuration with two slots, in which the second must deal with the attempts left over from the first.
-    pub const TWO_SLOTS: Self = Self { name: "l1-two-slots", replicas: 3, slots: 2, attempts: 2, reorgs: 1 };
+    pub const TWO_SLOTS: Self = Self { name: "l1-two-slots", replicas: 3, slots: 2, attempts: 2, reorgs: 1, has_votes: false };
+    /// A configuration with two slots, in which transactions that carry only votes compete with the bundles for nonces.
+    pub const VOTES: Self = Self { name: "l1-votes", replicas: 2, slots: 2, attempts: 1, reorgs: 1, has_votes: true };
     /// A configuration with three slots, two replicas and up to two reorgs.
-    pub const THREE_SLOTS: Self = Self { name: "l1-three-slots", replicas: 2, slots: 3, attempts: 2, reorgs: 2 };
+    pub const THREE_SLOTS: Self =
+        Self { name: "l1-three-slots", replicas: 2, slots: 3, attempts: 2, reorgs: 2, has_votes: false };
 
     /// The configurations that take seconds to check. The tests run them.
     pub const SHORT: [Self; 2] = [Self::ONE_SLOT, Self::TWO_SLOTS];
     /// The configurations that take minutes to check. `chaos model --full` runs them.
-    pub const FULL: [Self; 1] = [Self::THREE_SLOTS];
+    pub const FULL: [Self; 2] = [Self::VOTES, Self::THREE_SLOTS];
 }
 
 impl fmt::Display for LedgerConfig {

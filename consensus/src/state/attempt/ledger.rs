@@ -8,7 +8,7 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use super::{AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, PublisherState, RecordedAttempt};
+use super::{AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, PublisherState, RecordedAttempt};
 
 /// The maximum number of publishers in one cluster.
 pub const MAX_PUBLISHERS: usize = 256;
@@ -95,7 +95,7 @@ impl AttemptLedger {
         let unused = request.nonce.checked_add(1).ok_or(full("nonces", MAX_NONCES, MAX_NONCES))?;
         let number = u32::try_from(earlier.len()).map_err(|_| full("attempts", earlier.len(), MAX_ATTEMPTS))?;
         let held_blobs = earlier.iter().any(|attempt| attempt.holds_blobs) && !planted(Fault::BlobsDropped);
-        let holds_blobs = root.is_some() || held_blobs;
+        let holds_blobs = root.is_some() || request.calls().is_some() || held_blobs;
 
         let publisher = self.publishers.entry(request.publisher).or_insert(PublisherRecord {
             unused,
@@ -267,7 +267,7 @@ impl NonceRecord {
         for (position, attempt) in self.attempts.iter().enumerate() {
             let request = &attempt.request;
             let belongs = request.publisher == publisher && request.nonce == number;
-            let blobs = attempt.root.is_some() || earlier.iter().any(|attempt| attempt.holds_blobs);
+            let blobs = attempt.root.is_some() || request.calls().is_some() || earlier.iter().any(|attempt| attempt.holds_blobs);
             let counted = usize::try_from(attempt.number).is_ok_and(|counted| counted == position);
             if !belongs || !counted || attempt.holds_blobs != blobs || check_fees(&request.fees, earlier).is_err() {
                 return false;
@@ -278,19 +278,15 @@ impl NonceRecord {
     }
 }
 
-/// Validates the attempt's content and returns the root to record with it. A bundle's duty must be bound to a root. A
-/// cancellation has no root.
+/// Validates the attempt's bundle and returns the root to record with it. A bundle's duty must be bound to a root. An attempt
+/// without a bundle has no root.
 fn check_content(request: &AttemptRequest, bundle_root: Option<SigningRoot>) -> Result<Option<SigningRoot>, AttemptRefusal> {
-    match request.content {
-        AttemptContent::Cancellation => Ok(None),
-        AttemptContent::Bundle { duty } => {
-            let is_bundle = duty.kind == DutyKind::AttestationsAndSigners && duty.slot == request.slot;
-            match bundle_root {
-                Some(root) if is_bundle => Ok(Some(root)),
-                None if planted(Fault::UnboundBundle) => Ok(None),
-                Some(_) | None => Err(AttemptRefusal::NoBundle { duty, slot: request.slot }),
-            }
-        }
+    let Some(duty) = request.bundle_duty() else { return Ok(None) };
+    let is_bundle = duty.kind == DutyKind::AttestationsAndSigners && duty.slot == request.slot;
+    match bundle_root {
+        Some(root) if is_bundle => Ok(Some(root)),
+        None if planted(Fault::UnboundBundle) => Ok(None),
+        Some(_) | None => Err(AttemptRefusal::NoBundle { duty, slot: request.slot }),
     }
 }
 

@@ -177,6 +177,7 @@ fn is_raft_request(request: &FrameRequest) -> bool {
         | FrameRequest::Members(_)
         | FrameRequest::Evidence(_)
         | FrameRequest::Upgrade
+        | FrameRequest::VotePolicy(_)
         | FrameRequest::Relay(_)
         | FrameRequest::Draft(_)
         | FrameRequest::Report(_)

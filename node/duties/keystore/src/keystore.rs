@@ -24,7 +24,10 @@ use crate::key::{Key, LocalKeyError};
 use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
 use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
 use crate::signer::Signer;
-use crate::transaction::{self, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction};
+use crate::transaction::{
+    self, CallParts, SignedTransaction, TargetRollup, TransactionError, TransactionParts, UnsignedTransaction,
+};
+use crate::typed_data;
 
 /// The minimum number of signatures that each extra thread must get when a batch is signed in parallel. Fewer do not justify
 /// starting a thread.
@@ -173,7 +176,8 @@ impl Keystore {
     /// # Errors
     /// [`SignError`], in which case no signature has been released.
     pub async fn sign(&self, grant: Grant, deadline: Instant) -> Result<SignedDuty, SignError> {
-        self.sign_with_typed_data(grant, None, deadline).await
+        let typed_data = typed_data::of_vote(grant.payload());
+        self.sign_with_typed_data(grant, typed_data.as_deref(), deadline).await
     }
 
     /// Signs a granted duty for an official node, like [`Keystore::sign`].
@@ -358,6 +362,17 @@ impl Keystore {
     /// [`SignError`], in which case no transaction has been released.
     pub fn sign_attempt(&self, grant: AttemptGrant, parts: TransactionParts) -> Result<SignedTransaction, SignError> {
         let unsigned = transaction::build_bundle(self.target_rollup(), grant.attempt(), grant.bundle(), parts)?;
+        self.sign_transaction(grant.attempt(), unsigned)
+    }
+
+    /// Signs the L1 transaction of a recorded attempt with a proposer's calls, such as a bundle with votes. The same attempt
+    /// always gives the same bytes.
+    ///
+    /// # Errors
+    /// [`SignError`], in which case no transaction has been released.
+    pub fn sign_calls(&self, grant: AttemptGrant, parts: &CallParts) -> Result<SignedTransaction, SignError> {
+        let bound = (grant.bundle().map(Arc::as_ref), grant.votes());
+        let unsigned = transaction::build_calls(self.target_rollup(), grant.attempt(), bound, parts)?;
         self.sign_transaction(grant.attempt(), unsigned)
     }
 

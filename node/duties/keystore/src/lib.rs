@@ -38,10 +38,11 @@ mod remote;
 mod signer;
 mod signer_health;
 mod transaction;
+mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use fault::{KeystoreError, KeystoreFault};
 pub use file::{BlsSource, KeystoreWarning, UnboundKeystore};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
-pub use transaction::{SignedTransaction, TransactionError, TransactionParts};
+pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

@@ -54,7 +54,7 @@ pub(crate) enum RemoteError {
     TooLarge { longest: usize },
     #[error("JSON-RPC error {code}: {message}")]
     Refused { code: i64, message: String },
-    #[error("a remote signer cannot sign votes: `eth_sign` cannot produce their digest")]
+    #[error("a remote signer needs the typed data of an EIP-712 message, and only its digest is known")]
     Vote,
     #[error("the signature is not in the form that L1 takes")]
     Form(#[from] SignatureError),

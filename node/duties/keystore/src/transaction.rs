@@ -1,19 +1,24 @@
 //! Construction of the L1 transaction for a recorded attempt. The transaction is built only from data in the signing log, never
 //! from bytes that a caller chose (safety rules R20, R27).
 
+mod calls;
+
 use std::sync::Arc;
 
 use alloy::consensus::transaction::RlpEcdsaEncodableTx;
 use alloy::consensus::{SignableTransaction, Signed, TxEip1559, TxEip4844, TxEip4844WithSidecar};
 use alloy::eips::eip7594::{BlobTransactionSidecarVariant, CELLS_PER_EXT_BLOB};
 use alloy_primitives::{Address, B256, Bytes, Signature as AlloySignature, TxKind, U256};
-use ollin_consensus::{AttemptContent, RecordedAttempt};
+use ollin_consensus::{AttemptContent, Duty, RecordedAttempt};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::blob::{BlobCodecError, BlobCommitment, decode_blob_input};
 use ollin_protocol::multicall::MULTICALL3;
 use ollin_protocol::payload::{BundlePayload, DutyPayload, encode_bundle_calldata};
 use ollin_protocol::signature::{Signature, SignatureError, recover};
 use ollin_protocol::units::{SigningRoot, Slot};
+
+pub use self::calls::CallParts;
+pub(crate) use self::calls::build_calls;
 
 /// The values that the publisher supplies to turn a recorded bundle into a transaction. Each is validated against the log or the
 /// keystore's own settings before signing.
@@ -94,7 +99,7 @@ impl std::fmt::Debug for SignedTransaction {
 /// An error from building or encoding the L1 transaction of a recorded attempt.
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionError {
-    /// A bundle attempt was passed to the function for cancellations, or a cancellation to the function for bundles.
+    /// The attempt was passed to the function for another kind of content.
     #[error("the attempt carries {found}, expected {expected}")]
     Content {
         /// The kind of attempt that was passed.
@@ -133,6 +138,12 @@ pub enum TransactionError {
     /// The bundle's `blob_input`, which holds the blob commitments, cannot be decoded.
     #[error("the bundle's blob input cannot be decoded")]
     BlobInput(#[from] BlobCodecError),
+    /// A call that the attempt records is missing from `CallParts`, or the part does not belong to the recorded call.
+    #[error("the {call} that was supplied is missing or differs from the recorded one")]
+    Call {
+        /// The name of the call, such as `governance signal`.
+        call: &'static str,
+    },
     /// The blob sidecar does not match the blobs that the transaction commits to.
     #[error("the sidecar holds {found} blob(s), expected the {expected} that the transaction commits to, with their proofs")]
     Sidecar { found: usize, expected: usize },
@@ -192,25 +203,44 @@ pub(crate) fn build_bundle(
     parts: TransactionParts,
 ) -> Result<UnsignedTransaction, TransactionError> {
     let (AttemptContent::Bundle { duty }, Some(bundle)) = (attempt.request.content, bundle) else {
-        return Err(TransactionError::Content { found: "a cancellation", expected: "a bundle" });
+        return Err(TransactionError::Content { found: describe(attempt.request.content), expected: "a bundle" });
     };
     check_targets(bound, &parts)?;
+    let signature = parts.attestations_and_signers_signature;
+    let commitments = check_bundle(attempt, duty, bundle, &signature)?;
+    let input = encode_bundle_calldata(parts.rollup, bundle, &signature);
+    Ok(blob_transaction(bound.chain_id, attempt, parts.multicall, input.into(), &commitments))
+}
+
+/// Checks that `bundle` is the bundle that the attempt records, and that `signature` is the proposer's signature over it. Returns
+/// the commitments to the bundle's blobs.
+fn check_bundle(
+    attempt: &RecordedAttempt,
+    duty: Duty,
+    bundle: &BundlePayload,
+    signature: &Signature,
+) -> Result<Vec<BlobCommitment>, TransactionError> {
     let slot = bundle.propose.header.slot;
     if slot != attempt.request.slot || slot != duty.slot {
         return Err(TransactionError::Slot { bundle: slot, attempt: attempt.request.slot });
     }
-    let computed = DutyPayload::Bundle(bundle.as_ref().clone()).signing_root();
+    let computed = DutyPayload::Bundle(bundle.clone()).signing_root();
     if attempt.root != Some(computed) && !planted(Fault::OtherBundleSent) {
         return Err(TransactionError::Root { computed, recorded: attempt.root });
     }
-    let signature = parts.attestations_and_signers_signature;
-    let found = recover(&computed, &signature)?;
+    let found = recover(&computed, signature)?;
     if found != duty.attester {
         return Err(TransactionError::Signer { found, expected: duty.attester });
     }
-    let commitments = decode_blob_input(&bundle.blob_input)?;
-    let input = encode_bundle_calldata(parts.rollup, bundle, &signature);
-    Ok(blob_transaction(bound.chain_id, attempt, parts.multicall, input.into(), &commitments))
+    Ok(decode_blob_input(&bundle.blob_input)?)
+}
+
+const fn describe(content: AttemptContent) -> &'static str {
+    match content {
+        AttemptContent::Bundle { .. } => "a bundle",
+        AttemptContent::Cancellation => "a cancellation",
+        AttemptContent::Calls(_) => "a proposer's calls",
+    }
 }
 
 /// Builds a cancellation, which is a zero-value transfer from the publisher to itself. It carries a blob of zeros if the
@@ -220,7 +250,7 @@ pub(crate) fn build_cancellation(
     attempt: &RecordedAttempt,
 ) -> Result<UnsignedTransaction, TransactionError> {
     if !matches!(attempt.request.content, AttemptContent::Cancellation) {
-        return Err(TransactionError::Content { found: "a bundle", expected: "a cancellation" });
+        return Err(TransactionError::Content { found: describe(attempt.request.content), expected: "a cancellation" });
     }
     let (request, fees) = (&attempt.request, &attempt.request.fees);
     if attempt.holds_blobs && !planted(Fault::CancellationWithoutBlob) {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
+use alloy::dyn_abi::TypedData;
 use alloy_primitives::{Address, B256, address, hex};
 use axum::routing::post;
 use axum::{Json, Router};
@@ -116,8 +117,10 @@ impl VaryingSigner {
         let (secret, asked): (SecretKey, _) = (secret[2..].parse().unwrap(), Arc::new(AtomicU8::new(0)));
         let count = Arc::clone(&asked);
         let answer = move |Json(call): Json<Value>| async move {
-            // The keystore forwards typed data without parsing it, so the tests pass the digest itself as the typed data.
-            let hash = call["params"][1].as_str().unwrap().parse().unwrap();
+            // The keystore forwards an official node's typed data without parsing it, so those tests pass the digest itself.
+            let message = call["params"][1].as_str().unwrap();
+            let digest_of_typed_data = || serde_json::from_str::<TypedData>(message).unwrap().eip712_signing_hash().unwrap();
+            let hash = message.parse().unwrap_or_else(|_| digest_of_typed_data());
             let root = match call["method"].as_str().unwrap() {
                 "eth_sign" => eip191(hash),
                 "eth_signTypedData" => SigningRoot::new(hash),
@@ -352,10 +355,19 @@ async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
     assert_eq!((grant.recorded(), world.outlets().len()), (None, 0));
     let signer = VaryingSigner::start(KEY_0).await;
     world.with_signer(&signer.url).sign(grant, deadline()).await.unwrap();
+    world.log.shutdown().await;
+}
 
-    let vote = world.claim(ATTESTER, &signal(CHAIN, ROLLUP), DutyKind::GovernanceVote).await;
-    let refused = world.with_signer(&signer.url).sign(vote, deadline()).await;
-    assert!(matches!(refused, Err(SignError::Signer { .. })), "`eth_sign` cannot sign a vote: {refused:?}");
+/// The remote signer computes each digest itself from the typed data, with alloy's general EIP-712 encoder.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_remote_signer_signs_votes_from_their_typed_data() {
+    let world = KeystoreFixture::created().await;
+    let keystore = world.with_signer(&VaryingSigner::start(KEY_0).await.url);
+    let vote = SlashingVote { chain_id: CHAIN, verifying_contract: Address::repeat_byte(2), votes: vec![1, 0xc0], slot: SLOT };
+    for payload in [signal(CHAIN, ROLLUP), DutyPayload::SlashingVote(vote)] {
+        let signed = keystore.sign(world.claim(ATTESTER, &payload, payload.kind()).await, deadline()).await.unwrap();
+        assert_eq!(recover(&payload.signing_root(), &signed.signature).unwrap(), ATTESTER);
+    }
     world.log.shutdown().await;
 }
 

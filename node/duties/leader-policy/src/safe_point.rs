@@ -46,7 +46,9 @@ pub(super) fn is_safe(log: &SigningLog, chain: Option<&ChainHandles>) -> bool {
     safe(SlotMilestones {
         claimed: is_bound(DutyKind::CheckpointProposal),
         collecting: peers.is_some() && is_bound(DutyKind::Attestation) && !is_bound(DutyKind::AttestationsAndSigners),
-        attempted: attempts.into_iter().any(|attempt| attempt.request.slot == slot),
+        attempted: attempts
+            .into_iter()
+            .any(|attempt| attempt.request.slot == slot && attempt.request.calls().is_none_or(|calls| calls.has_bundle)),
         landed: archiver.view().borrow().tip.slot.is_some_and(|tip| tip >= slot),
     })
 }

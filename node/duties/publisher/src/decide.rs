@@ -8,6 +8,8 @@ use ollin_protocol::units::Slot;
 #[derive(Clone, Debug)]
 pub struct PublishFacts<'a> {
     pub slot: Slot,
+    /// True if the slot's bundle is to be sent, and false if only its votes are.
+    pub has_bundle: bool,
     /// The attempts recorded at the nonce that L1 mines next, oldest first.
     pub open: &'a [RecordedAttempt],
     /// True if a nonce with recorded attempts is spent on L1, and it is not yet known which attempt was mined.
@@ -77,12 +79,22 @@ pub fn decide(facts: &PublishFacts<'_>) -> PublishAction {
     if newest.request.slot < facts.slot && !planted(Fault::OldAttemptResent) {
         return facts.unless_behind_gap(PublishAction::Record);
     }
+    // A bundle replaces votes that were sent alone, but votes never replace a bundle.
+    match (facts.has_bundle, newest.request.bundle_duty().is_some()) {
+        (true, false) => return facts.unless_behind_gap(PublishAction::Record),
+        (false, true) => return PublishAction::Wait,
+        (true, true) | (false, false) => {}
+    }
     if facts.sent_at.is_none() {
         return PublishAction::Send;
     }
-    let of_slot = facts.open.iter().filter(|attempt| attempt.request.slot == facts.slot).count();
+    let is_counted = |attempt: &&RecordedAttempt| {
+        attempt.request.slot == facts.slot && attempt.request.calls().is_none_or(|calls| calls.has_bundle)
+    };
+    let of_slot = facts.open.iter().filter(is_counted).count();
     match is_stalled {
-        true if of_slot < facts.max_attempts => facts.unless_behind_gap(PublishAction::Record),
+        // Votes alone are not raised within their slot, because each attempt doubles what the next checkpoint may have to pay.
+        true if facts.has_bundle && of_slot < facts.max_attempts => facts.unless_behind_gap(PublishAction::Record),
         // Resend the stalled attempt, because L1's transaction pools may have dropped it.
         true => PublishAction::Send,
         false => PublishAction::Wait,
@@ -117,7 +129,7 @@ pub(crate) fn waits_since(head_time: u64, now: u64, l1_slot_duration: u64) -> u6
 mod tests {
     use super::*;
     use alloy::primitives::Address;
-    use ollin_consensus::{AttemptRequest, Fees};
+    use ollin_consensus::{AttemptRequest, Fees, ProposerCalls};
     use ollin_guard::{Duty, DutyKind};
 
     fn attempt(slot: u64, number: u32) -> RecordedAttempt {
@@ -138,6 +150,7 @@ mod tests {
     fn facts(open: &[RecordedAttempt]) -> PublishFacts<'_> {
         PublishFacts {
             slot: Slot::new(9),
+            has_bundle: true,
             open,
             spent: false,
             behind_gap: false,
@@ -177,6 +190,30 @@ mod tests {
             "the pools may have lost it"
         );
         assert_eq!(decide(&PublishFacts { sent_at: Some(998), ..facts(&four) }), PublishAction::Wait);
+    }
+
+    fn votes_alone(slot: u64) -> RecordedAttempt {
+        let mut attempt = attempt(slot, 0);
+        let attester = Address::ZERO;
+        let calls = ProposerCalls { attester, has_bundle: false, has_signal: true, has_slashing_vote: false, execution: None };
+        attempt.request.content = AttemptContent::Calls(calls);
+        attempt
+    }
+
+    #[test]
+    fn a_bundle_replaces_votes_that_were_sent_alone_and_they_use_up_none_of_its_attempts() {
+        assert_eq!(decide(&PublishFacts { sent_at: Some(1000), ..facts(&[votes_alone(9)]) }), PublishAction::Record);
+        let open = [votes_alone(9), attempt(9, 1)];
+        assert_eq!(decide(&PublishFacts { sent_at: Some(900), max_attempts: 2, ..facts(&open) }), PublishAction::Record);
+    }
+
+    #[test]
+    fn votes_alone_never_replace_their_slots_bundle_and_are_never_raised() {
+        let for_votes = |open: &[RecordedAttempt], sent_at| decide(&PublishFacts { has_bundle: false, sent_at, ..facts(open) });
+        assert_eq!(for_votes(&[attempt(9, 0)], None), PublishAction::Wait);
+        assert_eq!(for_votes(&[attempt(9, 0)], Some(900)), PublishAction::Wait);
+        assert_eq!(for_votes(&[votes_alone(9)], Some(900)), PublishAction::Send);
+        assert_eq!(for_votes(&[votes_alone(8)], Some(900)), PublishAction::Record);
     }
 
     #[test]

@@ -42,7 +42,20 @@ pub struct FeeCaps {
     pub transaction_wei: u128,
 }
 
+/// The share of the fee caps that a transaction without a checkpoint may use, as a divisor.
+const VOTES_SHARE_DIVISOR: u128 = 4;
+
 impl FeeCaps {
+    /// Returns the caps for a transaction without a checkpoint. They are low enough that the next checkpoint can always replace
+    /// the transaction, or its cancellation, by doubling the fees.
+    pub fn for_votes(&self) -> Self {
+        Self {
+            max_fee_wei: self.max_fee_wei / VOTES_SHARE_DIVISOR,
+            max_blob_fee_wei: self.max_blob_fee_wei / VOTES_SHARE_DIVISOR,
+            transaction_wei: self.transaction_wei / VOTES_SHARE_DIVISOR,
+        }
+    }
+
     /// Returns the caps for a cancellation, with the per-gas limits doubled. A cancellation must pay twice the fees of a bundle
     /// that may already be at the cap. It still costs less, because it uses a fraction of the gas.
     pub fn for_cancellation(&self) -> Self {

@@ -1,28 +1,34 @@
-//! Holds this process's in-memory state while it publishes one slot's bundle. A new leader can rebuild all of it from the log.
+//! Holds this process's in-memory state while it publishes one slot's transaction. A new leader can rebuild all of it from the log.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use alloy::eips::eip7594::BlobTransactionSidecarVariant;
 use alloy::primitives::{Address, B256};
-use ollin_consensus::PublisherState;
+use ollin_consensus::{AttemptContent, ProposerCalls, PublisherState, RecordedAttempt};
+use ollin_guard::Duty;
 use ollin_protocol::units::Slot;
 
 use crate::report::{LatestMissCause, PublishMissCause, PublishReport};
 use crate::signed_bundle::SignedBundle;
 
-/// The state of publishing one slot's bundle to L1.
+/// The state of publishing one slot's bundle to L1, or of sending the slot's other calls without a bundle.
 pub(crate) struct PublishJob {
     pub(crate) slot: Slot,
+    /// The slot's proposer.
+    pub(crate) attester: Address,
     /// The L1 account that sends the transaction.
     pub(crate) publisher: Address,
-    pub(crate) material: SignedBundle,
+    /// The bundle, or `None` if the job sends only votes or the execution of a slashing round.
+    pub(crate) bundle: Option<SignedBundle>,
     pub(crate) blobs: BlobTransactionSidecarVariant,
     /// The L1 time at which this process last sent each attempt, keyed by nonce and attempt number.
     pub(crate) sent_at: BTreeMap<(u64, u32), u64>,
     rest: Option<IdleState>,
     /// The hash of the L1 block on which the bundle was last simulated, and the gas limit that resulted.
     pub(crate) gas_limit: Option<(B256, u64)>,
+    /// The bundle together with the votes that passed the last simulation, and the gas limit for all of them.
+    pub(crate) with_votes: Option<(ProposerCalls, u64)>,
     /// The number of this slot's transactions that were mined without the rollup accepting the checkpoint.
     pub(crate) reverted: u32,
     /// The reason why the checkpoint is not on L1 yet.
@@ -38,18 +44,39 @@ struct IdleState {
 }
 
 impl PublishJob {
-    pub(crate) fn new(publisher: Address, material: SignedBundle, blobs: BlobTransactionSidecarVariant) -> Self {
+    pub(crate) fn new(publisher: Address, bundle: SignedBundle, blobs: BlobTransactionSidecarVariant) -> Self {
+        let Duty { slot, attester, .. } = bundle.duty;
+        Self { bundle: Some(bundle), ..Self::without_bundle(publisher, attester, slot, blobs) }
+    }
+
+    /// Creates a job for the calls that do not travel with the slot's checkpoint. `blobs` holds one blob of zeros.
+    pub(crate) fn without_bundle(
+        publisher: Address,
+        attester: Address,
+        slot: Slot,
+        blobs: BlobTransactionSidecarVariant,
+    ) -> Self {
         Self {
-            slot: material.duty.slot,
+            slot,
+            attester,
             publisher,
-            material,
+            bundle: None,
             blobs,
             sent_at: BTreeMap::new(),
             rest: None,
             gas_limit: None,
+            with_votes: None,
             reverted: 0,
             obstacle: LatestMissCause::default(),
         }
+    }
+
+    /// Checks whether `attempt` was recorded for this job. A slot's bundle and its other calls are separate jobs, but either may
+    /// send the slot's cancellation.
+    pub(crate) fn owns(&self, attempt: &RecordedAttempt) -> bool {
+        let request = &attempt.request;
+        let is_same_kind = request.bundle_duty().is_some() == self.bundle.is_some();
+        request.slot == self.slot && (is_same_kind || request.content == AttemptContent::Cancellation)
     }
 
     /// Marks the job as idle until L1 or the log changes. Polling without a change is wasteful, because each poll calls an L1
@@ -66,7 +93,8 @@ impl PublishJob {
     /// Records why the checkpoint is not on L1 yet. A repeated reason is logged only once.
     pub(crate) fn note_problem(&mut self, miss_cause: PublishMissCause, reason: String) {
         if self.obstacle.note(miss_cause, reason.clone()) {
-            tracing::warn!(slot = %self.slot, publisher = %self.publisher, reason, "not published yet");
+            let problem = if self.bundle.is_some() { "not published yet" } else { "the slot's votes are not sent yet" };
+            tracing::warn!(slot = %self.slot, publisher = %self.publisher, reason, "{problem}");
         }
     }
 

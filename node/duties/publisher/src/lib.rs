@@ -1,8 +1,8 @@
 //! Publishes a slot's claimed checkpoint to the rollup contract on L1. A transaction is sent only after its attempt has been
 //! recorded in the signing log.
 //!
-//! The log alone drives the publisher, and nothing is handed over in memory. A new leader therefore continues with the same
-//! transaction.
+//! The log alone drives the publishing of a checkpoint, and nothing that it needs is handed over in memory. A new leader therefore
+//! continues with the same transaction.
 //!
 //! A checkpoint reaches L1 in these steps:
 //!
@@ -14,6 +14,10 @@
 //! 5. Once the nonce is spent, the publisher looks up which attempt was mined. [`origin`] matches the mined transaction to an
 //!    attempt if the attempt can no longer be signed again to get its hash.
 //! 6. [`finality`] tracks the mined transaction until it is final or lost in a reorg.
+//!
+//! The slot's votes arrive as [`ReadyCalls`], and join the checkpoint's transaction if that costs the checkpoint nothing. Votes
+//! that were left out, and the execution of a slashing round, are sent in a transaction of their own. That happens only after the
+//! checkpoint has landed, or when the slot can no longer get one.
 //!
 //! [`decide`], [`fees`], [`origin`] and [`finality`] are pure. The `absence` and `first_nonce` modules handle the facts on which
 //! all L1 endpoints must agree (rule R21).
@@ -28,9 +32,11 @@ mod job;
 mod mock_endpoint;
 pub mod origin;
 mod publisher;
+mod ready_calls;
 mod report;
 mod sidecar;
 mod signed_bundle;
 
 pub use publisher::{Publisher, PublisherConfig};
+pub use ready_calls::ReadyCalls;
 pub use report::{PublishMissCause, PublishReport};

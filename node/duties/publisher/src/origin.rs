@@ -15,7 +15,7 @@ pub fn match_attempt<'a>(open: &'a [RecordedAttempt], multicall: Address, spent:
         let request = &attempt.request;
         let blob_cap = attempt.holds_blobs.then_some(request.fees.max_fee_per_blob_gas);
         let target = match request.content {
-            AttemptContent::Bundle { .. } => multicall,
+            AttemptContent::Bundle { .. } | AttemptContent::Calls(_) => multicall,
             AttemptContent::Cancellation => request.publisher,
         };
         spent.to == Some(target)

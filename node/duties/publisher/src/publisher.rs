@@ -3,8 +3,10 @@
 mod attempt;
 mod error;
 mod outcome;
+mod simulation;
 #[cfg(test)]
 mod tests;
+mod votes;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use ollin_archiver::{ArchiverHandle, ArchiverView};
 use ollin_clock::slot_to_publish;
 use ollin_consensus::{AttemptContent, ClaimRequest, Fees, RecordedAttempt, Role, SigningLog, Term, failpoint};
 use ollin_guard::{Duty, DutyKind};
-use ollin_keystore::Keystore;
+use ollin_keystore::{Keystore, SignedDuty};
 use ollin_l1::{L1, L1Head, L1Receipt};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::schedule::Schedule;
@@ -26,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::error::PublishStepError;
 use self::outcome::{InconclusivePolls, POLL_BACKOFF};
+use self::votes::VotesState;
 use crate::absence::Dispute;
 use crate::decide::{PublishAction, PublishFacts, decide};
 use crate::fees::FeeCaps;
@@ -56,7 +59,7 @@ pub struct PublisherConfig {
 /// The result of one publishing step for a slot's bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PublishPollOutcome {
-    /// The checkpoint is on L1, so the slot needs no more work.
+    /// The job's transaction has done its work on L1, or there is nothing left to send.
     Concluded,
     /// The step changed what must happen next, so the next step can run without waiting for L1.
     PollAgain,
@@ -94,6 +97,7 @@ pub struct Publisher {
     /// The time of the last failure to start publishing a claimed bundle.
     not_ready_at: Option<Instant>,
     reports: mpsc::Sender<PublishReport>,
+    votes: VotesState,
 }
 
 impl Publisher {
@@ -124,6 +128,7 @@ impl Publisher {
             not_ready: None,
             not_ready_at: None,
             reports,
+            votes: VotesState::default(),
         }
     }
 
@@ -150,6 +155,7 @@ impl Publisher {
                         self.term = term;
                         self.job = None;
                         self.concluded = None;
+                        (self.votes.job, self.votes.concluded) = (None, None);
                         self.hashes.clear();
                         settle_at = Instant::now();
                     }
@@ -160,6 +166,7 @@ impl Publisher {
             }
             let seen = view.borrow().clone();
             self.publish(&seen).await;
+            self.publish_votes(&seen).await;
             if Instant::now() >= settle_at {
                 self.settle_all().await;
                 settle_at = Instant::now() + SETTLE_INTERVAL;
@@ -206,13 +213,26 @@ impl Publisher {
                 Err(error) => self.not_ready(slot, &error),
             }
         }
-        let log = &self.log;
-        let is_due = |job: &mut PublishJob| !job.is_idle(head.hash, &log.publisher_state(job.publisher), POLL_BACKOFF);
-        let Some(mut job) = self.job.take_if(is_due) else { return };
-        match self.step(&mut job, head).await {
-            Ok(PublishPollOutcome::Concluded) => {
-                self.concluded = Some(slot);
-                return;
+        let Some(mut job) = self.job.take() else { return };
+        if self.advance(&mut job, head).await {
+            self.concluded = Some(slot);
+        } else {
+            self.job = Some(job);
+        }
+    }
+
+    /// Takes the job's next step unless the job is idle, and returns true if the job is finished.
+    async fn advance(&mut self, job: &mut PublishJob, head: &L1Head) -> bool {
+        if job.is_idle(head.hash, &self.log.publisher_state(job.publisher), POLL_BACKOFF) {
+            return false;
+        }
+        match self.step(job, head).await {
+            Ok(PublishPollOutcome::Concluded) | Err(PublishStepError::NoCalls) => return true,
+            // Nobody has to be told why votes came too late, whereas a checkpoint's job stays to report its missed slot.
+            Err(PublishStepError::SlotOver) if job.bundle.is_none() => return true,
+            Err(error) if job.bundle.is_none() && error.is_too_expensive() => {
+                tracing::warn!(slot = %job.slot, %error, "the slot's votes are not sent, to keep enough for the next checkpoint");
+                return true;
             }
             Ok(PublishPollOutcome::PollAgain) => {}
             Ok(PublishPollOutcome::WaitForL1) => job.rest(head.hash, self.log.publisher_state(job.publisher)),
@@ -225,7 +245,7 @@ impl Publisher {
                 job.note_problem(error.miss_cause(), error.to_string());
             }
         }
-        self.job = Some(job);
+        false
     }
 
     fn report_missed_slot(&mut self) {
@@ -273,22 +293,23 @@ impl Publisher {
         let Some(DutyPayload::Checkpoint(checkpoint)) = self.payload(checkpoint_duty) else {
             return Err(PublishStepError::PayloadGone { duty: checkpoint_duty });
         };
-        let publisher = self.publisher_for(&duty).ok_or(PublishStepError::NoPublisher { attester: duty.attester })?;
-        let (proofs, material) = (self.proofs().await, self.sign_bundle(duty).await?);
+        let publisher =
+            self.publisher_for(duty.attester, duty.slot).ok_or(PublishStepError::NoPublisher { attester: duty.attester })?;
+        let (proofs, bundle) = (self.proofs().await, self.sign_bundle(duty).await?);
         let archiver = self.archiver.clone();
         let make = move || sidecar::of_checkpoint(&checkpoint, archiver.executed(&checkpoint.header)?, proofs);
         // Build the blobs on a blocking thread, because the runtime's threads also send Raft's heartbeats.
         let blobs = tokio::task::spawn_blocking(make).await??;
-        Ok(PublishJob::new(publisher, material, blobs))
+        Ok(PublishJob::new(publisher, bundle, blobs))
     }
 
     /// Chooses the publisher account for a slot's bundle. An account that already has an attempt for the slot comes first, even
     /// from an earlier leader. Next is the first account without unmined attempts, since those would have to be outbid. The last
     /// resort is the attester's first account.
-    fn publisher_for(&self, duty: &Duty) -> Option<Address> {
-        let publishers = self.keystore.publishers_of(&duty.attester);
+    fn publisher_for(&self, attester: Address, slot: Slot) -> Option<Address> {
+        let publishers = self.keystore.publishers_of(&attester);
         let is_free = |publisher: &&Address| self.log.publisher_state(**publisher).open.is_empty();
-        let begun = publishers.iter().find(|publisher| self.has_begun(**publisher, duty.slot));
+        let begun = publishers.iter().find(|publisher| self.has_begun(**publisher, slot));
         begun.or_else(|| publishers.iter().find(is_free)).or(publishers.first()).copied()
     }
 
@@ -296,9 +317,7 @@ impl Publisher {
     fn has_begun(&self, publisher: Address, slot: Slot) -> bool {
         let state = self.log.publisher_state(publisher);
         let mined = state.mined.iter().flat_map(|mined| &mined.attempts);
-        let is_of_slot = |attempt: &RecordedAttempt| {
-            attempt.request.slot == slot && matches!(attempt.request.content, AttemptContent::Bundle { .. })
-        };
+        let is_of_slot = |attempt: &RecordedAttempt| attempt.request.slot == slot && attempt.request.bundle_duty().is_some();
         state.open.iter().chain(mined).any(is_of_slot)
     }
 
@@ -306,7 +325,7 @@ impl Publisher {
     /// attempt is recorded for the slot, because two accounts would then pay for one checkpoint. After the last account, the
     /// first is tried again at the next poll.
     fn switch_account(&self, job: &mut PublishJob, hindered: PublishStepError) -> Result<PublishPollOutcome, PublishStepError> {
-        let publishers = self.keystore.publishers_of(&job.material.duty.attester);
+        let publishers = self.keystore.publishers_of(&job.attester);
         if publishers.len() < 2 || self.has_begun(job.publisher, job.slot) {
             return Err(hindered);
         }
@@ -326,22 +345,24 @@ impl Publisher {
         }
     }
 
-    /// Claims the slot's bundle again to get a grant, and signs it. The resulting bytes are the same on whichever replica does
-    /// this.
     async fn sign_bundle(&self, duty: Duty) -> Result<SignedBundle, PublishStepError> {
-        let Some(payload @ DutyPayload::Bundle(_)) = self.payload(duty) else {
+        let signed = self.sign_bound(duty).await?;
+        let DutyPayload::Bundle(bundle) = signed.payload.as_ref() else {
             return Err(PublishStepError::PayloadGone { duty });
         };
+        Ok(SignedBundle { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
+    }
+
+    /// Claims a bound duty again to get a grant, and signs it. The resulting bytes are the same on whichever replica does this.
+    async fn sign_bound(&self, duty: Duty) -> Result<SignedDuty, PublishStepError> {
+        let payload = self.payload(duty).filter(|payload| !matches!(payload, DutyPayload::Opaque(_)));
+        let payload = payload.ok_or(PublishStepError::PayloadGone { duty })?;
         let mut verdicts = self.log.claim(vec![ClaimRequest { duties: vec![duty], payload }], self.deadline()).await?.into_iter();
         let grant = verdicts
             .next()
             .ok_or(PublishStepError::PayloadGone { duty })?
             .map_err(|refusal| PublishStepError::Refused(Box::new(refusal)))?;
-        let signed = self.keystore.sign(grant, self.deadline()).await?;
-        let DutyPayload::Bundle(bundle) = signed.payload.as_ref() else {
-            return Err(PublishStepError::PayloadGone { duty });
-        };
-        Ok(SignedBundle { duty, bundle: Arc::new(bundle.clone()), signature: signed.signature })
+        Ok(self.keystore.sign(grant, self.deadline()).await?)
     }
 
     /// Takes the next action to publish the job's bundle. If that fails for a reason specific to the publisher account, such as
@@ -361,6 +382,7 @@ impl Publisher {
         let newest = open.last();
         let facts = PublishFacts {
             slot: job.slot,
+            has_bundle: job.bundle.is_some(),
             open,
             spent: state.has_spent_open_nonce(count),
             behind_gap: state.has_nonce_gap(count),
@@ -398,7 +420,7 @@ impl Publisher {
                 match (self.record(job, head, nonce, open).await, newest) {
                     // Only the fee bump is too expensive. Resend the newest recorded attempt, because L1's mempools may have
                     // dropped it.
-                    (Err(error), Some(newest)) if error.is_too_expensive() && newest.request.slot == job.slot => {
+                    (Err(error), Some(newest)) if error.is_too_expensive() && job.owns(newest) => {
                         self.resume(job, head, newest).await?;
                         job.note_not_replaced(&error.to_string());
                     }
@@ -425,8 +447,14 @@ impl Publisher {
             tracing::warn!(slot = %attempt.request.slot, l1_block = %receipt.block, "an attempt of an earlier slot was mined");
             return PublishPollOutcome::PollAgain;
         }
-        if receipt.checkpoint_proposed {
-            return PublishPollOutcome::Concluded;
+        match (job.bundle.is_some(), attempt.request.bundle_duty().is_some()) {
+            (false, false) => {
+                tracing::info!(slot = %job.slot, l1_block = %receipt.block, "the slot's transaction without a checkpoint was mined");
+                return PublishPollOutcome::Concluded;
+            }
+            (true, false) | (false, true) => return PublishPollOutcome::PollAgain,
+            (true, true) if receipt.checkpoint_proposed => return PublishPollOutcome::Concluded,
+            (true, true) => {}
         }
         job.reverted = job.reverted.saturating_add(1);
         job.gas_limit = None;

@@ -3,12 +3,13 @@ use alloy::consensus::{BlobTransactionSidecar, EthereumTxEnvelope, TxEip4844Vari
 use alloy::eips::eip2718::Decodable2718;
 use alloy::eips::eip4844::{Blob, Bytes48};
 use alloy::eips::eip7594::BlobTransactionSidecarEip7594;
-use ollin_consensus::{AttemptRequest, Duty, DutyKind, Fees};
+use ollin_consensus::{AttemptRequest, BoundVotes, DutyKind, Fees, ProposerCalls};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::{BLOB_BYTES, encode_blob_input};
 use ollin_protocol::multicall::decode_aggregate3;
 use ollin_protocol::propose::{ProposeArgs, ProposeCall};
 use ollin_protocol::units::CheckpointNumber;
+use ollin_protocol::vote::{GovernanceSignal, RoundExecution, SlashingVote};
 
 use super::*;
 use crate::key::Key;
@@ -221,4 +222,90 @@ fn each_content_has_its_own_way() {
     assert!(matches!(build_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. })));
     assert!(matches!(build_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. })));
     assert!(matches!(build_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. })));
+}
+
+const GOVERNANCE: Address = Address::repeat_byte(0x41);
+const SLASHING: Address = Address::repeat_byte(0x42);
+
+fn signal() -> GovernanceSignal {
+    let payload = Address::repeat_byte(0x43);
+    GovernanceSignal { chain_id: CHAIN, verifying_contract: GOVERNANCE, payload, slot: SLOT, instance: ROLLUP }
+}
+
+fn slashing_vote() -> SlashingVote {
+    SlashingVote { chain_id: CHAIN, verifying_contract: SLASHING, votes: vec![4], slot: SLOT }
+}
+
+fn execution() -> RoundExecution {
+    RoundExecution { contract: SLASHING, round: 7, committees: vec![vec![Address::repeat_byte(0x44)], Vec::new()] }
+}
+
+fn call_parts() -> CallParts {
+    CallParts {
+        bundle_signature: Some(parts().attestations_and_signers_signature),
+        signal_signature: attester().sign(&signal().signing_root()).ok(),
+        slashing_vote_signature: attester().sign(&slashing_vote().signing_root()).ok(),
+        execution: Some(execution()),
+    }
+}
+
+/// Returns an attempt with both votes and the execution of a round, and with the bundle if `bundle_root` is given.
+fn attempt_with_calls(bundle_root: Option<SigningRoot>) -> RecordedAttempt {
+    let mut attempt = RecordedAttempt { root: bundle_root, ..attempt() };
+    attempt.request.content = AttemptContent::Calls(ProposerCalls {
+        attester: attester().address(),
+        has_bundle: bundle_root.is_some(),
+        has_signal: true,
+        has_slashing_vote: true,
+        execution: Some(execution().hash()),
+    });
+    attempt
+}
+
+fn build_with_votes(attempt: &RecordedAttempt, parts: &CallParts) -> Result<UnsignedTransaction, TransactionError> {
+    let votes = BoundVotes { signal: Some(signal()), slashing_vote: Some(slashing_vote()) };
+    build_calls(BOUND, attempt, (Some(&bundle()), &votes), parts)
+}
+
+#[test]
+fn votes_follow_the_bundle_and_may_each_fail_alone() {
+    let attempt = attempt_with_calls(Some(root()));
+    let tx = decode_blob(&sign(build_with_votes(&attempt, &call_parts()).unwrap(), &attempt), sidecar());
+    assert_eq!((tx.to, tx.value), (MULTICALL3, U256::ZERO));
+    let calls = decode_aggregate3(&tx.input).unwrap();
+    let targets: Vec<_> = calls.iter().map(|call| (call.target, call.allow_failure)).collect();
+    assert_eq!(targets, [ROLLUP, GOVERNANCE, SLASHING, SLASHING].map(|target| (target, true)));
+    assert_eq!(calls[1], signal().call(&call_parts().signal_signature.unwrap()));
+    assert_eq!(calls[3].calldata[..4], [0x37, 0xba, 0xb5, 0xd0], "the selector of `executeRound`");
+}
+
+#[test]
+fn votes_without_a_bundle_carry_a_blob_of_zeros() {
+    let UnsignedTransaction::Blob(tx) = build_with_votes(&attempt_with_calls(None), &call_parts()).unwrap() else {
+        panic!("not a blob transaction")
+    };
+    assert_eq!(tx.blob_versioned_hashes, [BlobCommitment::ZERO_BLOB.versioned_hash()]);
+    assert!(decode_aggregate3(&tx.input).unwrap().iter().all(|call| call.target != ROLLUP));
+}
+
+#[test]
+fn votes_and_executions_that_differ_from_the_log_are_refused() {
+    let other_executions = [
+        RoundExecution { contract: GOVERNANCE, ..execution() },
+        RoundExecution { round: 8, ..execution() },
+        RoundExecution { committees: Vec::new(), ..execution() },
+    ];
+    let others = [
+        CallParts { signal_signature: key(3).sign(&signal().signing_root()).ok(), ..call_parts() },
+        CallParts { slashing_vote_signature: call_parts().signal_signature, ..call_parts() },
+        CallParts { signal_signature: None, ..call_parts() },
+        CallParts { bundle_signature: None, ..call_parts() },
+    ];
+    for parts in others.into_iter().chain(other_executions.map(|other| CallParts { execution: Some(other), ..call_parts() })) {
+        let refused = build_with_votes(&attempt_with_calls(Some(root())), &parts).unwrap_err();
+        assert!(matches!(refused, TransactionError::Call { .. }), "{parts:?}: {refused}");
+    }
+    let rebound = attempt_with_calls(Some(SigningRoot::new(B256::ZERO)));
+    assert!(matches!(build_with_votes(&rebound, &call_parts()), Err(TransactionError::Root { .. })));
+    assert!(matches!(build_with_votes(&attempt(), &call_parts()), Err(TransactionError::Content { .. })));
 }

@@ -39,8 +39,12 @@ pub(super) enum PublishStepError {
     NoPublisher { attester: Address },
     #[error("the payload of {duty} is not in the log")]
     PayloadGone { duty: Duty },
-    #[error("the bundle's claim is refused: {0}")]
+    #[error("the claim is refused: {0}")]
     Refused(Box<Refusal>),
+    #[error("L1 would refuse every call that is ready")]
+    NoCalls,
+    #[error("an earlier leader recorded the execution of a slashing round, and its committees are not read from L1 yet")]
+    UnknownExecution,
     #[error("the slot is over")]
     SlotOver,
     #[error("nonce {nonce} is spent on L1 and no receipt of ours is found yet")]
@@ -73,6 +77,7 @@ impl PublishStepError {
             Self::Refused(_)
                 | Self::PayloadGone { .. }
                 | Self::NoPublisher { .. }
+                | Self::UnknownExecution
                 | Self::Attempt(AttemptError::Refused(SendRefusal::PayloadGone { .. }))
         )
     }
@@ -92,9 +97,13 @@ impl PublishStepError {
         match self {
             Self::L1(_) | Self::FirstNonce(_) | Self::Send(SendError::Unreachable(_)) => PublishMissCause::L1Down,
             Self::Fees(_) => PublishMissCause::FeesAboveCap,
-            Self::Send(_) | Self::Simulation(_) | Self::Reverted { .. } | Self::Sidecar(_) | Self::Interrupted(_) => {
-                PublishMissCause::Failed
-            }
+            Self::Send(_)
+            | Self::NoCalls
+            | Self::UnknownExecution
+            | Self::Simulation(_)
+            | Self::Reverted { .. }
+            | Self::Sidecar(_)
+            | Self::Interrupted(_) => PublishMissCause::Failed,
             Self::Claim(_) | Self::Attempt(_) | Self::Command(_) | Self::Outcome(_) => PublishMissCause::NoQuorum,
             Self::Sign(_) | Self::NoPublisher { .. } => PublishMissCause::SignerFailed,
             Self::PayloadGone { .. } | Self::Refused(_) => PublishMissCause::Refused,

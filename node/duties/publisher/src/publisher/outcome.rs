@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use alloy::primitives::{Address, B256};
-use ollin_consensus::{AttemptContent, AttemptRefusal, LogError, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt};
+use ollin_consensus::{AttemptRefusal, LogError, MinedNonce, NonceOutcome, PublisherState, RecordedAttempt};
 use ollin_l1::L1Receipt;
 
 use super::{PublishStepError, Publisher};
@@ -156,12 +156,13 @@ impl Publisher {
         if let Some(known) = self.hashes.get(attempt) {
             return Ok(*known);
         }
-        let material = match attempt.request.content {
-            AttemptContent::Bundle { duty } => Some(self.sign_bundle(duty).await?),
-            AttemptContent::Cancellation => None,
+        let bundle = match attempt.request.bundle_duty() {
+            Some(duty) => Some(self.sign_bundle(duty).await?),
+            None => None,
         };
+        let parts = self.call_parts(&attempt.request, bundle.as_ref()).await?;
         let grant = self.log.reissue_attempt(attempt.request.publisher, attempt.request.nonce, attempt.number).await?;
-        Ok(self.sign(material.as_ref(), grant)?.hash)
+        Ok(self.sign(&parts, grant)?.hash)
     }
 
     /// Records in the signing log that an attempt was mined, and returns the attempt with its receipt.
@@ -186,7 +187,7 @@ impl Publisher {
     /// Tracks every publisher account's mined transactions until they are final. Also finds out whether pending attempts were
     /// mined, except for the account that is publishing the current slot.
     pub(super) async fn settle_all(&mut self) {
-        let busy = self.job.as_ref().map(|job| job.publisher);
+        let busy = self.job.as_ref().or(self.votes.job.as_ref()).map(|job| job.publisher);
         for publisher in self.keystore.publishers() {
             if let Err(error) = self.settle(publisher, busy == Some(publisher)).await {
                 tracing::debug!(%publisher, %error, "cannot read the outcomes of attempts from L1");

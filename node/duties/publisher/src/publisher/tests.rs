@@ -8,7 +8,7 @@ use alloy::consensus::BlobTransactionSidecar;
 use alloy::eips::eip4844::{Blob, Bytes48, DATA_GAS_PER_BLOB};
 use alloy::primitives::{B256, address};
 use ollin_archiver::Archiver;
-use ollin_consensus::{AttemptRequest, Binding, ConsensusConfig, Fees, certificates};
+use ollin_consensus::{AttemptRequest, Binding, ConsensusConfig, Fees, ProposerCalls, certificates};
 use ollin_keystore::UnboundKeystore;
 use ollin_l1::{SendError, SimulationError};
 use ollin_protocol::attestations::CommitteeAttestations;
@@ -225,6 +225,49 @@ async fn an_attempt_of_this_slot_is_never_cancelled() {
     assert_eq!(bound.attempts().len(), 1, "it may still be mined");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bundle_goes_without_the_votes_that_the_publisher_cannot_pay_for() {
+    let mut bound = BoundBundleFixture::new().await;
+    let calls =
+        ProposerCalls { attester: ATTESTER, has_bundle: true, has_signal: true, has_slashing_vote: false, execution: None };
+    bound.job.with_votes = Some((calls, 2 * GAS));
+    // With enough funds the votes are added, which this log refuses, because its rules are too old.
+    let with_votes = bound.step(MockAccount { balance: COST + 3 * GAS, ..MockAccount::default() }).await;
+    assert!(matches!(with_votes, Err(PublishStepError::Attempt(_))), "{with_votes:?}");
+
+    let unsigned = bound.step(MockAccount { balance: COST, ..MockAccount::default() }).await;
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    let recorded = bound.attempts().remove(0).request;
+    assert_eq!((recorded.content, recorded.gas_limit), (AttemptContent::Bundle { duty: duty(bound.job.slot) }, GAS));
+}
+
+#[test]
+fn the_next_bundle_can_replace_the_dearest_transaction_that_votes_may_cause() {
+    let caps = FeeCaps::default();
+    let FeeCaps { max_fee_wei, max_blob_fee_wei, .. } = caps.for_votes().for_cancellation();
+    let dearest = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: max_fee_wei, max_fee_per_blob_gas: max_blob_fee_wei };
+    let market = crate::fees::L1GasPrices { base_fee_wei: 1, blob_base_fee_wei: 1, priority_fee_wei: 1 };
+    assert!(crate::fees::next_fees(&market, &[dearest], &caps).is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bundle_that_cannot_outbid_the_votes_of_its_slot_cancels_them() {
+    let mut bound = BoundBundleFixture::new().await;
+    while !bound.publisher.log.upgrade().await.unwrap().already {}
+    let calls =
+        ProposerCalls { attester: ATTESTER, has_bundle: false, has_signal: false, has_slashing_vote: false, execution: None };
+    let fees =
+        Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: FeeCaps::default().max_fee_wei / 2 + 1, max_fee_per_blob_gas: 1 };
+    let (slot, content) = (bound.job.slot, AttemptContent::Calls(calls));
+    let request = AttemptRequest { slot, publisher: PUBLISHER, nonce: NONCE, content, gas_limit: GAS, fees };
+    bound.publisher.log.record_attempt(request, deadline()).await.unwrap();
+    assert!(!bound.publisher.has_begun(PUBLISHER, slot), "another account may still send the bundle");
+
+    let unsigned = bound.step(MockAccount { count: NONCE, balance: u64::MAX, ..MockAccount::default() }).await;
+    assert!(matches!(unsigned, Err(PublishStepError::Sign(_))), "{unsigned:?}");
+    assert_eq!(bound.attempts().remove(1).request.content, AttemptContent::Cancellation);
+}
+
 /// Returns a keystore with one attester and two publisher accounts, the first of which has no ether.
 fn keystore() -> UnboundKeystore {
     let directory = tempfile::tempdir().unwrap();
@@ -239,10 +282,10 @@ fn keystore() -> UnboundKeystore {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_it() {
     let mut bound = BoundBundleFixture::with(keystore()).await;
-    let duty = bound.job.material.duty;
+    let duty = duty(bound.job.slot);
     let (poor, rich) = (MockAccount::default(), MockAccount { balance: COST, ..MockAccount::default() });
-    bound.job.material = bound.publisher.sign_bundle(duty).await.unwrap();
-    bound.job.publisher = bound.publisher.publisher_for(&duty).unwrap();
+    bound.job.bundle = Some(bound.publisher.sign_bundle(duty).await.unwrap());
+    bound.job.publisher = bound.publisher.publisher_for(ATTESTER, duty.slot).unwrap();
     assert_eq!((bound.job.publisher, bound.step(poor).await.unwrap()), (EMPTY, PublishPollOutcome::PollAgain));
     let refused = bound.step(poor).await;
     assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
@@ -254,13 +297,13 @@ async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_
     assert_eq!((bound.job.publisher, bound.step(rich).await.unwrap()), (NEXT, PublishPollOutcome::WaitForL1));
     let recorded = |account| bound.publisher.log.publisher_state(account).open.len();
     assert_eq!((recorded(EMPTY), recorded(NEXT)), (0, 1));
-    assert_eq!(bound.publisher.publisher_for(&duty), Some(NEXT), "a successor would let another account pay, too");
+    assert_eq!(bound.publisher.publisher_for(ATTESTER, duty.slot), Some(NEXT), "a successor would let another account pay, too");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_account_that_has_begun_is_not_followed_by_another() {
     let mut bound = BoundBundleFixture::with(keystore()).await;
-    let (slot, duty) = (bound.job.slot, bound.job.material.duty);
+    let (slot, duty) = (bound.job.slot, duty(bound.job.slot));
     let fees = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: 1, max_fee_per_blob_gas: 1 };
     let content = AttemptContent::Bundle { duty };
     let request = AttemptRequest { slot, publisher: EMPTY, nonce: 0, content, gas_limit: GAS, fees };
