@@ -8,6 +8,7 @@ mod family;
 mod members;
 mod node_settings;
 mod refusal;
+mod votes;
 
 use ollin_consensus::{SigningLog, UpgradeRefusal, Upgraded};
 use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
@@ -56,6 +57,12 @@ pub(crate) async fn serve(
             Some(AdminCommand::Upgrade { reply }) => {
                 // The client may have disconnected. The log and the status still show the outcome.
                 let _ = reply.send(upgrade(log).await);
+            }
+            Some(AdminCommand::SetVotePolicy { change, reply }) => {
+                let _ = reply.send(sources.set_vote_policy(change).await);
+            }
+            Some(AdminCommand::ListOffences { rounds, reply }) => {
+                let _ = reply.send(sources.list_offences(rounds).await);
             }
             Some(AdminCommand::ChangeMembers { change, reply }) => {
                 let outcome = members::change(log, &leadership, change).await;

@@ -174,6 +174,7 @@ impl ReplicaRuntime {
             None => (missed::empty_feed(self.log.replica()), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
+        let votes = building.as_ref().map(|building| building.votes.clone());
         let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
         let activity = ports.as_ref().map(Ports::activity);
         let serving = ports
@@ -188,6 +189,7 @@ impl ReplicaRuntime {
             chain: chain.clone(),
             transactions: transactions.clone(),
             draft_sender,
+            votes: votes.clone(),
             activity,
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),
@@ -205,8 +207,8 @@ impl ReplicaRuntime {
         spawn(tasks, "signing log", ok(log::wait_until_raft_stops(log.role(), shutdown.clone())));
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
-        let commands = http.serve(views, config, tasks, shutdown);
-        let sources = admin::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip };
+        let commands = http.serve(views, (config, votes.clone()), tasks, shutdown);
+        let sources = admin::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip, votes };
         spawn(tasks, "admin", ok(admin::serve(sources, leading.clone(), commands, shutdown.clone())));
         tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
         Ok(ShutdownHandles { leading, serving, restart_needed: to_start_anew })

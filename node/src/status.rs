@@ -22,6 +22,7 @@ use ollin_schema::view::{
     RulesSection,
 };
 use ollin_sequencer::{DraftSender, Protection};
+use ollin_votes::Votes;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -47,6 +48,8 @@ pub(crate) struct StatusSources {
     pub(crate) transactions: Option<Transactions>,
     /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
     pub(crate) draft_sender: Option<DraftSender>,
+    /// The handle to the votes. `None` unless this replica builds blocks.
+    pub(crate) votes: Option<Votes>,
     /// The recent activity on the database port and the signer port. `None` if neither is configured.
     pub(crate) activity: Option<PortActivity>,
     pub(crate) signs_only: bool,
@@ -159,6 +162,7 @@ impl StatusFeed {
         let mut status = self.status(&view, role, archiver);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
+        status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
         if let Some(section) =
             status.official_nodes.as_ref().filter(|_| view.phase == SetupPhase::Open && self.sources.activity.is_some())
         {
@@ -235,6 +239,7 @@ impl StatusFeed {
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
+            votes: self.sources.votes.as_ref().map(Votes::status),
             publishers: self.publishers(),
             released: self.released(),
             halted: view.halted.clone(),

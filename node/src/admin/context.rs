@@ -12,6 +12,7 @@ use ollin_gossip::Gossip;
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
+use ollin_votes::Votes;
 
 use super::refusal::refused;
 
@@ -25,6 +26,8 @@ pub(crate) struct AdminContext {
     pub(crate) ports: Option<PortsConfig>,
     /// The gossip handle, or `None` if p2p is off.
     pub(crate) gossip: Option<Gossip>,
+    /// The handle to the votes. `None` unless this replica builds blocks.
+    pub(crate) votes: Option<Votes>,
 }
 
 impl AdminContext {

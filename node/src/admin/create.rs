@@ -80,7 +80,7 @@ impl AdminContext {
         .run(chain.l1.as_ref(), floor)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
-        self.raise_rules_for_gossip().await;
+        self.raise_rules().await;
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
         let view = self.log.view();
@@ -94,16 +94,17 @@ impl AdminContext {
         Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
     }
 
-    /// Upgrades a new cluster that uses p2p to the rules version that accepts evidence of foreign signatures from gossip. A
-    /// failure is logged, and the status then shows a warning.
-    async fn raise_rules_for_gossip(&self) {
+    /// Upgrades a new cluster that uses p2p, or whose settings ask for votes, to the rules version that allows votes. That
+    /// version also accepts evidence of foreign signatures from gossip. A failure is logged, and the status then shows a warning.
+    async fn raise_rules(&self) {
+        let is_needed = self.gossip.is_some() || self.votes.as_ref().is_some_and(ollin_votes::Votes::are_requested);
         let mut version = self.log.rules();
-        while self.gossip.is_some() && version < RulesVersion::GOSSIP {
+        while is_needed && version < RulesVersion::VOTES {
             match self.log.upgrade().await {
                 Ok(upgraded) if !upgraded.already => version = upgraded.version,
                 Ok(_) => return,
                 Err(error) => {
-                    return tracing::warn!(%error, "the rules version could not be raised for p2p: run `ollin cluster upgrade` later");
+                    return tracing::warn!(%error, "the rules version could not be raised: run `ollin cluster upgrade` later");
                 }
             }
         }

@@ -20,6 +20,7 @@ use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
 use ollin_verifier::Verifier;
+use ollin_votes::Votes;
 use tokio_util::sync::CancellationToken;
 
 use super::p2p::P2pResources;
@@ -42,6 +43,7 @@ pub(super) struct Engines<'a> {
 pub(super) struct BlockBuildingHandles {
     pub(super) transactions: Transactions,
     pub(super) draft_sender: DraftSender,
+    pub(super) votes: Votes,
     /// The gossip handle, or `None` if p2p is off.
     pub(super) gossip: Option<Gossip>,
 }
@@ -155,8 +157,8 @@ impl Engines<'_> {
             allocation_percent: config.sequencer.block_allocation_percent,
         };
         let policy = if gossip.is_some() { policy.with_official_default() } else { policy }.capped_by(config.pool.limits);
-        let engine =
-            ProposerConfig { timetable: config.sequencer.timetable(&l1.schedule())?, policy, claim_timeout: CLAIM_TIMEOUT };
+        let timetable = config.sequencer.timetable(&l1.schedule())?;
+        let engine = ProposerConfig { timetable, policy, claim_timeout: CLAIM_TIMEOUT };
         let (draft_sender, drafts) = DraftSender::open(log.clone());
         let sequencer = Sequencer::new(
             log.clone(),
@@ -176,9 +178,12 @@ impl Engines<'_> {
             max_attempts: config.publishing.max_raises.saturating_add(1),
             claim_timeout: CLAIM_TIMEOUT,
         };
-        let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher);
+        let votes = Votes::new(log.clone(), keystore(), l1.clone(), archiver.clone(), config.votes.clone());
+        spawn(tasks, "votes", ok(votes.clone().run(chain.horizon.clone(), shutdown.clone())));
+        let publisher = Publisher::new(log.clone(), keystore(), l1.clone(), archiver.clone(), engine, reports.publisher)
+            .with_votes(votes.ready_calls(), timetable.publish_deadline);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
-        Ok(BlockBuildingHandles { transactions, draft_sender, gossip })
+        Ok(BlockBuildingHandles { transactions, draft_sender, votes, gossip })
     }
 }
 

@@ -11,6 +11,7 @@ use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
+use ollin_votes::Votes;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -85,12 +86,12 @@ impl HttpPorts {
     pub(super) fn serve(
         self,
         views: Views,
-        config: &NodeConfig,
+        (config, votes): (&NodeConfig, Option<Votes>),
         tasks: &mut Tasks,
         shutdown: &CancellationToken,
     ) -> mpsc::Receiver<AdminCommand> {
         let (send, commands) = mpsc::channel(4);
-        let admin_views = AdminViews { views: views.clone(), config: admin_config(config), key: self.key, commands: send };
+        let admin_views = AdminViews { views: views.clone(), config: admin_config(config, votes), key: self.key, commands: send };
         let public = serve_public(self.public, views, shutdown.clone());
         tasks.spawn_on(async move { ("public port", public.await.map_err(Into::into)) }, &self.runtime);
         let admin = serve_admin(self.admin, admin_views, shutdown.clone());
@@ -136,13 +137,25 @@ pub(super) fn describe(l1: &L1, around: &RelatedContracts, config: &NodeConfig) 
     NodeDescription { info: Arc::new(node_info), version }
 }
 
-fn admin_config(config: &NodeConfig) -> AdminConfig {
-    AdminConfig {
+/// Returns the function that answers `nodeAdmin_getConfig`. Only the vote policy can change while the replica runs.
+fn admin_config(config: &NodeConfig, votes: Option<Votes>) -> Arc<dyn Fn() -> AdminConfig + Send + Sync> {
+    let fixed = AdminConfig {
         min_txs_per_block: config.sequencer.min_txs_per_block,
         build_checkpoint_if_empty: config.sequencer.build_checkpoint_if_empty,
         l1_publishing_time: config.sequencer.l1_publishing_time.as_secs(),
         attestation_propagation_time: config.sequencer.attestation_propagation_time.as_secs(),
-    }
+        real_proofs: config.proofs.as_ref().is_some_and(|proofs| proofs.is_announced),
+        ..AdminConfig::default()
+    };
+    Arc::new(move || {
+        let policy = votes.as_ref().map(Votes::policy).unwrap_or_default();
+        AdminConfig {
+            governance_proposer_payload: policy.governance_payload,
+            slash_validators_always: policy.slash_always.unwrap_or_default(),
+            slash_validators_never: policy.slash_never.unwrap_or_default(),
+            ..fixed.clone()
+        }
+    })
 }
 
 /// Prints a newly generated admin key on standard output. The key is shown only this once, and is never logged.

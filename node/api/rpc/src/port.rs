@@ -50,8 +50,8 @@ impl Views {
 pub struct AdminViews {
     /// The data sources of the public port, which the admin port also serves from.
     pub views: Views,
-    /// The result of `nodeAdmin_getConfig`.
-    pub config: AdminConfig,
+    /// A function that returns the current result of `nodeAdmin_getConfig`.
+    pub config: Arc<dyn Fn() -> AdminConfig + Send + Sync>,
     /// The API key that requests must present.
     pub key: AdminKey,
     /// The bounded channel on which operators' commands are sent to the `ollin` binary.

@@ -67,7 +67,7 @@ impl RpcTestServer {
         let (views, senders) = views(Limits::default());
         let (commands, received) = mpsc::channel(1);
         let key = AdminKey::resolve(source).unwrap();
-        let config = AdminConfig { min_txs_per_block: 1, build_checkpoint_if_empty: true, ..AdminConfig::default() };
+        let config = Arc::new(|| AdminConfig { min_txs_per_block: 1, build_checkpoint_if_empty: true, ..AdminConfig::default() });
         let shutdown = CancellationToken::new();
         let task = tokio::spawn(serve_admin(listener, AdminViews { views, config, key, commands }, shutdown.clone()));
         (Self { address, shutdown, task, _senders: senders }, received)

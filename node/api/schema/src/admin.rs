@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use crate::duties::{DutiesRequest, DutiesResponse};
 use crate::leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
+use crate::votes::{OffenceRounds, SlashOffence, VotePolicyChange};
 
 /// The channel on which the outcome of an admin command is sent back.
 pub type CommandReply<T> = oneshot::Sender<Result<T, CommandRefused>>;
@@ -49,6 +50,10 @@ pub enum AdminCommand {
         /// The channel for the rules version now in force, or the reason why it was not raised.
         reply: CommandReply<RulesUpgraded>,
     },
+    /// The operator changes what the whole cluster votes for.
+    SetVotePolicy { change: VotePolicyChange, reply: CommandReply<()> },
+    /// The operator lists the slashable offences that this replica has seen.
+    ListOffences { rounds: OffenceRounds, reply: CommandReply<Vec<SlashOffence>> },
     /// The operator changes the cluster's membership.
     ChangeMembers {
         change: MemberChange,

@@ -14,6 +14,7 @@ mod admin;
 mod duties;
 mod leadership_request;
 pub mod view;
+mod votes;
 
 pub use admin::{
     AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateRequest, MemberChange, MembersChanged,
@@ -21,3 +22,4 @@ pub use admin::{
 };
 pub use duties::{DropInRequest, DutiesRequest, DutiesResponse};
 pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
+pub use votes::{OffenceRounds, SlashOffence, VotePolicyChange};

@@ -33,6 +33,7 @@ mod section;
 mod setting;
 mod unused;
 mod value_check;
+mod votes;
 
 use std::path::PathBuf;
 
@@ -77,6 +78,8 @@ pub struct NodeConfig {
     pub proofs: Option<ProofsConfig>,
     /// The limits on the fees of L1 transactions, and the rules for raising the fees of a transaction that is not mined.
     pub publishing: PublishingConfig,
+    /// The settings for governance signals and slashing votes.
+    pub votes: ollin_votes::VotesConfig,
     /// This replica's identity in the cluster and its Raft settings.
     pub cluster: ClusterConfig,
     /// The IP address at which other hosts reach this host (`P2P_IP`). It is read even if p2p is off.
@@ -133,6 +136,7 @@ impl NodeConfig {
         let pool = section::pool(&mut reader, &mut notes);
         let proofs = ProofsConfig::read(&mut reader).filter(|_| modules.sequencer && !is_witness);
         let publishing = PublishingConfig::read(&mut reader, l1.as_ref().and_then(Option::as_ref));
+        let votes = votes::read(&mut reader);
         let keystore_path = if is_witness {
             if reader.is_set("keystore.path") {
                 reader.refuse("keystore.path", ExpectedValue::rule("no value on a witness (OLLIN_WITNESS), which holds no keys"));
@@ -191,6 +195,7 @@ impl NodeConfig {
             pool,
             proofs,
             publishing,
+            votes,
             cluster,
             external_ip,
             p2p,

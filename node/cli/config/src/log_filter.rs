@@ -11,11 +11,12 @@ const LIBRARIES: [&str; 11] =
     ["discv5", "h2", "hyper", "hyper_util", "libp2p", "multistream_select", "openraft", "reqwest", "rustls", "tower", "yamux"];
 
 /// The official node's module names, each with the log targets that correspond to it in Ollin.
-const MODULES: [(&str, &[&str]); 16] = [
+const MODULES: [(&str, &[&str]); 17] = [
     ("archiver", &["ollin_archiver"]),
     ("sequencer", &["ollin_sequencer", "ollin_builder"]),
     ("sequencer-client", &["ollin_sequencer", "ollin_builder", "ollin_publisher"]),
     ("publisher", &["ollin_publisher"]),
+    ("slasher", &["ollin_votes"]),
     ("validator", &["ollin_sequencer", "ollin_validator", "ollin_builder"]),
     ("p2p", &["ollin_p2p", "ollin_gossip"]),
     ("ethereum", &["ollin_l1"]),

@@ -215,6 +215,20 @@ pub(crate) static SETTINGS: SettingsTable = &[
     .number()
     .flag("sequencer.attestationPropagationTime")
     .default("2"),
+    text("votes.governance_payload", "GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS", "Governance payload to signal for"),
+    text("votes.slash_always", "SLASH_VALIDATORS_ALWAYS", "Validators to vote against, even without an offence").list(),
+    text("votes.slash_never", "SLASH_VALIDATORS_NEVER", "Validators never to vote against").list(),
+    text("votes.penalty", "SLASH_PROPOSE_INVALID_ATTESTATIONS_PENALTY", "Penalty for a checkpoint with bad attestations")
+        .default("10000000000000000000"),
+    text("votes.grace_slots", "SLASH_GRACE_PERIOD_L2_SLOTS", "Slots after the rollup became canonical without slashing")
+        .number()
+        .default("0"),
+    text("votes.max_slashes", "SLASH_MAX_PAYLOAD_SIZE", "Maximum number of committee seats that one vote slashes")
+        .number()
+        .default("50"),
+    text("votes.look_back_rounds", "SLASH_EXECUTE_ROUNDS_LOOK_BACK", "Older slashing rounds that are still executed")
+        .number()
+        .default("4"),
     text("validator.max_l2_block_gas", "VALIDATOR_MAX_L2_BLOCK_GAS", "Maximum L2 gas in a block that is built or attested")
         .number(),
     text("validator.max_da_block_gas", "VALIDATOR_MAX_DA_BLOCK_GAS", "Maximum data gas in a block that is built or attested")

@@ -28,11 +28,10 @@ const OFFICIAL_PREFIXES: [&str; 16] = [
 /// The official node's variables that are recognized by their full name.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const OFFICIAL_NAMES: [&str; 13] = [
+const OFFICIAL_NAMES: [&str; 12] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
     "FEE_RECIPIENT",
-    "GOVERNANCE_PROPOSER_PAYLOAD_ADDRESS",
     "RPC_SIMULATE_PUBLIC_MAX_GAS_LIMIT",
     "SYNC_MODE",
     "SYNC_SNAPSHOTS_URL",

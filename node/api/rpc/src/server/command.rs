@@ -45,18 +45,31 @@ pub(super) async fn execute<T: Serialize>(
     command: impl FnOnce(CommandReply<T>) -> AdminCommand,
     look: &str,
 ) -> Response {
+    match outcome(commands, command, look).await {
+        Ok(done) => response::json(StatusCode::OK, &done),
+        Err((status, refused)) => response::json(status, &refused),
+    }
+}
+
+/// Executes a command like `execute`, but returns its result, or its refusal with the matching HTTP status.
+pub(crate) async fn outcome<T>(
+    commands: &mpsc::Sender<AdminCommand>,
+    command: impl FnOnce(CommandReply<T>) -> AdminCommand,
+    look: &str,
+) -> Result<T, (StatusCode, CommandRefused)> {
     let (reply, outcome) = oneshot::channel();
     if let Err(error) = commands.try_send(command(reply)) {
         let (code, message) = match error {
             mpsc::error::TrySendError::Full(_) => ("busy", "another admin command is in progress: try again"),
             mpsc::error::TrySendError::Closed(_) => ("stopping", "this replica is stopping: ask another one"),
         };
-        return refuse(StatusCode::SERVICE_UNAVAILABLE, code, message);
+        return Err((StatusCode::SERVICE_UNAVAILABLE, CommandRefused::new(code, message.to_owned())));
     }
     match timeout(COMMAND_TIMEOUT, outcome).await {
-        Ok(Ok(Ok(done))) => response::json(StatusCode::OK, &done),
-        Ok(Ok(Err(refused))) => response::json(StatusCode::CONFLICT, &refused),
-        Ok(Err(_)) | Err(_) => refuse(StatusCode::GATEWAY_TIMEOUT, "unknown", &format!("the outcome is not known: {look}")),
+        Ok(Ok(outcome)) => outcome.map_err(|refused| (StatusCode::CONFLICT, refused)),
+        Ok(Err(_)) | Err(_) => {
+            Err((StatusCode::GATEWAY_TIMEOUT, CommandRefused::new("unknown", format!("the outcome is not known: {look}"))))
+        }
     }
 }
 

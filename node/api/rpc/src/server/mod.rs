@@ -1,6 +1,6 @@
 //! The HTTP servers of the public port and the admin port.
 
-mod command;
+pub(crate) mod command;
 pub(crate) mod request;
 pub(crate) mod response;
 

@@ -1,5 +1,8 @@
 //! The result of `nodeAdmin_getConfig`, limited to the official settings that Ollin has.
 
+use std::collections::BTreeSet;
+
+use alloy_primitives::Address;
 use serde::{Deserialize, Serialize};
 
 /// The sequencer settings that `nodeAdmin_getConfig` returns, under their official names. No secret may be added here.
@@ -16,4 +19,13 @@ pub struct AdminConfig {
     pub l1_publishing_time: u64,
     /// The time allowed for one message to propagate between peers, in seconds.
     pub attestation_propagation_time: u64,
+    /// True if transactions need real proofs.
+    pub real_proofs: bool,
+    /// The governance payload that the cluster signals for. Absent if none was ever named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub governance_proposer_payload: Option<Address>,
+    /// The validators that the cluster votes to slash, even without an offence.
+    pub slash_validators_always: BTreeSet<Address>,
+    /// The validators that the cluster never votes to slash, in addition to its own attesters.
+    pub slash_validators_never: BTreeSet<Address>,
 }

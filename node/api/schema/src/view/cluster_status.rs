@@ -10,6 +10,7 @@ use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
 use super::transactions::TransactionsSection;
+use super::votes::VotesSection;
 
 /// The maximum number of slots in [`ClusterStatus::released`].
 pub const RECENT_SLOTS: usize = 32;
@@ -58,6 +59,9 @@ pub struct ClusterStatus {
     /// drop-in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub official_nodes: Option<OfficialNodesSection>,
+    /// The state of governance signals and slashing votes. Absent unless the replica builds blocks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub votes: Option<VotesSection>,
     /// The accounts that pay for L1 transactions, with their balances.
     pub publishers: Vec<PublisherBalance>,
     /// The last [`RECENT_SLOTS`] slots for which the cluster sent out signatures, oldest first.

@@ -3,7 +3,7 @@
 
 mod admin_config;
 mod cluster_status;
-mod decimal;
+pub(crate) mod decimal;
 mod duties;
 mod l2_tips;
 mod leadership;
@@ -11,6 +11,7 @@ mod node_description;
 mod official_nodes;
 mod p2p;
 mod transactions;
+mod votes;
 
 pub use admin_config::AdminConfig;
 pub use cluster_status::{
@@ -26,3 +27,4 @@ pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddres
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
+pub use votes::{SignalState, VotesSection};
