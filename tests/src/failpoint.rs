@@ -53,6 +53,8 @@ pub enum Failpoint {
     AttestationClaimed,
     /// An attestation is signed but not yet gossiped.
     AttestationSigned,
+    /// A governance signal or a slashing vote is claimed but not yet signed.
+    VoteClaimed,
 }
 
 impl Failpoint {
@@ -107,6 +109,7 @@ impl Failpoint {
             Self::Collecting => "collecting",
             Self::AttestationClaimed => "attestation-claimed",
             Self::AttestationSigned => "attestation-signed",
+            Self::VoteClaimed => "vote-claimed",
         }
     }
 
@@ -248,7 +251,7 @@ impl Failpoints {
 fn points() -> impl Iterator<Item = Failpoint> {
     Failpoint::SLOT_POINTS
         .into_iter()
-        .chain([Failpoint::LogSync, Failpoint::SnapshotReceived])
+        .chain([Failpoint::LogSync, Failpoint::SnapshotReceived, Failpoint::VoteClaimed])
         .chain(Failpoint::MEMBERSHIP_POINTS)
         .chain(Failpoint::BLOCK_POINTS)
         .chain(Failpoint::GOSSIP_POINTS)

@@ -72,6 +72,10 @@ impl DeployParameters {
         variables.insert("AZTEC_EPOCH_DURATION", EPOCH_DURATION_SLOTS.to_string());
         variables.insert("AZTEC_TARGET_COMMITTEE_SIZE", profile.committee_size().to_string());
         variables.insert("AZTEC_PROOF_SUBMISSION_EPOCHS", profile.proof_submission_epochs().to_string());
+        if profile == RollupProfile::Votes {
+            variables.insert("AZTEC_SLASHING_ROUND_SIZE_IN_EPOCHS", "2".to_owned());
+            variables.insert("AZTEC_SLASHING_OFFSET_IN_ROUNDS", "1".to_owned());
+        }
         Ok(Self { variables })
     }
 

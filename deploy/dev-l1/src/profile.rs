@@ -19,6 +19,8 @@ pub enum RollupProfile {
     /// The rollup has one validator and 6 s slots, and allows one extra epoch for proofs. Unproven checkpoints are pruned after
     /// two epochs.
     Prune,
+    /// The rollup has 6 s slots and a committee of four. A slashing round has eight slots, and votes on the round before it.
+    Votes,
 }
 
 /// The L2 accounts that own fee juice (Aztec's fee token) at genesis. If there are none, no private-only transaction can be paid
@@ -49,6 +51,7 @@ impl RollupProfile {
             Self::Failover => "failover",
             Self::Committee => "committee",
             Self::Prune => "prune",
+            Self::Votes => "votes",
         }
     }
 
@@ -56,14 +59,14 @@ impl RollupProfile {
     pub fn committee_size(self) -> u32 {
         match self {
             Self::Demo | Self::Failover | Self::Prune => 1,
-            Self::Committee => 4,
+            Self::Committee | Self::Votes => 4,
         }
     }
 
     /// Returns the duration of a slot, in seconds.
     pub(crate) fn slot_duration_s(self) -> u64 {
         match self {
-            Self::Demo | Self::Prune => 6,
+            Self::Demo | Self::Prune | Self::Votes => 6,
             Self::Failover | Self::Committee => 12,
         }
     }
@@ -72,7 +75,7 @@ impl RollupProfile {
     /// on the development L1, so the number is huge unless the profile is meant to cause prunes.
     pub(crate) fn proof_submission_epochs(self) -> u64 {
         match self {
-            Self::Demo | Self::Failover | Self::Committee => 10_000,
+            Self::Demo | Self::Failover | Self::Committee | Self::Votes => 10_000,
             Self::Prune => 1,
         }
     }

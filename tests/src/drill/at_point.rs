@@ -75,6 +75,7 @@ pub(super) async fn hold_leader_at(stage: &mut DrillContext<'_>, point: Failpoin
         | Failpoint::AttestationSigned => {
             bail!("{point} is meant for a cluster with peers, which the scenario `peer` has and no drill")
         }
+        Failpoint::VoteClaimed => bail!("{point} is meant for a cluster that votes, which the scenario `votes` has and no drill"),
     };
     if brought.is_err() {
         resume_l1_mining(stage, point).await?;

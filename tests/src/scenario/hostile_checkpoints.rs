@@ -3,7 +3,7 @@
 //! That member proposes checkpoints with only its own attestation, each with one 32-byte value that no node can process. The
 //! cluster holds the committee's other three keys, and must invalidate each such checkpoint in its own next slot.
 
-mod proposal;
+pub(super) mod proposal;
 
 use alloy::primitives::B256;
 use anyhow::{Context, Result, ensure};
@@ -18,7 +18,7 @@ use crate::wait::until;
 use crate::world::World;
 use crate::{agreement, peering};
 
-const OUR_KEYS: usize = 3;
+pub(super) const OUR_KEYS: usize = 3;
 /// The maximum number of slots that the scenario searches for one in which a given committee member is the proposer.
 const MAX_SLOTS_PER_WAIT: u64 = 60;
 
@@ -91,7 +91,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     Ok(outcome)
 }
 
-fn hostile_member_key(world: &World) -> B256 {
+pub(super) fn hostile_member_key(world: &World) -> B256 {
     world.l1_info().validators[OUR_KEYS].private_key
 }
 
@@ -107,7 +107,7 @@ async fn propose(world: &World, hostile: HostileProposal) -> Result<(u64, u64)> 
 
 /// Returns the first slot, starting at `first`, whose proposer's key satisfies `is_wanted`. Waits for slots to pass while it
 /// searches, because L1 knows proposers only a short time ahead.
-async fn next_slot(world: &World, first: u64, is_wanted: impl Fn(B256) -> bool) -> Result<u64> {
+pub(super) async fn next_slot(world: &World, first: u64, is_wanted: impl Fn(B256) -> bool) -> Result<u64> {
     let mut slot = first;
     while !is_wanted(peering::proposer(world, slot).await?.1) {
         ensure!(slot < first + MAX_SLOTS_PER_WAIT, "that proposer has none of {MAX_SLOTS_PER_WAIT} slots");

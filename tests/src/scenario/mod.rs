@@ -55,6 +55,7 @@ mod swap;
 mod tips;
 mod upgrade;
 mod validators;
+mod votes;
 mod wallet;
 
 use std::path::{Path, PathBuf};
@@ -233,6 +234,8 @@ pub enum ScenarioName {
     HostileWallets,
     /// Proofs from wallets, gossip and blocks are verified with the real `bb`, which gets the same calls as from an official node.
     Proofs,
+    /// The cluster signals for a payload, also through a failover. It then votes to slash a proposer, and executes that round.
+    Votes,
 }
 
 impl ScenarioName {
@@ -249,6 +252,7 @@ impl ScenarioName {
             | Self::Proofs => (RollupProfile::Committee, Prover::Off),
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
+            Self::Votes => (RollupProfile::Votes, Prover::Off),
             Self::Tips => (RollupProfile::Demo, Prover::On),
             Self::Slots
             | Self::Memory
@@ -304,7 +308,7 @@ impl ScenarioName {
 
     /// Checks whether this scenario configures and starts the replicas itself.
     fn starts_replicas(self) -> bool {
-        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs)
+        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes)
     }
 
     fn shares_world_with(self, next: Self) -> bool {
@@ -336,7 +340,10 @@ impl ScenarioName {
     /// Checks whether this scenario is always left out when `--sample` selects a tenth of the scenarios. Such a scenario runs
     /// only when it is named, or in the full form.
     pub const fn is_never_sampled(self) -> bool {
-        matches!(self, Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets | Self::Proofs)
+        matches!(
+            self,
+            Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets | Self::Proofs | Self::Votes
+        )
     }
 
     /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
@@ -344,7 +351,13 @@ impl ScenarioName {
     pub const fn needs_idle_machine(self) -> bool {
         matches!(
             self,
-            Self::OfficialNodes | Self::OfficialMove | Self::Peer | Self::Contracts | Self::HostileWallets | Self::Proofs
+            Self::OfficialNodes
+                | Self::OfficialMove
+                | Self::Peer
+                | Self::Contracts
+                | Self::HostileWallets
+                | Self::Proofs
+                | Self::Votes
         )
     }
 
@@ -418,6 +431,7 @@ impl ScenarioName {
             Self::Contracts => contracts::run_scenario(world).await,
             Self::HostileCheckpoints => hostile_checkpoints::run_scenario(world, request).await,
             Self::Proofs => proofs::run_scenario(world).await,
+            Self::Votes => votes::run_scenario(world).await,
             Self::HostileWallets => hostile_wallets::run_scenario(world).await,
             Self::Tips => tips::run_scenario(world).await,
             Self::Ports

@@ -36,7 +36,7 @@ const CHECK_BLOB_SLOT: &str = "0x4";
 /// The 32-byte field of a checkpoint proposal that the test overwrites with an invalid value. Only these fields can be used,
 /// because the rollup contract validates all others.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum CorruptedField {
+pub(in crate::scenario) enum CorruptedField {
     Archive(B256),
     ParentArchive,
     BlockHeadersHash(B256),
@@ -46,30 +46,42 @@ pub(super) enum CorruptedField {
 
 /// The path by which the `propose` call reaches the rollup contract.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum ProposalRoute {
+pub(in crate::scenario) enum ProposalRoute {
     Direct,
     /// A helper contract assembles the calldata and calls the rollup, so the call is visible only in a trace of the transaction.
     Assembled,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct HostileProposal {
-    pub(super) word: CorruptedField,
-    pub(super) route: ProposalRoute,
+pub(in crate::scenario) struct HostileProposal {
+    pub(in crate::scenario) word: CorruptedField,
+    pub(in crate::scenario) route: ProposalRoute,
     /// The private key of a second committee member that also attests the proposal, if any.
-    pub(super) further_key: Option<B256>,
+    pub(in crate::scenario) further_key: Option<B256>,
 }
 
 impl HostileProposal {
     /// Sends the proposal to L1 in `slot`, which must have begun and have `key` as its proposer. Returns the checkpoint number
     /// that the rollup assigned.
-    pub(super) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
+    pub(in crate::scenario) async fn send(self, world: &World, slot: u64, key: B256) -> Result<u64> {
+        self.send_with_blob(world, slot, key, BlobCommitment::ZERO_BLOB).await
+    }
+
+    /// Sends the proposal like `send`, and states that `blob` is its blob. An official node reads a checkpoint's attestations
+    /// only if it can download and decode the blob.
+    pub(in crate::scenario) async fn send_with_blob(
+        self,
+        world: &World,
+        slot: u64,
+        key: B256,
+        blob: BlobCommitment,
+    ) -> Result<u64> {
         let (l1, rollup) = (Rpc::new(world.l1_info().rpc_url.as_str())?.with_long_timeout(), world.l1_info().rollup);
         l1.call::<Value>("anvil_setStorageAt", json!([rollup, CHECK_BLOB_SLOT, B256::ZERO])).await?;
         l1.call::<Value>("anvil_setBalance", json!([HOSTILE_PUBLISHER, U256::from(u128::MAX)])).await?;
         l1.call::<Value>("anvil_impersonateAccount", json!([HOSTILE_PUBLISHER])).await?;
         let number = read(&l1, rollup, getPendingCheckpointNumberCall {}).await? + 1;
-        let unsigned = unsigned(world, &l1, slot, number).await?;
+        let unsigned = unsigned(world, &l1, (slot, number), blob).await?;
         let committee = read(&l1, rollup, getCommitteeAtCall { timestamp: U256::from(unsigned.args.header.timestamp) }).await?;
         let calldata = self.encode(&self.sign(unsigned, &committee, key)?);
         let (to, calldata): (Address, Bytes) = match self.route {
@@ -121,12 +133,12 @@ impl HostileProposal {
 }
 
 /// Returns an unsigned `propose` call with the values that the rollup contract requires for `slot`.
-async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<ProposeCall> {
+async fn unsigned(world: &World, l1: &Rpc, (slot, number): (u64, u64), blob: BlobCommitment) -> Result<ProposeCall> {
     let (rollup, timestamp) = (world.l1_info().rollup, world.clock().slot_start(slot));
     let fee_per_l2_gas = read(l1, rollup, getManaMinFeeAtCall { timestamp: U256::from(timestamp), inFeeAsset: true }).await?;
     let header = CheckpointHeader {
         last_archive_root: read(l1, rollup, archiveCall {}).await?.try_into()?,
-        blobs_hash: blobs_hash(&[BlobCommitment::ZERO_BLOB.versioned_hash()]),
+        blobs_hash: blobs_hash(&[blob.versioned_hash()]),
         in_hash: read(l1, world.l1_info().inbox, getRootCall { checkpoint: U256::from(number) }).await?.try_into()?,
         slot: Slot::new(slot),
         timestamp,
@@ -139,16 +151,16 @@ async fn unsigned(world: &World, l1: &Rpc, slot: u64, number: u64) -> Result<Pro
         attestations: CommitteeAttestations::default(),
         signers: Vec::new(),
         signature: RawSignature::default(),
-        blob_input: encode_blob_input(&[BlobCommitment::ZERO_BLOB])?,
+        blob_input: encode_blob_input(&[blob])?,
     })
 }
 
-async fn read<C: SolCall>(l1: &Rpc, to: Address, call: C) -> Result<C::Return> {
+pub(in crate::scenario) async fn read<C: SolCall>(l1: &Rpc, to: Address, call: C) -> Result<C::Return> {
     let returned: Bytes = l1.call("eth_call", json!([{"to": to, "data": Bytes::from(call.abi_encode())}, "latest"])).await?;
     Ok(C::abi_decode_returns(&returned)?)
 }
 
-fn signature(signer: &PrivateKeySigner, root: &SigningRoot) -> Result<Signature> {
+pub(in crate::scenario) fn signature(signer: &PrivateKeySigner, root: &SigningRoot) -> Result<Signature> {
     let signature = signer.sign_hash_sync(root.get())?;
     Ok(Signature::new(signature.r().into(), signature.s().into(), if signature.v() { 28 } else { 27 })?)
 }
