@@ -24,7 +24,7 @@ pub(crate) fn unix_now_s() -> u64 {
 }
 
 /// Returns the time since the Unix epoch. No other function in this crate reads the wall clock.
-fn since_1970() -> Duration {
+pub(crate) fn since_1970() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 

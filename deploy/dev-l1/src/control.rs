@@ -16,6 +16,7 @@ use crate::contracts::{IInbox, SentInboxMessage};
 use crate::dev_l1::DevL1;
 use crate::error::DevL1Error;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
+use crate::profile::RollupProfile;
 
 /// The longest wait for a transaction's receipt. A transaction is mined in the next block unless its fee is too low or mining is
 /// paused.
@@ -85,13 +86,13 @@ impl DevL1 {
     pub async fn resume_mining(&self) -> Result<(), DevL1Error> {
         {
             let mut mining = self.mining().lock().await;
-            clock::start(self.rpc(), ETHEREUM_SLOT_DURATION_S).await?;
+            self.restart_timer().await?;
             *mining = Mining::Running;
         }
-        clock::wait_until_aligned(self.rpc()).await
+        self.wait_until_aligned().await
     }
 
-    /// Mines `blocks` empty blocks, one per second. Pooled and newly arriving transactions stay in the pool.
+    /// Mines `blocks` empty blocks, one per L1 slot. Pooled and newly arriving transactions stay in the pool.
     ///
     /// Await the future to completion. Dropping it early leaves mining paused.
     ///
@@ -101,7 +102,7 @@ impl DevL1 {
         self.mine_empty(blocks, PooledTransactions::Kept).await
     }
 
-    /// Mines `blocks` empty blocks, one per second, and discards every transaction that is in the pool or arrives meanwhile.
+    /// Mines `blocks` empty blocks, one per L1 slot, and discards every transaction that is in the pool or arrives meanwhile.
     ///
     /// Await the future to completion, as with [`Self::withhold_inclusion`]. Dropping it early leaves mining paused.
     ///
@@ -114,7 +115,7 @@ impl DevL1 {
     async fn mine_empty(&self, blocks: u64, pool: PooledTransactions) -> Result<(), DevL1Error> {
         let _mining = self.mining().lock().await;
         self.rpc().request::<_, ()>("evm_setIntervalMining", (0,)).await?;
-        let mut ticks = tokio::time::interval(Duration::from_secs(ETHEREUM_SLOT_DURATION_S));
+        let mut ticks = tokio::time::interval(Duration::from_secs(self.info().ethereum_slot_duration));
         let mut withheld = Ok(());
         for _ in 0..blocks {
             ticks.tick().await;
@@ -123,7 +124,7 @@ impl DevL1 {
                 break;
             }
         }
-        clock::start(self.rpc(), ETHEREUM_SLOT_DURATION_S).await?;
+        self.restart_timer().await?;
         withheld
     }
 
@@ -160,11 +161,11 @@ impl DevL1 {
         self.rpc().request::<_, ()>("evm_setIntervalMining", (0,)).await?;
         let replaced = self.replace_blocks(depth).await;
         if *mining == Mining::Running {
-            clock::start(self.rpc(), ETHEREUM_SLOT_DURATION_S).await?;
+            self.restart_timer().await?;
         }
         replaced?;
         match *mining {
-            Mining::Running => clock::wait_until_aligned(self.rpc()).await,
+            Mining::Running => self.wait_until_aligned().await,
             Mining::Paused => Ok(()),
         }
     }
@@ -226,6 +227,16 @@ impl DevL1 {
         let (address, code) =
             (Address::repeat_byte(0x1f), Bytes::from([&before[..], self.info().rollup.as_slice(), &after].concat()));
         self.rpc().request::<_, ()>("anvil_setCode", (address, code)).await.map(|()| address)
+    }
+
+    /// Restarts anvil's own timer for mining, unless `ethereum_pace` mines the blocks.
+    async fn restart_timer(&self) -> Result<(), DevL1Error> {
+        if self.info().profile == RollupProfile::Real { Ok(()) } else { clock::start(self.rpc(), ETHEREUM_SLOT_DURATION_S).await }
+    }
+
+    /// Waits until the head's timestamp matches the wall clock. With `ethereum_pace`, the next block does so by itself.
+    async fn wait_until_aligned(&self) -> Result<(), DevL1Error> {
+        if self.info().profile == RollupProfile::Real { Ok(()) } else { clock::wait_until_aligned(self.rpc()).await }
     }
 
     pub(crate) async fn receipt(&self, hash: B256) -> Result<TransactionReceipt, DevL1Error> {

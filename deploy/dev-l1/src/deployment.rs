@@ -18,9 +18,6 @@ use crate::packages::Packages;
 use crate::parameters::DeployParameters;
 use crate::rpc::AnvilRpc;
 
-/// The number of seconds in the past at which the contracts are deployed. A new rollup has no committee for its first two epochs,
-/// and backdating ensures that they are over when the chain is used.
-const BACKDATE_S: u64 = 3600;
 /// The maximum number of deployment attempts. anvil sometimes leaves one transaction of a batch unmined, so that forge waits
 /// forever. Retrying on a fresh anvil fixes that.
 const MAX_DEPLOY_ATTEMPTS: u32 = 3;
@@ -59,11 +56,12 @@ pub(crate) struct DeployedState {
     pub(crate) state: String,
 }
 
-/// Deploys the contracts, which takes about ten seconds. The `scratch` directory must be on a file system that allows executing
-/// files.
+/// Deploys the contracts `backdate_s` seconds in the past, which takes about ten seconds. The `scratch` directory must be on a
+/// file system that allows executing files.
 pub(crate) async fn deploy(
     packages: &Packages,
     parameters: &DeployParameters,
+    backdate_s: u64,
     scratch: &Path,
 ) -> Result<DeployedState, DevL1Error> {
     let project = Project::copy(packages, scratch).await?;
@@ -73,7 +71,7 @@ pub(crate) async fn deploy(
         let anvil = Anvil::start(
             &packages.anvil(),
             (Ipv4Addr::LOCALHOST, 0).into(),
-            AnvilStartTime::At(unix_now_s().saturating_sub(BACKDATE_S)),
+            AnvilStartTime::At(unix_now_s().saturating_sub(backdate_s)),
         )
         .await?;
         create_multicall(anvil.rpc()).await?;

@@ -19,6 +19,7 @@ use crate::contracts::IRollup;
 use crate::control::Mining;
 use crate::deployment::Deployment;
 use crate::error::DevL1Error;
+use crate::ethereum_pace;
 use crate::packages::Packages;
 use crate::parameters::ETHEREUM_SLOT_DURATION_S;
 use crate::profile::{FundedAccounts, RollupProfile};
@@ -106,7 +107,7 @@ pub struct DevL1Info {
     /// The time between L1 blocks in seconds, for the `ETHEREUM_SLOT_DURATION` setting.
     pub ethereum_slot_duration: u64,
     pub committee_size: u32,
-    /// The registered validators. Each has ETH and can act as its own publisher.
+    /// The registered validators. Except in the profile `real`, each has ETH and can act as its own publisher.
     pub validators: Vec<DevAccount>,
     /// Funded accounts that are not validators, for use as publishers.
     pub publisher_keys: Vec<DevAccount>,
@@ -140,8 +141,8 @@ pub async fn prepare(profile: RollupProfile) -> Result<(), DevL1Error> {
     state_cache::load_or_deploy(&packages, profile, FundedAccounts::Nobody, &cache).await.map(|_| ())
 }
 
-/// Starts a development L1, deploying the contracts first if no cached deployment matches. Returns once a block is mined every
-/// second, the head's timestamp matches the wall clock, and the current epoch has a committee.
+/// Starts a development L1, deploying the contracts first if no cached deployment matches. Returns once blocks are being
+/// mined, the head's timestamp matches the wall clock, and the current epoch has a committee.
 ///
 /// # Errors
 /// Any [`DevL1Error`]. After an error, nothing is left running.
@@ -154,18 +155,29 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let anvil = Anvil::start(&packages.anvil(), SocketAddr::new(options.listen, options.port), AnvilStartTime::Now).await?;
     let rpc = anvil.rpc().clone();
     rpc.request::<_, bool>("anvil_loadState", (deployed.state,)).await?;
-    clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
-    clock::wait_until_aligned(&rpc).await?;
+    let is_paced = options.profile == RollupProfile::Real;
+    if is_paced {
+        ethereum_pace::start(&rpc, deployed.deployment.rollup_address, options.profile).await?;
+    } else {
+        clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
+        clock::wait_until_aligned(&rpc).await?;
+    }
     tokio::try_join!(warm_up::send_first_blob(&rpc, CHAIN_ID), blob_server::warm_up())?;
-    clock::wait_until_aligned(&rpc).await?;
+    if !is_paced {
+        clock::wait_until_aligned(&rpc).await?;
+    }
     let description = describe(&options, &anvil, &blobs, &deployed.deployment).await?;
     wait_for_committee(&rpc, &description).await?;
 
     let mining = Arc::new(Mutex::new(Mining::Running));
     let mut tasks = JoinSet::new();
     tasks.spawn(blobs.serve(rpc.clone()));
+    if is_paced {
+        let DevL1Info { genesis_time, ethereum_slot_duration, .. } = description;
+        tasks.spawn(ethereum_pace::run(rpc.clone(), genesis_time, ethereum_slot_duration, Arc::clone(&mining)));
+    }
     if options.prover == Prover::On {
-        tasks.spawn(ProvingTask { rpc, rollup: description.rollup, mining: Arc::clone(&mining) }.run());
+        tasks.spawn(ProvingTask { rpc, rollup: description.rollup, mining: Arc::clone(&mining), is_paced }.run());
     }
     Ok(DevL1 { anvil, description, mining, tasks })
 }
@@ -224,7 +236,7 @@ async fn describe(
         genesis_time: saturate_to_u64("getGenesisTime", genesis)?,
         slot_duration: saturate_to_u64("getSlotDuration", slot)?,
         epoch_duration: saturate_to_u64("getEpochDuration", epoch)?,
-        ethereum_slot_duration: ETHEREUM_SLOT_DURATION_S,
+        ethereum_slot_duration: profile.ethereum_slot_duration_s(),
         committee_size: profile.committee_size(),
         validators: profile.validators()?,
         publisher_keys: DevAccount::range(PUBLISHERS)?,

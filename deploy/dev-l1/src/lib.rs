@@ -8,14 +8,16 @@
 //! 2. `state_cache` loads the deployed state of the chosen [`RollupProfile`]. If none is cached, `deployment` creates it with the
 //!    official deploy script.
 //! 3. `Anvil` starts an anvil child process, and the state is loaded into that process.
-//! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock.
+//! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock. In the profile `real`,
+//!    `ethereum_pace` mines one every 12 s instead.
 //! 5. Once the current epoch has a committee, `BlobServer` starts to serve blobs over HTTP for the official blob client.
 //! 6. The caller gets a [`DevL1`], through which a test can pause mining, cause a reorg or slash an attester.
 //!
 //! Invariants:
 //! - The contracts are deployed once for each set of parameters and package versions, and cached outside the repository. A cached
 //!   state loads into a fresh anvil in well under a second.
-//! - A deployment is dated an hour in the past, so the first epochs, which have no committee, are over before the chain is used.
+//! - A deployment is dated at least an hour in the past, so the first epochs, which have no committee, are over before the chain
+//!   is used.
 //! - anvil never outlives this process, however the process ends.
 //!
 //! Source of the deployment's steps and values: npm @aztec/ethereum 4.1.2, `src/deploy_aztec_l1_contracts.ts`, `src/config.ts`.
@@ -29,6 +31,7 @@ mod control;
 mod deployment;
 mod dev_l1;
 mod error;
+mod ethereum_pace;
 mod packages;
 mod parameters;
 mod profile;

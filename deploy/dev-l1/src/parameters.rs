@@ -11,10 +11,8 @@ use crate::error::DevL1Error;
 use crate::profile::{FundedAccounts, RollupProfile};
 use crate::validator_key::ValidatorKey;
 
-/// The time between L1 blocks, in seconds.
+/// The time between L1 blocks in seconds, in every profile except `real`.
 pub(crate) const ETHEREUM_SLOT_DURATION_S: u64 = 1;
-/// The number of slots in an epoch.
-pub(crate) const EPOCH_DURATION_SLOTS: u64 = 4;
 /// The version of this crate's deployment steps, which is part of the cache key of a deployed state. Increase it when the steps
 /// change but the deploy script's environment variables do not, so that old cache entries are not reused.
 const DEPLOY_PROCEDURE_VERSION: u32 = 1;
@@ -54,6 +52,14 @@ const FIXED_VARIABLES: [(&str, &str); 28] = [
     ("NO_COLOR", "1"),
 ];
 
+/// The variables that differ in the profile `real`. The validator set lags as on the testnet, and all 64 validators leave the
+/// entry queue at once.
+const REAL_VARIABLES: [(&str, &str); 3] = [
+    ("AZTEC_LAG_IN_EPOCHS_FOR_VALIDATOR_SET", "2"),
+    ("AZTEC_ENTRY_QUEUE_FLUSH_SIZE_MIN", "64"),
+    ("AZTEC_ENTRY_QUEUE_MAX_FLUSH_SIZE", "64"),
+];
+
 /// The environment variables that configure Aztec's deploy script for one rollup profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DeployParameters {
@@ -64,12 +70,15 @@ impl DeployParameters {
     pub(crate) fn of(profile: RollupProfile, funded: FundedAccounts) -> Result<Self, DevL1Error> {
         let validators: Vec<Value> = profile.validators()?.iter().map(registration).collect();
         let mut variables: BTreeMap<_, _> = FIXED_VARIABLES.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+        if profile == RollupProfile::Real {
+            variables.extend(REAL_VARIABLES.map(|(name, value)| (name, value.to_owned())));
+        }
         variables.insert("VK_TREE_ROOT", VK_TREE_ROOT.to_string());
         variables.insert("PROTOCOL_CONTRACTS_HASH", PROTOCOL_CONTRACTS_HASH.to_string());
         variables.insert("GENESIS_ARCHIVE_ROOT", funded.genesis().archive().root.to_string());
         variables.insert("INITIAL_VALIDATORS", Value::Array(validators).to_string());
         variables.insert("AZTEC_SLOT_DURATION", profile.slot_duration_s().to_string());
-        variables.insert("AZTEC_EPOCH_DURATION", EPOCH_DURATION_SLOTS.to_string());
+        variables.insert("AZTEC_EPOCH_DURATION", profile.epoch_duration_slots().to_string());
         variables.insert("AZTEC_TARGET_COMMITTEE_SIZE", profile.committee_size().to_string());
         variables.insert("AZTEC_PROOF_SUBMISSION_EPOCHS", profile.proof_submission_epochs().to_string());
         if profile == RollupProfile::Votes {

@@ -25,6 +25,8 @@ pub(crate) struct ProvingTask {
     pub(crate) rpc: AnvilRpc,
     pub(crate) rollup: Address,
     pub(crate) mining: Arc<Mutex<Mining>>,
+    /// True if `ethereum_pace` mines the blocks. Holding the lock on `mining` is then enough to pause mining.
+    pub(crate) is_paced: bool,
 }
 
 impl ProvingTask {
@@ -50,6 +52,9 @@ impl ProvingTask {
         let mining = self.mining.lock().await;
         if *mining == Mining::Paused || self.provable().await?.is_none() {
             return Ok(());
+        }
+        if self.is_paced {
+            return self.prove().await;
         }
         self.rpc.request::<_, ()>("evm_setIntervalMining", (0,)).await?;
         let proved = self.prove().await;

@@ -34,7 +34,7 @@ pub(crate) async fn load_or_deploy(
     if entry.is_dir() {
         return read(&entry);
     }
-    let deployed = deploy(packages, &parameters, &states).await?;
+    let deployed = deploy(packages, &parameters, profile.backdate_s(), &states).await?;
     write(&deployed, &states, &entry)?;
     Ok(deployed)
 }

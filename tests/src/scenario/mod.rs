@@ -42,6 +42,7 @@ mod proofs;
 mod prune;
 mod random_kills;
 mod rates;
+mod real;
 mod reorg;
 mod restored_stores;
 mod rolling;
@@ -202,6 +203,8 @@ pub enum ScenarioName {
     /// Checkpoints have several blocks. Receipts must show proposed blocks, and the leader is killed in each block and between
     /// blocks.
     Blocks,
+    /// Slots of 72 s and a committee of 48, across an epoch's end, with transactions, a signal, two kills and an official peer.
+    Real,
     /// The proven and finalized tips advance while a prover runs.
     Tips,
     /// An official node and wallet build a chain. Our replicas sync it, with kills along the way, and then continue it.
@@ -253,6 +256,7 @@ impl ScenarioName {
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Votes => (RollupProfile::Votes, Prover::Off),
+            Self::Real => (RollupProfile::Real, Prover::Off),
             Self::Tips => (RollupProfile::Demo, Prover::On),
             Self::Slots
             | Self::Memory
@@ -308,7 +312,7 @@ impl ScenarioName {
 
     /// Checks whether this scenario configures and starts the replicas itself.
     fn starts_replicas(self) -> bool {
-        matches!(self, Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes)
+        matches!(self, Self::Real | Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes)
     }
 
     fn shares_world_with(self, next: Self) -> bool {
@@ -342,7 +346,13 @@ impl ScenarioName {
     pub const fn is_never_sampled(self) -> bool {
         matches!(
             self,
-            Self::Blocks | Self::Contracts | Self::HostileCheckpoints | Self::HostileWallets | Self::Proofs | Self::Votes
+            Self::Real
+                | Self::Blocks
+                | Self::Contracts
+                | Self::HostileCheckpoints
+                | Self::HostileWallets
+                | Self::Proofs
+                | Self::Votes
         )
     }
 
@@ -427,6 +437,7 @@ impl ScenarioName {
             Self::Prune => prune::run_scenario(world).await,
             Self::Rolling => rolling::run_scenario(world).await,
             Self::Blocks => blocks::run_scenario(world, request).await,
+            Self::Real => real::run_scenario(world, request.form.pick(3, 20)).await,
             Self::Peer => peer::run_scenario(world, request).await,
             Self::Contracts => contracts::run_scenario(world).await,
             Self::HostileCheckpoints => hostile_checkpoints::run_scenario(world, request).await,
