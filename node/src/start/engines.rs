@@ -154,6 +154,8 @@ impl Engines<'_> {
             max_per_block: config.sequencer.max_txs_per_block,
             max_per_checkpoint: config.sequencer.max_txs_per_checkpoint,
             max_attested_per_block: None,
+            max_l2_gas_per_block: config.sequencer.max_l2_gas_per_block,
+            max_da_gas_per_block: config.sequencer.max_da_gas_per_block,
             allocation_percent: config.sequencer.block_allocation_percent,
         };
         let policy = if gossip.is_some() { policy.with_official_default() } else { policy }.capped_by(config.pool.limits);

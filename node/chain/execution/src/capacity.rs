@@ -62,6 +62,12 @@ impl BlockCapacity {
         Self { mana: part(self.mana), da_gas: part(self.da_gas), fields: self.fields }
     }
 
+    /// Returns this capacity with its mana and its DA gas replaced by those that are given.
+    #[must_use]
+    pub fn with_gas(self, mana: Option<u64>, da_gas: Option<u64>) -> Self {
+        Self { mana: mana.map_or(self.mana, u128::from), da_gas: da_gas.map_or(self.da_gas, u128::from), ..self }
+    }
+
     /// Returns `percent` percent of the gas and of the blob fields.
     #[must_use]
     pub fn percent(self, percent: u8) -> Self {

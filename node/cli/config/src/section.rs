@@ -215,6 +215,8 @@ pub struct SequencerConfig {
     pub min_txs_per_block: u64,
     pub max_txs_per_block: Option<usize>,
     pub max_txs_per_checkpoint: Option<usize>,
+    pub max_l2_gas_per_block: Option<u64>,
+    pub max_da_gas_per_block: Option<u64>,
     /// The length of a sub-slot, in which one block is built. `None` means one block per checkpoint.
     pub block_duration: Option<Duration>,
     /// The part of a checkpoint's limits that one block may use, in percent of an even split between the sub-slots. For example,
@@ -232,6 +234,8 @@ impl SequencerConfig {
         let min_txs_per_block = reader.required("sequencer.min_txs_per_block", parse::number(0, u64::from(u32::MAX)));
         let [max_txs_per_block, max_txs_per_checkpoint] =
             ["sequencer.max_txs_per_block", "sequencer.max_txs_per_checkpoint"].map(|key| reader.optional(key, parse::count));
+        let [max_l2_gas_per_block, max_da_gas_per_block] = ["sequencer.max_l2_block_gas", "sequencer.max_da_block_gas"]
+            .map(|key| reader.optional(key, parse::number(1, u64::MAX)));
         let block_duration = reader.optional("sequencer.block_duration_ms", parse::milliseconds(0, DAY_S * 1000));
         let block_allocation = reader.required("sequencer.block_allocation", parse::factor);
         let publishing = reader.optional("sequencer.l1_publishing_time_s", parse::seconds(0, DAY_S));
@@ -244,6 +248,8 @@ impl SequencerConfig {
             min_txs_per_block: min_txs_per_block?,
             max_txs_per_block,
             max_txs_per_checkpoint,
+            max_l2_gas_per_block,
+            max_da_gas_per_block,
             // The official node treats 0 as unset.
             block_duration: block_duration.filter(|duration| !duration.is_zero()),
             block_allocation_percent: block_allocation?,
@@ -308,12 +314,23 @@ impl PublishingConfig {
     pub(crate) fn read(reader: &mut SettingsReader<'_>, l1: Option<&L1Config>) -> Option<Self> {
         let max_fee = reader.required("publisher.gas_price_max_gwei", parse::gwei);
         let max_blob_fee = reader.required("publisher.blob_fee_max_gwei", parse::gwei);
+        // The parser reads 0 as the absence of a cap, which for a minimum is 0 again.
+        let min_tip =
+            reader.required("publisher.priority_fee_min_gwei", parse::gwei).map(|wei| if wei == u128::MAX { 0 } else { wei });
+        if min_tip.zip(max_fee).is_some_and(|(min_tip, max_fee)| min_tip >= max_fee) {
+            reader.refuse("publisher.priority_fee_min_gwei", ExpectedValue::rule("less than L1_GAS_PRICE_MAX"));
+        }
         let transaction = reader.required("publisher.transaction_fee_cap_ether", parse::ether);
         let stall = reader.optional("publisher.stall_ms", parse::milliseconds(1_000, 3_600_000));
         let max_raises = reader.required("publisher.max_raises", parse::number(0, 10));
         let l1_slot = Duration::from_secs(l1.map_or(0, |l1| l1.slot_duration_s)).max(MIN_DEFAULT_STALL_TIMEOUT);
         Some(Self {
-            caps: FeeCaps { max_fee_wei: max_fee?, max_blob_fee_wei: max_blob_fee?, transaction_wei: transaction? },
+            caps: FeeCaps {
+                max_fee_wei: max_fee?,
+                max_blob_fee_wei: max_blob_fee?,
+                transaction_wei: transaction?,
+                min_priority_fee_wei: min_tip?,
+            },
             stall_timeout: Duration::from_secs(
                 stall.unwrap_or(l1_slot).as_millis().div_ceil(1_000).try_into().unwrap_or(u64::MAX),
             ),

@@ -193,6 +193,8 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text("sequencer.max_txs_per_checkpoint", "SEQ_MAX_TX_PER_CHECKPOINT", "Maximum number of transactions in a checkpoint")
         .number()
         .flag("sequencer.maxTxsPerCheckpoint"),
+    text("sequencer.max_l2_block_gas", "SEQ_MAX_L2_BLOCK_GAS", "Maximum L2 gas in a block that is built").number(),
+    text("sequencer.max_da_block_gas", "SEQ_MAX_DA_BLOCK_GAS", "Maximum data gas in a block that is built").number(),
     text("sequencer.block_duration_ms", "SEQ_BLOCK_DURATION_MS", "Length of a sub-slot; without it a checkpoint has one block")
         .number()
         .flag("sequencer.blockDurationMs"),
@@ -249,6 +251,9 @@ pub(crate) static SETTINGS: SettingsTable = &[
         .number()
         .default("2000"),
     text("publisher.blob_fee_max_gwei", "L1_BLOB_FEE_PER_GAS_MAX", "Maximum L1 blob gas price in gwei").number().default("3000"),
+    text("publisher.priority_fee_min_gwei", "L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI", "Minimum L1 priority fee in gwei")
+        .number()
+        .default("0"),
     text("publisher.transaction_fee_cap_ether", "OLLIN_L1_TX_FEE_CAP", "The --rpc.txfeecap of your L1 clients; 0: none")
         .default("1"),
     text(

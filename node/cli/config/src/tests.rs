@@ -136,9 +136,13 @@ fn proofs_are_verified_only_on_request_and_only_real_proofs_are_announced_to_wal
 }
 
 #[test]
-fn a_public_l1_is_refused_with_the_sequencer() {
-    let fault = only_fault(&[("L1_CHAIN_ID", "11155111")]);
-    assert!(fault.contains("L1_CHAIN_ID") && fault.contains("no public chain"), "{fault}");
+fn the_gas_of_a_block_and_the_lowest_priority_fee_can_be_set() {
+    let changes = [("SEQ_MAX_L2_BLOCK_GAS", "9"), ("SEQ_MAX_DA_BLOCK_GAS", "7"), ("L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI", "0.5")];
+    let config = NodeConfig::load(&request(), &with(&changes)).unwrap();
+    assert_eq!((config.sequencer.max_l2_gas_per_block, config.sequencer.max_da_gas_per_block), (Some(9), Some(7)));
+    assert_eq!(config.publishing.caps.min_priority_fee_wei, 500_000_000);
+    assert!(only_fault(&[("SEQ_MAX_L2_BLOCK_GAS", "0")]).contains("at least 1"));
+    assert!(only_fault(&[("L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI", "2000")]).contains("less than L1_GAS_PRICE_MAX"));
 }
 
 #[test]
@@ -310,7 +314,8 @@ fn a_fault_in_a_url_shows_no_key() {
 #[test]
 fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
     let environment = with(&[
-        ("SEQ_MAX_L2_BLOCK_GAS", "32"),
+        ("SEQ_POLLING_INTERVAL_MS", "32"),
+        ("SYNC_MODE", "snapshot"),
         ("VALIDATOR_PRIVATE_KEYS", "0xkey"),
         ("OLLIN_HEARTBEAT_INTERVALL_MS", "40"),
         ("BOOTSTRAP_NODES", "enr:x"),
@@ -320,7 +325,8 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
     ]);
     let notes = NodeConfig::load(&request(), &environment).unwrap().notes.join("\n");
     for part in [
-        "SEQ_MAX_L2_BLOCK_GAS is set, not yet in use",
+        "SEQ_POLLING_INTERVAL_MS is set, not yet in use",
+        "SYNC_MODE is set and ignored: a new replica copies the archive",
         "VALIDATOR_PRIVATE_KEYS is set and ignored",
         "OLLIN_HEARTBEAT_INTERVALL_MS is set, but there is no such setting",
         "BOOTSTRAP_NODES, P2P_MAX_PEERS: not in use, because p2p is off",

@@ -28,19 +28,63 @@ const OFFICIAL_PREFIXES: [&str; 16] = [
 /// The official node's variables that are recognized by their full name.
 ///
 /// Source: npm @aztec/foundation 4.1.2, `src/config/env_var.ts`.
-const OFFICIAL_NAMES: [&str; 12] = [
+const OFFICIAL_NAMES: [&str; 16] = [
     "COINBASE",
     "ENABLE_VERSION_CHECK",
     "FEE_RECIPIENT",
     "RPC_SIMULATE_PUBLIC_MAX_GAS_LIMIT",
-    "SYNC_MODE",
-    "SYNC_SNAPSHOTS_URL",
-    "SYNC_SNAPSHOTS_URLS",
+    "RPC_SIMULATE_PUBLIC_MAX_DEBUG_LOG_MEMORY_READS",
+    "API_PREFIX",
+    "DEBUG_P2P_DISABLE_COLOCATION_PENALTY",
+    "DEBUG_P2P_INSTRUMENT_MESSAGES",
+    "ETHEREUM_ALLOW_NO_DEBUG_HOSTS",
+    "FEE_ASSET_HANDLER_CONTRACT_ADDRESS",
+    "LOG_MULTILINE",
+    "TELEMETRY",
     "WEB3_SIGNER_URL",
     "MAX_ALLOWED_ETH_CLIENT_DRIFT_SECONDS",
-    "DATA_STORE_MAP_SIZE_KB",
-    "NETWORK_CONFIG_LOCATION",
+    "USE_GCLOUD_LOGGING",
     "SKIP_ARCHIVER_INITIAL_SYNC",
+];
+
+/// The beginnings of official variables that Ollin has no use for, each group with what Ollin does instead.
+const REPLACED: [(&[&str], &str); 8] = [
+    (
+        &["SYNC_MODE", "SYNC_SNAPSHOTS_URL"],
+        "a new replica copies the archive from another replica, and `ollin archive save` makes a backup",
+    ),
+    (
+        &["BLOB_ARCHIVE_API_URL"],
+        "blobs come from L1_CONSENSUS_HOST_URLS and BLOB_FILE_STORE_URLS, and older history from another replica",
+    ),
+    (&["BLOB_FILE_STORE_UPLOAD_URL"], "Ollin uploads no blobs, and `ollin archive save` makes a backup of the chain"),
+    (&["CRS_PATH", "BB_WORKING_DIRECTORY"], "the verifier keeps its setup points and working files in DATA_DIRECTORY/bb"),
+    (&["L1_FIXED_PRIORITY_FEE_PER_GAS"], "set L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI in its place"),
+    (
+        &["DATA_STORE_MAP_", "ARCHIVE_TREE_", "NULLIFIER_TREE_", "NOTE_HASH_TREE_", "MESSAGE_TREE_", "PUBLIC_DATA_TREE_"],
+        "the stores grow as needed",
+    ),
+    (
+        &[
+            "AZTEC_SLOT_",
+            "AZTEC_EPOCH_",
+            "AZTEC_TARGET_",
+            "AZTEC_LAG_",
+            "AZTEC_INBOX_",
+            "AZTEC_PROOF_",
+            "AZTEC_PROVING_",
+            "AZTEC_ACTIVATION_",
+            "AZTEC_EJECTION_",
+            "AZTEC_LOCAL_EJECTION_",
+            "AZTEC_EXIT_",
+            "AZTEC_MANA_",
+            "AZTEC_INITIAL_",
+            "AZTEC_SLASH",
+            "AZTEC_GOVERNANCE_",
+        ],
+        "the parameters of the contracts are read from L1",
+    ),
+    (&["ACVM_", "BOT_", "FAUCET_", "PXE_", "TXE_", "ENABLE_PROVER_NODE"], "Ollin contains no prover, wallet, bot or faucet"),
 ];
 
 /// The official node's boolean variables that are an error if set to true, because a replica would do the opposite of what they
@@ -94,6 +138,9 @@ pub(crate) fn check(environment: &Environment, faults: &mut Vec<ConfigFault>) ->
             }
         } else if KEY_VARIABLES.contains(&name) {
             notes.push(format!("{name} is set and ignored: keys come from KEY_STORE_DIRECTORY"));
+        } else if let Some((_, instead)) = REPLACED.iter().find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)))
+        {
+            notes.push(format!("{name} is set and ignored: {instead}"));
         } else if name.starts_with("OLLIN_") {
             notes.push(format!("{name} is set, but there is no such setting"));
         } else if OFFICIAL_NAMES.contains(&name) || OFFICIAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {

@@ -23,6 +23,10 @@ pub struct BlockPolicy {
     /// The maximum number of transactions in a block that this replica's validator would attest. It only lowers the limit that
     /// the policy's other settings give, so that we never build a block that we would reject.
     pub max_attested_per_block: Option<usize>,
+    /// The maximum L2 gas of a block. If `None`, each block gets a share of the checkpoint's limit.
+    pub max_l2_gas_per_block: Option<u64>,
+    /// The maximum DA gas of a block. If `None`, each block gets a share of the checkpoint's limit.
+    pub max_da_gas_per_block: Option<u64>,
     /// The part of a checkpoint's limits that one block may use, in percent of an even split between the sub-slots.
     pub allocation_percent: u64,
 }
@@ -34,6 +38,8 @@ pub struct BlockBudget {
     pub max_transactions: usize,
     /// The block's share of the checkpoint's gas.
     pub share: BlockCapacity,
+    /// The operator's limit on the block's gas. Unlike the share, it also holds for the block's first transaction.
+    pub limit: BlockCapacity,
     /// The time allowed for executing and hashing the block.
     pub time: Duration,
 }
@@ -86,7 +92,9 @@ impl BlockPolicy {
             self.min_transactions.min(most)
         };
         let share = BlockCapacity::of_checkpoint(mana_limit).share(sub_slot.count, self.allocation_percent);
-        BlockBudget { min_transactions: least, max_transactions: most, share, time: sub_slot.time }
+        let [share, limit] =
+            [share, BlockCapacity::UNLIMITED].map(|room| room.with_gas(self.max_l2_gas_per_block, self.max_da_gas_per_block));
+        BlockBudget { min_transactions: least, max_transactions: most, share, limit, time: sub_slot.time }
     }
 }
 
@@ -101,6 +109,8 @@ mod tests {
         max_per_block: None,
         max_per_checkpoint: Some(72),
         max_attested_per_block: None,
+        max_l2_gas_per_block: None,
+        max_da_gas_per_block: None,
         allocation_percent: 120,
     };
 
@@ -119,6 +129,15 @@ mod tests {
         assert_eq!(bounds(BlockPolicy { max_per_block: Some(100), ..MAINNET }, 3, 3, 4), (1, 69));
         assert_eq!(bounds(BlockPolicy { max_per_checkpoint: Some(3), ..MAINNET }, 3, 3, 4), (1, 0));
         assert_eq!(bounds(MAINNET, 0, 0, 1), (0, 72));
+    }
+
+    #[test]
+    fn a_gas_limit_replaces_the_share_of_that_gas_only() {
+        let sub_slot = SubSlot { number: 0, count: 4, time: Duration::ZERO };
+        let budget = |policy: BlockPolicy| policy.budget(&SlotClaims { blocks: Vec::new(), checkpoint: None }, sub_slot, 1_000);
+        let (usual, limited) = (budget(MAINNET), budget(BlockPolicy { max_l2_gas_per_block: Some(900), ..MAINNET }));
+        assert_eq!((usual.share.with_gas(Some(300), None), usual.limit), (usual.share, BlockCapacity::UNLIMITED));
+        assert_eq!([limited.share, limited.limit], [usual.share, usual.limit].map(|room| room.with_gas(Some(900), None)));
     }
 
     #[test]

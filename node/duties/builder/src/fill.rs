@@ -142,6 +142,7 @@ impl<'a> Filler<'a> {
 
     /// Fills the block from the `waiting` transactions, which must be sorted by priority, highest first.
     pub(crate) fn fill(mut self, mut waiting: Vec<TxCandidate>, bodies: BodyLookup<'_>) -> Result<Filled, StateReadError> {
+        self.block.limit_capacity(self.budget.limit);
         let (time, room, most) =
             (self.budget.time, self.budget.share.min(self.block.capacity()), self.budget.max_transactions.min(MAX_TRANSACTIONS));
         let reserved_places = (most * usize::from(RESERVE_PERCENT)).div_ceil(100).min(most.saturating_sub(1));

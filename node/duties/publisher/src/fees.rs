@@ -30,7 +30,7 @@ impl L1GasPrices {
     }
 }
 
-/// The operator's upper limits on L1 fees.
+/// The operator's limits on L1 fees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeeCaps {
     /// The maximum fee per gas in wei, set by `L1_GAS_PRICE_MAX`. The default is 2,000 gwei.
@@ -40,6 +40,8 @@ pub struct FeeCaps {
     /// The maximum of gas limit times gas price in wei, set by `OLLIN_L1_TX_FEE_CAP`. Geth, Reth, Besu and Erigon reject more
     /// than one ether by default.
     pub transaction_wei: u128,
+    /// The priority fee in wei that is assumed whenever the market asks for less, set by `L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI`.
+    pub min_priority_fee_wei: u128,
 }
 
 /// The share of the fee caps that a transaction without a checkpoint may use, as a divisor.
@@ -53,6 +55,7 @@ impl FeeCaps {
             max_fee_wei: self.max_fee_wei / VOTES_SHARE_DIVISOR,
             max_blob_fee_wei: self.max_blob_fee_wei / VOTES_SHARE_DIVISOR,
             transaction_wei: self.transaction_wei / VOTES_SHARE_DIVISOR,
+            ..*self
         }
     }
 
@@ -80,7 +83,7 @@ impl FeeCaps {
 
 impl Default for FeeCaps {
     fn default() -> Self {
-        Self { max_fee_wei: 2_000 * GWEI, max_blob_fee_wei: 3_000 * GWEI, transaction_wei: GWEI * GWEI }
+        Self { max_fee_wei: 2_000 * GWEI, max_blob_fee_wei: 3_000 * GWEI, transaction_wei: GWEI * GWEI, min_priority_fee_wei: 0 }
     }
 }
 

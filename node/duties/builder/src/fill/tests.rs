@@ -25,6 +25,7 @@ const QUICK: Fr = Fr::from_u64(102);
 
 fn roomy() -> BlockBudget {
     BlockBudget {
+        limit: BlockCapacity::UNLIMITED,
         min_transactions: 1,
         max_transactions: usize::MAX,
         share: BlockCapacity::of_checkpoint(CONDITIONS.mana_limit),
@@ -110,6 +111,8 @@ fn only_the_first_transaction_may_exceed_the_share_of_its_block() {
     let budget = BlockBudget { share: BlockCapacity::of_checkpoint(1_200_000), ..roomy() };
     assert_eq!(filled(&[calling(0, HASHER), transfer(1)], &budget).0, [0]);
     assert_eq!(filled(&[transfer(0), calling(1, HASHER), transfer(2), transfer(3)], &budget).0, [0, 2]);
+    let limit = BlockCapacity::UNLIMITED.with_gas(Some(1), None);
+    assert!(filled(&[transfer(0)], &BlockBudget { limit, ..budget }).0.is_empty(), "the operator's limit has no exception");
     assert_eq!(filled(&[transfer(0), transfer(1)], &BlockBudget { max_transactions: 1, ..budget }).0, [0]);
 }
 

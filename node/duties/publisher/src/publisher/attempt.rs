@@ -40,7 +40,7 @@ impl Publisher {
         let market = L1GasPrices {
             base_fee_wei: market.base_fee_wei,
             blob_base_fee_wei: market.blob_base_fee_wei,
-            priority_fee_wei: market.priority_fee_wei,
+            priority_fee_wei: market.priority_fee_wei.max(self.config.caps.min_priority_fee_wei),
         };
         let earlier: Vec<_> = open.iter().map(|attempt| attempt.request.fees).collect();
         let balance = self.l1.balance(job.publisher).await?;

@@ -118,6 +118,8 @@ impl TestSequencerNode {
             max_per_block: None,
             max_per_checkpoint: None,
             max_attested_per_block: None,
+            max_l2_gas_per_block: None,
+            max_da_gas_per_block: None,
             allocation_percent: 100,
         };
         let timetable = Timetable { initialize_deadline, ..timetable };
