@@ -35,7 +35,7 @@ HEALTHCHECK --interval=5s --timeout=3s --retries=3 --start-period=60s CMD ["bash
     "exec 3<> /dev/tcp/127.0.0.1/${AZTEC_PORT:-8080} && printf 'GET /status HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["ollin"]
-CMD ["start", "--node", "--archiver", "--sequencer", "--network", "local"]
+CMD ["start", "--node", "--archiver", "--sequencer"]
 
 FROM base AS prebuilt
 ARG BINARIES=deploy/setup

@@ -79,7 +79,7 @@ pub(crate) struct StartArgs {
     /// Accepted for compatibility with the official command line; --node already includes an archiver
     #[arg(long)]
     archiver: bool,
-    /// Build and publish checkpoints. Without this flag the replica only signs for official nodes, and can run on any network
+    /// Build and publish checkpoints. Without this flag the replica only signs for official nodes, of any release
     #[arg(long)]
     sequencer: bool,
     /// TOML file with settings [env: OLLIN_CONFIG]
@@ -93,7 +93,7 @@ pub(crate) struct StartArgs {
 }
 
 impl StartArgs {
-    /// Converts the arguments into the input of [`ollin_config::NodeConfig::load`].
+    /// Converts the arguments into the input of [`ollin_config::NodeConfig::resolve`].
     pub(crate) fn request(&self) -> StartRequest {
         StartRequest {
             modules: Modules {

@@ -36,7 +36,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
     let modules = Modules { node: true, archiver: true, sequencer: arguments.sequencer || !arguments.node };
     let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
-    let loaded = NodeConfig::load(&request, &ollin_config::environment());
+    let loaded = NodeConfig::resolve(&request, &ollin_config::environment()).await;
     let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
     ollin_doctor::run(loaded, &arguments.output, ollin_text::secret::hide_arguments).await
 }
@@ -48,6 +48,8 @@ fn settings(config: NodeConfig) -> DoctorSettings {
         data_directory: config.data_directory,
         disk: DiskRequirements::from_timers(config.cluster.timers),
         keystore: config.keystore_path,
+        network: config.network.summary,
+        network_warnings: config.network.warnings,
         rollup,
         witness: config.cluster.witness,
         signs_only: config.signs_only,

@@ -71,8 +71,9 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         OllinCommand::Start(arguments) => {
-            let config = NodeConfig::load(&arguments.request(), &ollin_config::environment())?;
+            let config = load_settings(&arguments.request())?;
             if arguments.print_config {
+                config.network.warnings.iter().for_each(|warning| eprintln!("ollin: warning: {warning}"));
                 print!("{}", config.print());
                 return Ok(ExitCode::SUCCESS);
             }
@@ -101,6 +102,15 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Loads a replica's settings, which may include downloading the network's file.
+fn load_settings(request: &ollin_config::StartRequest) -> anyhow::Result<NodeConfig> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let config = runtime.block_on(NodeConfig::resolve(request, &ollin_config::environment()));
+    // A DNS lookup may outlive the download's timeout, and must not delay the start.
+    runtime.shutdown_background();
+    Ok(config?)
 }
 
 /// Reports the error of a command that has its own error type, and returns the exit code. An error for which `code` returns a

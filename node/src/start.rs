@@ -84,13 +84,13 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     let store = config.data_directory.join("consensus");
     require_unused(&store)?;
     log::check_kind(&config.cluster)?;
-    let resources = StartupResources {
+    let mut resources = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
         keystore: config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), Keystore::load)?,
         http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
         p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,
-        verifier: crate::transactions::start_verifier(&config).await?,
+        verifier: None,
     };
     let look = if store.exists() {
         FirstL1Connection::Pending
@@ -100,6 +100,8 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
             reached = RollupConnector::reach(&config, None) => FirstL1Connection::Attempted(Box::new(reached?)),
         }
     };
+    // The verifier comes after L1, so that nobody installs `bb` only to learn that the rollup runs another release.
+    resources.verifier = crate::transactions::start_verifier(&config).await?;
     let log = SigningLog::open(log::consensus_config(&config)?).await.context("the signing log")?;
     let mut replica = ReplicaRuntime { config, log, tasks: Tasks::new(), shutdown: CancellationToken::new() };
     let ended = replica.run(resources, look, &mut signals).await;
@@ -133,6 +135,12 @@ impl ReplicaRuntime {
         };
         let ShutdownHandles { leading, serving, restart_needed: to_start_anew } =
             self.start(resources, reached.as_ref(), reports)?;
+        // Only a file with which the replica has started may replace the copy.
+        if reached.is_some()
+            && let Err(error) = self.config.network.save_copy()
+        {
+            tracing::warn!(%error, "cannot save a copy of the network's file in DATA_DIRECTORY: the next start needs the file");
+        }
         let ended = task::supervise(&mut self.tasks, signals, to_start_anew).await?;
         let drained = async {
             if let Some(serving) = serving {
@@ -259,7 +267,10 @@ impl ReplicaRuntime {
 }
 
 fn log_config_warnings(config: &NodeConfig) {
-    for note in &config.notes {
+    if let Some(summary) = &config.network.summary {
+        tracing::info!("joining {summary}");
+    }
+    for note in config.notes.iter().chain(&config.network.warnings) {
         tracing::warn!("{note}");
     }
     if let Some(directory) = &config.failpoints {

@@ -2,6 +2,7 @@
 
 mod members;
 mod official;
+mod rollup;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
     MemberStatus, P2pSection, ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName,
-    RulesSection,
+    RulesSection, StatusWarning,
 };
 use ollin_sequencer::{DraftSender, Protection};
 use ollin_votes::Votes;
@@ -92,6 +93,7 @@ pub(crate) struct StatusFeed {
     leadership: LeaderHistory,
     stragglers: Stragglers,
     listed: watch::Sender<Option<ClusterFile>>,
+    rollup_warnings: watch::Sender<Vec<StatusWarning>>,
 }
 
 impl StatusFeed {
@@ -112,6 +114,7 @@ impl StatusFeed {
             leadership: LeaderHistory::default(),
             stragglers: Stragglers::default(),
             listed: watch::Sender::default(),
+            rollup_warnings: watch::Sender::default(),
         };
         feed.gather();
         StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
@@ -121,10 +124,13 @@ impl StatusFeed {
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
-        // Run the three loops concurrently, so that an unresponsive L1 does not delay the status.
+        let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
+        let rollup = rollup::watch(chain.clone(), log.clone(), *wants_p2p, self.rollup_warnings.clone());
+        // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
+            () = rollup => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -161,6 +167,7 @@ impl StatusFeed {
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
+        status.warnings.extend(self.rollup_warnings.borrow().iter().cloned());
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
         if let Some(section) =

@@ -121,6 +121,14 @@ impl World {
         Self::prepare(None, Options { funded: FundedAccounts::TestAccounts, ..Options::new(profile) }, directory).await
     }
 
+    /// Does the same as [`World::unstarted`], on an L1 with another chain id.
+    ///
+    /// # Errors
+    /// As [`World::start`].
+    pub async fn unstarted_on_chain(profile: RollupProfile, chain_id: u64, directory: &Path) -> Result<Self> {
+        Self::prepare(None, Options { funded: FundedAccounts::TestAccounts, chain_id, ..Options::new(profile) }, directory).await
+    }
+
     async fn start_on(network: Option<VirtualNetwork>, options: Options, directory: &Path) -> Result<Self> {
         let mut world = Self::prepare(network, options, directory).await?;
         for replica in &mut world.replicas {

@@ -52,6 +52,8 @@ pub struct Options {
     pub profile: RollupProfile,
     /// The L2 accounts that own fee juice at genesis.
     pub funded: FundedAccounts,
+    /// The chain id that L1 reports. A public chain's id makes replicas apply their rules for public chains.
+    pub chain_id: u64,
     /// The address on which the L1 RPC and the blob server listen. It is either loopback or the wildcard address.
     pub listen: IpAddr,
     /// The port of the L1 RPC. 0 selects any free port.
@@ -69,6 +71,7 @@ impl Options {
         Self {
             profile,
             funded: FundedAccounts::Nobody,
+            chain_id: CHAIN_ID,
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
             blob_port: 0,
@@ -155,6 +158,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     let anvil = Anvil::start(&packages.anvil(), SocketAddr::new(options.listen, options.port), AnvilStartTime::Now).await?;
     let rpc = anvil.rpc().clone();
     rpc.request::<_, bool>("anvil_loadState", (deployed.state,)).await?;
+    rpc.request::<_, ()>("anvil_setChainId", (options.chain_id,)).await?;
     let is_paced = options.profile == RollupProfile::Real;
     if is_paced {
         ethereum_pace::start(&rpc, deployed.deployment.rollup_address, options.profile).await?;
@@ -162,7 +166,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
         clock::start(&rpc, ETHEREUM_SLOT_DURATION_S).await?;
         clock::wait_until_aligned(&rpc).await?;
     }
-    tokio::try_join!(warm_up::send_first_blob(&rpc, CHAIN_ID), blob_server::warm_up())?;
+    tokio::try_join!(warm_up::send_first_blob(&rpc, options.chain_id), blob_server::warm_up())?;
     if !is_paced {
         clock::wait_until_aligned(&rpc).await?;
     }
@@ -214,7 +218,7 @@ impl DevL1 {
 }
 
 async fn describe(
-    &Options { profile, funded, .. }: &Options,
+    &Options { profile, funded, chain_id, .. }: &Options,
     anvil: &Anvil,
     blobs: &BlobServer,
     deployment: &Deployment,
@@ -228,7 +232,7 @@ async fn describe(
         funded,
         rpc_url: anvil.url().clone(),
         blob_url: blobs.url().clone(),
-        chain_id: CHAIN_ID,
+        chain_id,
         registry: deployment.registry_address,
         rollup: deployment.rollup_address,
         inbox: deployment.inbox_address,

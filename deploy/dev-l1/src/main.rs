@@ -23,6 +23,9 @@ struct DevL1Args {
     /// The rollup configuration to deploy
     #[arg(long, value_enum, default_value = "demo")]
     profile: RollupProfile,
+    /// The chain id that L1 reports
+    #[arg(long, default_value_t = 31337)]
+    chain_id: u64,
     /// The L2 accounts that own fee juice at genesis
     #[arg(long, value_enum, default_value = "nobody")]
     funded: FundedAccounts,
@@ -107,6 +110,7 @@ fn options(arguments: &DevL1Args) -> Options {
     Options {
         profile: arguments.profile,
         funded: arguments.funded,
+        chain_id: arguments.chain_id,
         listen: arguments.listen,
         port: arguments.port,
         blob_port: arguments.blob_port,

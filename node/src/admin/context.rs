@@ -48,7 +48,7 @@ impl AdminContext {
     }
 
     /// Returns a binding in which all of the keystore's attesters are native. Fails if this replica was started without
-    /// `--sequencer`, which is always the case on a public network.
+    /// `--sequencer`.
     pub(super) fn native_binding(&self) -> Result<Binding, CommandRefused> {
         let ChainHandles { archiver: Some(_), keystore, .. } = self.chain()? else {
             let message =

@@ -26,6 +26,7 @@ const MAINNET: (u64, u64) = (1, 12);
 pub(super) struct RollupConnector {
     config: L1Config,
     signs_only: bool,
+    is_witness: bool,
     has_signer_port: bool,
 }
 
@@ -44,7 +45,12 @@ impl RollupConnector {
     /// Takes the L1 settings from `config`. Returns `None` on a witness that has none.
     pub(super) fn of(config: &NodeConfig) -> Option<Self> {
         let has_signer_port = config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some());
-        Some(Self { config: config.l1.clone()?, signs_only: config.signs_only, has_signer_port })
+        Some(Self {
+            config: config.l1.clone()?,
+            signs_only: config.signs_only,
+            is_witness: config.cluster.witness,
+            has_signer_port,
+        })
     }
 
     /// Makes the first attempt to connect to L1, using the rollup that `log` is bound to, if any. Returns `None` if L1 is not
@@ -114,15 +120,18 @@ impl RollupConnector {
             .into_iter()
             .flat_map(SigningLog::attesters)
             .find(|(_, state)| state.usage == Usage::Native && state.released.is_none());
-        if let Some((attester, _)) = native.filter(|_| is_public_chain(chain_id)) {
+        if let Some((attester, _)) = native.filter(|_| self.signs_only && !self.is_witness && is_public_chain(chain_id)) {
             bail!(
-                "the log binds attester {attester} as native, and on the public chain {chain_id} only official nodes build: check L1_CHAIN_ID, \
-                 or make a new cluster in another DATA_DIRECTORY"
+                "the log binds attester {attester} as native, and without --sequencer this replica would miss its duties on the \
+                 public chain {chain_id}: add --sequencer, check L1_CHAIN_ID, or make a new cluster in another DATA_DIRECTORY"
             );
         }
         let basics = RollupBasics::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address)
             .await
             .context("L1")?;
+        if !self.signs_only {
+            basics.require_readable()?;
+        }
         let (slot_s, l1_slot_s) = (basics.schedule().slot_duration, self.config.slot_duration_s);
         if !slot_s.is_multiple_of(l1_slot_s) {
             bail!(

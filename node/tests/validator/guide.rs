@@ -30,6 +30,7 @@ async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid
     let host = cluster.host(1);
     rows.fill("AZTEC_ADDRESS", RECIPIENT);
     rows.fill("WITHDRAWER", withdrawer);
+    rows.fill("NETWORK", "local");
     rows.fill("ADMIN_URL", cluster.url(1, ADMIN));
     rows.fill("NODE_URL", cluster.url(1, PUBLIC));
     (1..=3).for_each(|id| rows.fill(&format!("HOST_{id}"), cluster.address(id)));

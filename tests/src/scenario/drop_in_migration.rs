@@ -5,7 +5,7 @@
 //! stands in for the official nodes, and uses a real PostgreSQL server.
 
 mod clock;
-mod contract;
+pub(super) mod contract;
 mod fixture;
 mod migration;
 mod native;

@@ -27,6 +27,7 @@ mod members;
 mod memory;
 mod metrics;
 mod missed;
+mod networks;
 mod official_history;
 mod official_keys;
 mod official_move;
@@ -203,6 +204,8 @@ pub enum ScenarioName {
     /// Checkpoints have several blocks. Receipts must show proposed blocks, and the leader is killed in each block and between
     /// blocks.
     Blocks,
+    /// The guide's command line with `--network testnet` gives a running sequencer, or one sentence about the rollup's release.
+    Networks,
     /// Slots of 72 s and a committee of 48, across an epoch's end, with transactions, a signal, two kills and an official peer.
     Real,
     /// The proven and finalized tips advance while a prover runs.
@@ -256,6 +259,7 @@ impl ScenarioName {
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Votes => (RollupProfile::Votes, Prover::Off),
+            Self::Networks => (RollupProfile::Committee, Prover::Off),
             Self::Real => (RollupProfile::Real, Prover::Off),
             Self::Tips => (RollupProfile::Demo, Prover::On),
             Self::Slots
@@ -312,7 +316,10 @@ impl ScenarioName {
 
     /// Checks whether this scenario configures and starts the replicas itself.
     fn starts_replicas(self) -> bool {
-        matches!(self, Self::Real | Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes)
+        matches!(
+            self,
+            Self::Networks | Self::Real | Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes
+        )
     }
 
     fn shares_world_with(self, next: Self) -> bool {
@@ -325,6 +332,8 @@ impl ScenarioName {
         let (profile, prover) = self.l1();
         if self == Self::Rolling {
             World::start_with(&rolling::first_release()?, profile, place).await
+        } else if self == Self::Networks {
+            World::unstarted_on_chain(profile, networks::SEPOLIA, place).await
         } else if self.starts_replicas() {
             World::unstarted(profile, place).await
         } else if self.needs_cluster() {
@@ -346,7 +355,8 @@ impl ScenarioName {
     pub const fn is_never_sampled(self) -> bool {
         matches!(
             self,
-            Self::Real
+            Self::Networks
+                | Self::Real
                 | Self::Blocks
                 | Self::Contracts
                 | Self::HostileCheckpoints
@@ -437,6 +447,7 @@ impl ScenarioName {
             Self::Prune => prune::run_scenario(world).await,
             Self::Rolling => rolling::run_scenario(world).await,
             Self::Blocks => blocks::run_scenario(world, request).await,
+            Self::Networks => networks::run_scenario(world).await,
             Self::Real => real::run_scenario(world, request.form.pick(3, 20)).await,
             Self::Peer => peer::run_scenario(world, request).await,
             Self::Contracts => contracts::run_scenario(world).await,

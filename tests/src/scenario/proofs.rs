@@ -1,7 +1,7 @@
 //! The scenario in which the replicas verify proofs with the real `bb`, in a committee with an official validator that verifies none.
 
 mod peers;
-mod wrapper;
+pub(super) mod wrapper;
 
 use anyhow::{Context, Result};
 use ollin_protocol::tx::{Tx, TxHash};

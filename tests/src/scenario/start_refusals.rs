@@ -26,11 +26,13 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         &mut outcome,
     )
     .await?;
-    let mut testnet = fresh("testnet", &[])?;
+    // The location is a local path, so that the replica downloads nothing.
+    let mut testnet = fresh("testnet", &[("NETWORK_CONFIG_LOCATION", "/nowhere/networks.json".into())])?;
     if let Some(last) = testnet.arguments.last_mut() {
         *last = "testnet".into();
     }
-    check_refused("network testnet", testnet, &["this version cannot build blocks on testnet"], &mut outcome).await?;
+    check_refused("testnet without its file", testnet, &["/nowhere/networks.json", "NETWORK_CONFIG_LOCATION"], &mut outcome)
+        .await?;
     let member = world.replicas().last().context("no replicas")?;
     let data = member.directory().join("data").display().to_string();
     check_refused(

@@ -63,7 +63,7 @@ async fn is_registered(reader: &ContractReader, config: &L1ClientConfig, rollup:
     }
 }
 
-async fn canonical(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
+pub(crate) async fn canonical(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
     let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
     answer.map_err(|error| not_a_registry(registry, error))
 }

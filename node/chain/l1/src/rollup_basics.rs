@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use alloy::eips::BlockId;
-use alloy::primitives::{Address, B256, U256, address, keccak256};
+use alloy::primitives::{Address, B256, U256, keccak256};
 use alloy::providers::Provider;
 use ollin_protocol::official::Family;
 use ollin_protocol::schedule::Schedule;
@@ -20,6 +20,7 @@ use crate::pool::EndpointPool;
 use crate::probe::{Prober, probe_due};
 use crate::reader::{ContractReader, L1Block, name_call_error, to_u64};
 use crate::registry::{self, RollupId};
+use crate::release::{OtherRelease, later_release};
 
 /// The age in hours of an endpoint's newest block from which the endpoint counts as still syncing. No chain that Aztec runs on
 /// has ever halted for this long.
@@ -27,14 +28,6 @@ pub(crate) const SYNCED_WITHIN_HOURS: u64 = 6;
 /// The name of the rollup contract's storage area for its state transition function (STF). The keccak256 hash of the name is the
 /// area's first storage slot.
 const STF_STORAGE: &str = "aztec.stf.storage";
-/// The known rollups of releases 5.x and 6.0.0, each on mainnet and on testnet. Source: aztec-labs-eng/aztec-node, `networks.md`
-/// of those releases.
-const KNOWN_V5_AND_V6_ROLLUPS: [RollupId; 4] = [
-    RollupId { chain_id: 1, address: address!("0x91fF8bbD8Ebb07893010D50A48A1609e5EBd8E34") },
-    RollupId { chain_id: 11_155_111, address: address!("0xD73A91bdcF6891C7642F3e460036e1ef2CC23178") },
-    RollupId { chain_id: 1, address: address!("0xE37A2663Cc9c119BA41572C40fAb0bbb23a5402f") },
-    RollupId { chain_id: 11_155_111, address: address!("0x1f435a7F2dA358caF887A470FAeEE7d5D5f4eFBA") },
-];
 
 /// A handle to L1 for a rollup of any release, which is cheap to clone. It makes only the rollup calls that official nodes of
 /// both 4.1.2 and 6 make.
@@ -100,9 +93,26 @@ impl RollupBasics {
         self.circuits == [VK_TREE_ROOT, PROTOCOL_CONTRACTS_HASH]
     }
 
+    /// Requires that the rollup uses the circuits of 4.1.2. Call it before anything else is read, because the contracts of other
+    /// releases have other functions.
+    ///
+    /// # Errors
+    /// [`OtherRelease`], which names the rollup's release.
+    pub fn require_readable(&self) -> Result<(), OtherRelease> {
+        if self.is_readable() { Ok(()) } else { Err(OtherRelease { rollup: self.rollup, circuits: self.circuits }) }
+    }
+
+    /// Fetches the address of the network's current rollup from the registry.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn canonical_rollup(&self) -> Result<Address, L1Error> {
+        registry::canonical(&self.reader, self.config.registry).await
+    }
+
     /// Returns the family of official nodes that runs this rollup, or `None` if that is not known for certain.
     pub fn family(&self) -> Option<Family> {
-        if self.is_readable() { Some(Family::V4) } else { KNOWN_V5_AND_V6_ROLLUPS.contains(&self.rollup).then_some(Family::V5) }
+        if self.is_readable() { Some(Family::V4) } else { later_release(self.rollup).map(|_| Family::V5) }
     }
 
     /// Returns the status of each endpoint, in the configured order.

@@ -1,8 +1,9 @@
-//! Fuzzes the parsing of the configuration file and of environment variables.
+//! Fuzzes the parsing of the configuration file, of the network's file and of environment variables.
 
 use ollin_fuzz::Fuzz;
 
 use crate::layer::fuzz::read_text;
+use crate::network::NetworkFile;
 use crate::setting::SETTINGS;
 use crate::tests::{guide_environment, request};
 use crate::{Environment, NodeConfig};
@@ -26,6 +27,23 @@ fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
         |bytes| {
             let (values, _) = read_text(&String::from_utf8_lossy(bytes));
             assert!(values.keys().all(|key| SETTINGS.iter().any(|setting| setting.key == *key)));
+        },
+    );
+}
+
+#[test]
+fn a_networks_file_is_refused_or_gives_a_configuration_on_its_networks_chain() {
+    let seed = r#"{"testnet": {"registryAddress": "0x1111111111111111111111111111111111111111", "l1ChainId": 11155111,
+        "bootnodes": [], "blobFileStoreUrls": ["http://a"], "blockDurationMs": 1, "txPublicSetupAllowListExtend": ""}}"#;
+    let mut environment = guide_environment();
+    environment.insert("NETWORK".to_owned(), "testnet".to_owned());
+    Fuzz::new("network-file").seeds([seed.as_bytes().to_vec()]).dictionary(&["null", "[\"", "\\u0000", "1e99", "enr:"]).run(
+        |bytes| {
+            let Ok(file) = NetworkFile::parse(bytes, "testnet", "the file".to_owned()) else { return };
+            match NodeConfig::load_with(&request(), &environment, Some(&file)) {
+                Ok(config) => assert_eq!(config.l1.unwrap().chain_id, 11_155_111),
+                Err(error) => assert!(!error.faults.is_empty()),
+            }
         },
     );
 }

@@ -55,6 +55,15 @@ impl MergedSettings {
         Self { table, values: table.iter().filter_map(strongest).collect() }
     }
 
+    /// Sets the setting of the environment variable `variable`, if it is unset or has its default. Does nothing if no setting has
+    /// that variable.
+    pub(crate) fn replace_default(&mut self, variable: &str, text: &str, origin: SettingOrigin) {
+        let Some(setting) = self.table.iter().find(|setting| setting.env == variable) else { return };
+        if self.get(setting.key).is_none_or(|value| value.origin == SettingOrigin::Default) {
+            self.values.insert(setting.key, SourcedValue { text: text.to_owned(), origin });
+        }
+    }
+
     pub(crate) fn get(&self, key: &str) -> Option<&SourcedValue> {
         self.values.get(key)
     }

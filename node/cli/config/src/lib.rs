@@ -1,10 +1,11 @@
 //! Reads and validates the settings of a replica or a companion, and turns them into typed configuration.
 //!
 //! A flag overrides the environment, which overrides the TOML file (`--config`, `OLLIN_CONFIG`), which overrides the default.
+//! With `--sequencer`, the network's file and then the network's profile come before the default.
 //! Names and defaults are those of the official node wherever it has the same option (npm @aztec/aztec 4.1.2,
 //! `src/cli/aztec_start_options.ts`, and the config mappings it refers to).
 //!
-//! For `ollin start`, [`NodeConfig::load`] takes these steps:
+//! For `ollin start`, [`NodeConfig::resolve`] reads the network's file if there is one, and then takes these steps:
 //!
 //! 1. It receives the parsed command line as a [`StartRequest`], and the environment variables as an [`Environment`].
 //! 2. `MergedSettings` picks the value with the highest precedence for each entry of the `SETTINGS` table, and remembers its origin.
@@ -40,7 +41,7 @@ use std::path::PathBuf;
 pub use companion::{CompanionRequest, CompanionSettings};
 use fault::ExpectedValue;
 pub use fault::{ConfigError, ConfigFault};
-pub use network::is_public_chain;
+pub use network::{NetworkSettings, is_public_chain};
 pub use p2p::P2pConfig;
 pub use proofs::ProofsConfig;
 pub use request::{Environment, Modules, StartRequest};
@@ -97,20 +98,28 @@ pub struct NodeConfig {
     pub rules: ollin_consensus::SupportedRules,
     /// Warnings about the configuration, such as variables that are set but unused. They are logged once at startup.
     pub notes: Vec<String>,
+    /// What the network has contributed to the settings.
+    pub network: NetworkSettings,
     printed: String,
 }
 
 impl NodeConfig {
-    /// Reads and validates all settings.
-    ///
-    /// # Errors
-    /// [`ConfigError`], which lists every problem found.
-    pub fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
+    /// Reads and validates all settings, without a network's file.
+    fn load(request: &StartRequest, environment: &Environment) -> Result<Self, ConfigError> {
+        Self::load_with(request, environment, None)
+    }
+
+    fn load_with(
+        request: &StartRequest,
+        environment: &Environment,
+        file: Option<&network::NetworkFile>,
+    ) -> Result<Self, ConfigError> {
         let environment = &environment.iter().map(|(name, value)| (name.clone(), ollin_text::unquoted(value))).collect();
         let mut faults = Vec::new();
         faults.extend(request.modules.check());
-        let layers =
+        let mut layers =
             MergedSettings::merge(setting::SETTINGS, (&request.flags, request.file.as_deref()), environment, &mut faults);
+        network::add_defaults(&mut layers, request.modules, file);
         let mut notes = unused::check(environment, &mut faults);
         let mut reader = SettingsReader::new(&layers, &mut faults);
 
@@ -124,7 +133,7 @@ impl NodeConfig {
         let cluster = ClusterConfig::read(&mut reader);
         let is_witness = cluster.as_ref().is_some_and(|cluster| cluster.witness);
         let l1 = if is_witness && !L1Config::is_set(&reader) {
-            network::check(&mut reader, modules, None);
+            network::check(&mut reader, None);
             Some(None)
         } else {
             L1Config::read(&mut reader, modules).map(Some)
@@ -156,6 +165,7 @@ impl NodeConfig {
         let external_ip = reader.optional("p2p.ip", parse::external_ip);
         let p2p =
             P2pConfig::read(&mut reader, &mut notes, (data_directory.as_deref(), external_ip), modules.sequencer && !is_witness);
+        let network = network::review(&layers, &mut reader, modules);
         let archive_cache_mib: Option<u64> = reader.required("archive.cache_mib", parse::number(8, 1 << 20));
         let outlet_record = reader.optional("outlet_record", parse::path);
         let failpoints = reader.optional("failpoints", parse::failpoints);
@@ -204,6 +214,7 @@ impl NodeConfig {
             planted,
             rules,
             notes,
+            network,
             printed,
         })
     }

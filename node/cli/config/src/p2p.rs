@@ -78,7 +78,8 @@ impl P2pConfig {
 /// Returns a warning that names the p2p settings that are set but have no effect, for a replica that runs without p2p.
 fn unused_note(reader: &SettingsReader<'_>, is_enabled: bool) -> Option<String> {
     if is_enabled {
-        return Some("P2P_ENABLED is set and ignored: only a replica with --sequencer that is not a witness uses p2p".to_owned());
+        let note = "P2P_ENABLED is set and ignored: only a replica with --sequencer that is not a witness uses p2p";
+        return reader.is_set_by_operator("p2p.enabled").then(|| note.to_owned());
     }
     let settings =
         crate::setting::SETTINGS.iter().filter(|setting| setting.key.starts_with("p2p.") && setting.key != "p2p.enabled");
@@ -128,7 +129,7 @@ fn mesh(reader: &mut SettingsReader<'_>) -> Option<MeshConfig> {
 /// Returns warnings about p2p settings that are valid but probably not what the operator intended.
 fn advice(network: &NetworkConfig, reader: &SettingsReader<'_>) -> Vec<String> {
     let has_bootnodes = network.discovery.as_ref().is_some_and(|discovery| !discovery.bootnodes.is_empty());
-    let has_unused_bootnodes = network.discovery.is_none() && reader.is_set("p2p.bootstrap_nodes");
+    let has_unused_bootnodes = network.discovery.is_none() && reader.is_set_by_operator("p2p.bootstrap_nodes");
     let knows_nobody = !has_bootnodes && network.listed.is_empty() && network.preferred.is_empty();
     let undialled = network.listed.iter().chain(&network.preferred).find(|record| record.tcp_address().is_none());
     let notes = [
@@ -139,7 +140,7 @@ fn advice(network: &NetworkConfig, reader: &SettingsReader<'_>) -> Vec<String> {
             "this replica knows no other node, and waits to be dialled: set P2P_TRUSTED_PEERS, or BOOTSTRAP_NODES with discovery on".to_owned()
         }),
         undialled.map(|record| format!("the record of the listed peer {} names no TCP address, so it is not dialled", record.peer_id())),
-        reader.is_set("pool.setup_allow_list").then(|| {
+        reader.is_set_by_operator("pool.setup_allow_list").then(|| {
             "TX_PUBLIC_SETUP_ALLOWLIST admits further functions: validators without the same list refuse blocks that call them".to_owned()
         }),
     ];

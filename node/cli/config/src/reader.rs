@@ -50,7 +50,14 @@ impl<'a> SettingsReader<'a> {
 
     /// Checks whether the operator has set a value that differs from the setting's default.
     pub(crate) fn is_changed(&self, setting: &SettingSpec) -> bool {
-        self.layers.get(setting.key).is_some_and(|value| Some(value.text.as_str()) != setting.default)
+        self.layers
+            .get(setting.key)
+            .is_some_and(|value| value.origin.is_operator() && Some(value.text.as_str()) != setting.default)
+    }
+
+    /// Checks whether the operator has set a value, as opposed to the network or a default.
+    pub(crate) fn is_set_by_operator(&self, key: &str) -> bool {
+        self.layers.get(key).is_some_and(|value| value.origin.is_operator())
     }
 
     /// Records an error for a setting, showing its origin and its redacted value. Callers use this for a value that parses but

@@ -13,6 +13,8 @@ pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
         Secrecy::Open | Secrecy::NoPortSecret => truncate(text),
         Secrecy::Urls => text.split(',').map(|part| url(part.trim())).collect::<Vec<_>>().join(","),
+        Secrecy::UrlOrPath if text.contains("://") && !text.starts_with("file:///") => url(text),
+        Secrecy::UrlOrPath => truncate(text),
         Secrecy::Hidden => length(text),
     }
 }
@@ -23,7 +25,7 @@ pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
         Secrecy::Open => truncate(&ollin_text::secret::hide(text)),
         Secrecy::NoPortSecret => truncate(&without_port_secrets(&ollin_text::secret::hide(text))),
-        Secrecy::Urls | Secrecy::Hidden => show(secrecy, text),
+        Secrecy::Urls | Secrecy::UrlOrPath | Secrecy::Hidden => show(secrecy, text),
     }
 }
 

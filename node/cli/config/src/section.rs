@@ -155,7 +155,7 @@ impl L1Config {
         }
         let request_timeout = reader.required("l1.request_timeout_ms", parse::milliseconds(100, 60_000));
         let chain_id = reader.required("l1.chain_id", parse::number(1, u64::MAX));
-        network::check(reader, modules, chain_id);
+        network::check(reader, chain_id);
         let registry = reader.required("l1.registry_address", parse::address);
         let rollup_version = reader.required("l1.rollup_version", parse::rollup_version);
         let rollup_address = if modules.sequencer { None } else { reader.optional("l1.rollup_address", parse::address) };
@@ -265,7 +265,8 @@ impl SequencerConfig {
     pub fn timetable(&self, schedule: &Schedule) -> anyhow::Result<Timetable> {
         let timetable = |block| Timetable::new(schedule, self.l1_publishing_time, self.attestation_propagation_time, block);
         timetable(None).context("the slot's timetable")?;
-        let timetable = timetable(self.block_duration).context("SEQ_BLOCK_DURATION_MS is too long: lower it, or unset it")?;
+        let timetable = timetable(self.block_duration)
+            .context("SEQ_BLOCK_DURATION_MS, or the network's default for it, is too long: set it lower, or to 0")?;
         let blocks = timetable.maximum_blocks;
         anyhow::ensure!(
             blocks <= MAX_BLOCKS_PER_CHECKPOINT as u64,

@@ -43,6 +43,8 @@ pub(crate) enum Secrecy {
     NoPortSecret,
     /// Each URL is reduced to its scheme, host and port, because API keys are often in the path, query or user info.
     Urls,
+    /// A URL is reduced as with `Urls`, and a path is shown in full.
+    UrlOrPath,
     /// The value is hidden, and only its length is shown.
     Hidden,
 }
@@ -76,6 +78,10 @@ impl SettingSpec {
         Self { form: ValueKind::List, secrecy: Secrecy::Urls, ..self }
     }
 
+    const fn url_or_path(self) -> Self {
+        Self { secrecy: Secrecy::UrlOrPath, ..self }
+    }
+
     const fn hidden(self) -> Self {
         Self { secrecy: Secrecy::Hidden, ..self }
     }
@@ -91,7 +97,8 @@ impl SettingSpec {
 
 /// All settings of a replica, in the order in which they are printed and their errors are reported.
 pub(crate) static SETTINGS: SettingsTable = &[
-    text("network", "NETWORK", "Network to join; with --sequencer only `local`").flag("network").default("local"),
+    text("network", "NETWORK", "Network to join; with --sequencer it brings its own defaults").flag("network").default("local"),
+    text("network_file", "NETWORK_CONFIG_LOCATION", "URL or path of the network's file; by default Aztec's").url_or_path(),
     text("data_directory", "DATA_DIRECTORY", "Where this replica keeps its stores").flag("data-directory"),
     text(
         "outlet_record",

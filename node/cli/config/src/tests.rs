@@ -227,11 +227,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
 }
 
 #[test]
-fn other_networks_are_refused_by_name() {
-    for name in ["testnet", "mainnet", "devnet", "alpha-testnet", "staging-public"] {
-        let fault = only_fault(&[("NETWORK", name)]);
-        assert!(fault.ends_with(&format!("this version cannot build blocks on {name}")), "{fault}");
-    }
+fn an_unknown_network_is_refused() {
     assert!(only_fault(&[("NETWORK", "moon")]).ends_with("Unknown network: moon"));
 }
 
@@ -468,7 +464,7 @@ fn sub_slots_must_fit_the_slot_and_a_checkpoint() {
         timetable.map(|timetable| timetable.maximum_blocks).map_err(|error| format!("{error:#}"))
     };
     assert_eq!([blocks("2000"), blocks("0")], [Ok(4), Ok(1)]);
-    assert!(blocks("6000").unwrap_err().contains("too long: lower it, or unset it: no block of 6000 ms fits a slot of 12000 ms"));
+    assert!(blocks("6000").unwrap_err().contains("too long: set it lower, or to 0: no block of 6000 ms fits a slot of 12000 ms"));
     assert!(blocks("100").unwrap_err().contains("gives 99 sub-slots"));
 }
 

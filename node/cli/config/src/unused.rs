@@ -6,7 +6,7 @@ use crate::setting::SETTINGS;
 
 /// The prefixes by which an environment variable is recognized as a setting of the official node. Official variables without such
 /// a prefix are listed in [`OFFICIAL_NAMES`].
-const OFFICIAL_PREFIXES: [&str; 16] = [
+const OFFICIAL_PREFIXES: [&str; 15] = [
     "BB_",
     "SEQ_",
     "VALIDATOR_",
@@ -16,7 +16,6 @@ const OFFICIAL_PREFIXES: [&str; 16] = [
     "L1_",
     "WS_",
     "SENTINEL_",
-    "SLASH_",
     "PROVER_",
     "PUBLISHER_",
     "TX_COLLECTION_",
@@ -48,7 +47,8 @@ const OFFICIAL_NAMES: [&str; 16] = [
 ];
 
 /// The beginnings of official variables that Ollin has no use for, each group with what Ollin does instead.
-const REPLACED: [(&[&str], &str); 8] = [
+const REPLACED: [(&[&str], &str); 9] = [
+    (&["SLASH_"], "the cluster votes only on checkpoints with bad attestations, and never against its own attesters"),
     (
         &["SYNC_MODE", "SYNC_SNAPSHOTS_URL"],
         "a new replica copies the archive from another replica, and `ollin archive save` makes a backup",

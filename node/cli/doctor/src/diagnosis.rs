@@ -43,6 +43,7 @@ macro_rules! diagnoses {
 diagnoses! {
     "settings" {
         Fail Setting: "correct it in the environment or the settings file; nothing else is examined until then",
+        Warn NetworkSetting: "correct the setting that the line names; for the network's file, check NETWORK_CONFIG_LOCATION",
     }
     "disk" {
         Fail DiskUnwritable: "give DATA_DIRECTORY to the replica's user (10001 in the image), and run the doctor as that user",

@@ -78,6 +78,8 @@ pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputA
 /// Runs all checks and returns the report. A check is skipped if an earlier check that it depends on has failed.
 pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
     let mut lines = vec![CheckResult::ok("settings", format!("those of replica {} are valid", settings.replica))];
+    lines.extend(settings.network.iter().map(|summary| CheckResult::ok("settings", summary.clone())));
+    lines.extend(settings.network_warnings.iter().map(|warning| Diagnosis::NetworkSetting.with_message(warning)));
     lines.extend(disk::examine(&settings.data_directory, &settings.disk));
     let attesters = keystore::examine(settings, &mut lines).await;
     if let Some(config) = &settings.verifier {

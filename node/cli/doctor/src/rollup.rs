@@ -20,7 +20,13 @@ const LOG_RANGE_SIZES: [u64; 4] = [600, 100, 10, 1];
 pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint], lines: &mut Vec<CheckResult>) -> Option<L1> {
     let mut usable = None;
     for endpoint in endpoints {
-        match L1::connect(L1ClientConfig { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }).await {
+        let basics =
+            RollupBasics::connect(L1ClientConfig { rpc_urls: vec![endpoint.url.clone()], ..rollup.l1.clone() }, None).await;
+        if let Ok(Err(other_release)) = basics.as_ref().map(RollupBasics::require_readable) {
+            lines.push(Diagnosis::RollupIncompatible.with_message(other_release));
+            return None;
+        }
+        match async { L1::from_basics(basics?).await }.await {
             Ok(l1) => {
                 let served = [check_logs(&l1, endpoint).await, check_fees(&l1, endpoint).await];
                 usable = usable.or(served.iter().all(Result::is_ok).then_some(l1));

@@ -27,6 +27,10 @@ pub struct DoctorSettings {
     pub ports: Option<PortsConfig>,
     /// The path of the keystore. `None` on a witness, or if the keys stay on the official nodes.
     pub keystore: Option<PathBuf>,
+    /// The network's name and its main settings, each with its origin. `None` if the replica takes no network's defaults.
+    pub network: Option<String>,
+    /// Warnings about the network's file, and about settings that are dangerous on a public chain.
+    pub network_warnings: Vec<String>,
     /// The L1 and rollup settings. `None` on a witness that does not read L1.
     pub rollup: Option<RollupSettings>,
     /// The directory that holds `cluster.json` and the certificates.

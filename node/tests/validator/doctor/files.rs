@@ -40,6 +40,8 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
             signs_only: false,
             ports: None,
             keystore: None,
+            network: None,
+            network_warnings: vec!["p2p is off".to_owned()],
             rollup: None,
             cluster_directory: host.path("none"),
             cluster_listen: None,
@@ -55,7 +57,8 @@ pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .
             [diagnosis]
         );
         assert!(["[32mok", "31mFAIL"].iter().all(|colour| format!("{report:#}").contains(colour)));
-        patient.provoked.borrow_mut().insert(diagnosis);
+        assert!(report.lines.iter().any(|line| line.code == Some(Diagnosis::NetworkSetting)));
+        patient.provoked.borrow_mut().extend([diagnosis, Diagnosis::NetworkSetting]);
     }
 }
 

@@ -6,14 +6,16 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::fixture::AdoptionFixture;
+use crate::drop_in::STEP_TIMEOUT;
 use crate::rpc::Rpc;
+use crate::wait::until;
 
 /// The size in bytes of the EVM code for one getter.
 const GETTER_BYTES: usize = 56;
 
 /// Installs a stub contract at `address`. Each entry of `getters` is a function signature and the 32-byte value that the function
 /// returns.
-pub(super) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)]) -> Result<()> {
+pub(crate) async fn deploy(l1: &Rpc, address: Address, getters: &[(&str, U256)]) -> Result<()> {
     let mut code = String::from("0x");
     for (count, (signature, word)) in (1..).zip(getters) {
         let (selector, next) = (hex::encode(calldata(signature, &[])), count * GETTER_BYTES - 1);
@@ -37,6 +39,28 @@ pub(super) async fn deploy_rollup(stage: &AdoptionFixture<'_>, address: Address,
         ("getEpochDuration()", 32),
     ];
     deploy(&stage.l1, address, &getters.map(|(signature, number)| (signature, U256::from(number)))).await
+}
+
+/// Adds `rollup` to the development L1's registry by impersonating the registry's owner. This makes it the network's current
+/// ("canonical") rollup.
+pub(crate) async fn make_canonical(l1: &Rpc, registry: Address, rollup: Address) -> Result<()> {
+    let ask = async |getter| {
+        l1.call("eth_call", json!([{"to": registry, "data": calldata(getter, &[])}, "latest"])).await.map(Address::from_word)
+    };
+    let owner = ask("owner()").await?;
+    let add = json!({"from": owner, "to": registry, "data": calldata("addRollup(address)", rollup.into_word().as_slice())});
+    for (method, parameters) in [
+        ("anvil_setBalance", json!([owner, U256::from(u64::MAX)])),
+        ("anvil_impersonateAccount", json!([owner])),
+        ("eth_sendTransaction", json!([add])),
+    ] {
+        l1.call::<Value>(method, parameters).await?;
+    }
+    until("the next rollup", STEP_TIMEOUT, || async {
+        ask("getCanonicalRollup()").await.ok().filter(|canonical| *canonical == rollup)
+    })
+    .await?;
+    Ok(())
 }
 
 /// Returns the calldata for the function with this `signature`: its selector, followed by `arguments`.

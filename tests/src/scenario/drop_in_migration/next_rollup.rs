@@ -1,16 +1,15 @@
 //! Tests a running cluster while governance adds a new rollup to the registry, which makes that rollup the network's current
 //! ("canonical") one.
 
-use alloy::primitives::{Address, U256};
+use alloy::primitives::Address;
 use anyhow::Result;
 use ollin_protocol::official::Family;
 use serde_json::{Value, json};
 
-use super::contract::{calldata, deploy, deploy_rollup};
+use super::contract::{deploy, deploy_rollup, make_canonical};
 use super::fixture::{AdoptionFixture, contains_object};
 use crate::child::run;
 use crate::drop_in::{DropInCluster, STEP_TIMEOUT, SignerClient, TestDutyKind, TypedDataContracts, attester};
-use crate::wait::until;
 
 const NEXT_ROLLUP: Address = Address::repeat_byte(0x66);
 /// The address of a stub registry contract, which lists only the rollup that this test introduces as the network's next.
@@ -20,7 +19,7 @@ const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 /// rollup. Afterwards `stage.rollup` refers to the new rollup.
 pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
     let second = create_next_cluster(stage).await?;
-    register(stage).await?;
+    make_canonical(&stage.l1, stage.site.l1_info().registry, NEXT_ROLLUP).await?;
     let mut node = SignerClient::new(
         second.access("node-1", &[1]),
         Family::V5,
@@ -71,30 +70,4 @@ async fn create_next_cluster(stage: &mut AdoptionFixture<'_>) -> Result<DropInCl
     cluster.create(Family::V5, &[attester(1)]).await?;
     cluster.restart(1).await?;
     Ok(cluster)
-}
-
-/// Adds the stub rollup at `NEXT_ROLLUP` to the development L1's registry by impersonating the registry's owner. This makes it
-/// the network's current ("canonical") rollup.
-async fn register(AdoptionFixture { l1, site, .. }: &AdoptionFixture<'_>) -> Result<()> {
-    let facts = site.l1_info();
-    let ask = async |getter| {
-        l1.call("eth_call", json!([{"to": facts.registry, "data": calldata(getter, &[])}, "latest"]))
-            .await
-            .map(Address::from_word)
-    };
-    let owner = ask("owner()").await?;
-    let add =
-        json!({"from": owner, "to": facts.registry, "data": calldata("addRollup(address)", NEXT_ROLLUP.into_word().as_slice())});
-    for (method, parameters) in [
-        ("anvil_setBalance", json!([owner, U256::from(u64::MAX)])),
-        ("anvil_impersonateAccount", json!([owner])),
-        ("eth_sendTransaction", json!([add])),
-    ] {
-        l1.call::<Value>(method, parameters).await?;
-    }
-    until("the next rollup", STEP_TIMEOUT, || async {
-        ask("getCanonicalRollup()").await.ok().filter(|canonical| *canonical == NEXT_ROLLUP)
-    })
-    .await?;
-    Ok(())
 }

@@ -11,10 +11,10 @@ use ollin_protocol::tx::{PROOF_FIELDS, Proof, Tx};
 use crate::official::launcher_path;
 
 /// A folder with the script `bb-wrapper` and the files that control it.
-pub(super) struct BbWrapper(PathBuf);
+pub(crate) struct BbWrapper(PathBuf);
 
 impl BbWrapper {
-    pub(super) fn install(directory: PathBuf) -> Result<Self> {
+    pub(crate) fn install(directory: PathBuf) -> Result<Self> {
         let launcher = launcher_path()?;
         let official = launcher.parent().context("the folder of the official node")?;
         let bb = official.join("npm/node_modules/@aztec/bb.js/build/amd64-linux/bb");
@@ -29,7 +29,7 @@ impl BbWrapper {
         Ok(wrapper)
     }
 
-    pub(super) fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         self.0.join("bb").display().to_string()
     }
 
@@ -48,12 +48,12 @@ impl BbWrapper {
 }
 
 /// Gives a transaction a proof that the script accepts. The hash stays the same.
-pub(super) fn with_accepted_proof(tx: &Tx) -> Result<Tx> {
+pub(crate) fn with_accepted_proof(tx: &Tx) -> Result<Tx> {
     Ok(Tx { proof: Proof::new(vec![Fr::from_u64(1); PROOF_FIELDS])?, ..tx.clone() })
 }
 
 /// Gives a transaction a proof that the script passes to the real `bb`, which refuses it. The hash stays the same.
-pub(super) fn with_forged_proof(tx: &Tx) -> Result<Tx> {
+pub(crate) fn with_forged_proof(tx: &Tx) -> Result<Tx> {
     Ok(Tx { proof: Proof::new((2..).map(Fr::from_u64).take(PROOF_FIELDS).collect())?, ..tx.clone() })
 }
 

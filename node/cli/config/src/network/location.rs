@@ -1,0 +1,130 @@
+//! Reads the network's file from a URL or a path, within limits on size and time.
+
+use std::fmt;
+use std::fs::File;
+use std::io::Read;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use reqwest::Url;
+
+use crate::fault::ExpectedValue;
+use crate::{parse, redaction};
+
+/// The URLs at which Aztec publishes the file, in the order in which they are tried.
+///
+/// Source: npm @aztec/cli 4.1.2, `src/config/network_config.ts`.
+const OFFICIAL_URLS: [&str; 2] = [
+    "https://raw.githubusercontent.com/AztecProtocol/networks/refs/heads/main/network_config.json",
+    "https://metadata.aztec.network/network_config.json",
+];
+/// The maximum size of the file. The official one has a few kilobytes.
+const MAX_BYTES: usize = 1 << 20;
+/// The time allowed for one download. It is short, because a restarting replica does not vote meanwhile.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The place of the network's file. Its display hides the parts of a URL that may hold a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Location {
+    Http(Url),
+    Path(PathBuf),
+}
+
+/// A reason why the network's file could not be read. The message never contains the URL.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    #[error("{0}")]
+    Disk(#[from] std::io::Error),
+    #[error("it is not a regular file")]
+    NotAFile,
+    #[error("it has more than {MAX_BYTES} bytes")]
+    TooLarge,
+    #[error("no complete answer within {} s", DOWNLOAD_TIMEOUT.as_secs())]
+    Timeout,
+    #[error("the server answers with HTTP {0}")]
+    Status(u16),
+    #[error("{reason}")]
+    Transport { reason: String },
+}
+
+impl Location {
+    /// Returns the locations that are tried if the operator names none.
+    pub(super) fn official() -> Vec<Self> {
+        OFFICIAL_URLS.into_iter().filter_map(|url| Self::parse(url).ok()).collect()
+    }
+
+    /// Parses an `http`, `https` or `file` URL, or a path.
+    pub(super) fn parse(text: &str) -> Result<Self, ExpectedValue> {
+        if !text.contains("://") {
+            return parse::path(text).map(Self::Path);
+        }
+        let location = Url::parse(text).ok().and_then(|url| match url.scheme() {
+            "http" | "https" => Some(Self::Http(url)),
+            "file" => url.to_file_path().ok().map(Self::Path),
+            _ => None,
+        });
+        location.ok_or_else(|| ExpectedValue::rule("an http or https URL, or the path of a file"))
+    }
+
+    pub(super) async fn read(&self) -> Result<Vec<u8>, ReadError> {
+        match self {
+            Self::Http(url) => download(url).await,
+            Self::Path(path) => read_file(path),
+        }
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Http(url) if OFFICIAL_URLS.contains(&url.as_str()) => url.fmt(f),
+            Self::Http(url) => f.write_str(&redaction::url(url.as_str())),
+            Self::Path(path) => path.display().fmt(f),
+        }
+    }
+}
+
+impl From<reqwest::Error> for ReadError {
+    fn from(error: reqwest::Error) -> Self {
+        if error.is_timeout() {
+            return Self::Timeout;
+        }
+        // Only the outermost error quotes the URL.
+        let cause = std::iter::successors(std::error::Error::source(&error), |cause| cause.source()).last();
+        Self::Transport { reason: cause.map_or_else(|| "the request failed".to_owned(), ToString::to_string) }
+    }
+}
+
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
+    // Opening a named pipe would block until somebody writes to it.
+    if !std::fs::metadata(path)?.is_file() {
+        return Err(ReadError::NotAFile);
+    }
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_BYTES { Err(ReadError::TooLarge) } else { Ok(bytes) }
+}
+
+async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
+    // Redirects are followed, but never from HTTPS to HTTP.
+    let client = reqwest::Client::builder().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
+    let client = if is_loopback(url) { client.no_proxy() } else { client };
+    let mut response = client.build()?.get(url.clone()).send().await?;
+    if !response.status().is_success() {
+        return Err(ReadError::Status(response.status().as_u16()));
+    }
+    let mut bytes = Vec::new();
+    while let Some(chunk) = response.chunk().await? {
+        if bytes.len() + chunk.len() > MAX_BYTES {
+            return Err(ReadError::TooLarge);
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
+}
+
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
