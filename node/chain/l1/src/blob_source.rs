@@ -226,7 +226,7 @@ impl L1 {
         let id = if self.constants().chain_id == DEVELOPMENT_CHAIN {
             block.number.get()
         } else {
-            node.slot_of(block, config.ethereum_slot_duration).await?
+            node.slot_of(block, config.ethereum_slot_duration, &self.inner.beacon_genesis).await?
         };
         node.blobs(id, hashes).await
     }

@@ -1,5 +1,6 @@
 //! The `L1` handle, through which a replica makes its requests to L1.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -60,6 +61,8 @@ pub(crate) struct Inner {
     pub(crate) last_head: Mutex<Option<L1Head>>,
     /// The cache of committees. The lock is held only for a lookup or an insertion.
     pub(crate) committees: Mutex<CommitteeCache>,
+    /// The genesis time that each beacon node has reported, by its URL. The lock is held only for a lookup or an insertion.
+    pub(crate) beacon_genesis: Mutex<BTreeMap<url::Url, u64>>,
     /// True once L1 has been observed to have activated the Osaka fork.
     pub(crate) osaka: Arc<AtomicBool>,
     /// The background task that probes the endpoints. It stops when its last owner is dropped.
@@ -93,6 +96,7 @@ impl L1 {
             constants,
             last_head: Mutex::default(),
             committees: Mutex::default(),
+            beacon_genesis: Mutex::default(),
             osaka: Arc::default(),
             prober,
         };

@@ -62,6 +62,7 @@ impl L1 {
             constants: constants.clone(),
             last_head: Mutex::default(),
             committees: Mutex::default(),
+            beacon_genesis: Mutex::default(),
             osaka: Arc::clone(&self.inner.osaka),
             prober: Arc::clone(prober),
         };

@@ -1,11 +1,14 @@
 //! Downloads blobs from a beacon node, which keeps them only for a limited time.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alloy::primitives::B256;
 use ollin_protocol::blob::Blob;
+use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, HeaderValue};
 use serde::Deserialize;
+use url::Url;
 
 use super::file_store::BlobJson;
 use super::{SourceError, parse_blob};
@@ -68,10 +71,23 @@ impl BeaconNode<'_> {
         }
     }
 
-    /// Returns the beacon slot of an L1 block.
-    pub(super) async fn slot_of(&self, block: &L1Block, slot_duration: u64) -> Result<u64, SourceError> {
-        let body = self.get("eth/v1/beacon/genesis", GENESIS_LIMIT).await?;
-        let genesis_time = parse_genesis(&body.ok_or(SourceError::NotFound { what: "the beacon genesis" })?)?;
+    /// Returns the beacon slot of an L1 block. The node's genesis time is requested once, and then kept in `genesis_times`.
+    pub(super) async fn slot_of(
+        &self,
+        block: &L1Block,
+        slot_duration: u64,
+        genesis_times: &Mutex<BTreeMap<Url, u64>>,
+    ) -> Result<u64, SourceError> {
+        let known = genesis_times.lock().get(&self.endpoint.url).copied();
+        let genesis_time = match known {
+            Some(known) => known,
+            None => {
+                let body = self.get("eth/v1/beacon/genesis", GENESIS_LIMIT).await?;
+                let time = parse_genesis(&body.ok_or(SourceError::NotFound { what: "the beacon genesis" })?)?;
+                genesis_times.lock().insert(self.endpoint.url.clone(), time);
+                time
+            }
+        };
         let since = block.timestamp.checked_sub(genesis_time).ok_or(SourceError::BeaconTime)?;
         since.checked_div(slot_duration).ok_or(SourceError::BeaconTime)
     }
@@ -107,7 +123,6 @@ mod tests {
     use ollin_protocol::units::L1BlockNumber;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
-    use url::Url;
 
     use super::*;
 
@@ -202,8 +217,11 @@ mod tests {
         let http = client();
         let node = BeaconNode { http: &http, endpoint: &at(&url), timeout: Duration::from_secs(5) };
         let block = |timestamp| L1Block { number: L1BlockNumber::new(1), hash: B256::ZERO, timestamp };
-        assert_eq!(node.slot_of(&block(1120), 12).await.unwrap(), 10);
-        assert!(matches!(node.slot_of(&block(999), 12).await, Err(SourceError::BeaconTime)));
-        assert!(matches!(node.slot_of(&block(1120), 0).await, Err(SourceError::BeaconTime)));
+        let times = Mutex::default();
+        assert_eq!(node.slot_of(&block(1120), 12, &times).await.unwrap(), 10);
+        assert!(matches!(node.slot_of(&block(999), 12, &times).await, Err(SourceError::BeaconTime)));
+        assert!(matches!(node.slot_of(&block(1120), 0, &times).await, Err(SourceError::BeaconTime)));
+        times.lock().insert(url, 1060);
+        assert_eq!(node.slot_of(&block(1120), 12, &times).await.unwrap(), 5, "the node is not asked again");
     }
 }
