@@ -116,6 +116,7 @@ impl Pool {
         if followed.as_ref().is_some_and(|before| (before.tip, before.slot) == (now.tip, now.slot)) {
             return Ok(present.slot);
         }
+        let last_on_l1 = followed.as_ref().map_or(self.opened_at, |before| before.base.number);
         // The previous position is taken out of `followed`, so that after an error the next call checks every transaction.
         let touched = followed.take().map(|before| self.touched_since(before, &index, &present)).transpose()?.flatten();
         let RecheckSet { transactions, mut slots, common } = touched.unwrap_or_else(|| RecheckSet::everything(&index));
@@ -124,8 +125,17 @@ impl Pool {
         for entry in transactions.into_iter().filter_map(|hash| index.pending().get(hash)) {
             changes.extend(self.change_from_chain(entry, &present)?);
         }
-        for entry in index.mined_after(common) {
-            changes.push(self.change_from_chain(entry, &present)?.unwrap_or_else(|| self.restore_unmined(entry)));
+        for (block, entry) in index.mined_after(common) {
+            let unmined = || {
+                // A transaction that cannot be proven makes L1 prune its epoch, and would spoil the next epoch too. Source: npm
+                // @aztec/p2p 4.1.2, `src/client/p2p_client.ts`.
+                if self.config.drops_after_reorg && *block <= last_on_l1 {
+                    PoolChange::Dropped(entry.hash, "L1 removed the checkpoint that contained the transaction".to_owned())
+                } else {
+                    self.restore_unmined(entry)
+                }
+            };
+            changes.push(self.change_from_chain(entry, &present)?.unwrap_or_else(unmined));
         }
         self.apply_changes(&mut index, changes, &[])?;
         index.with_upgraded(|index| index.begin_slot(present.slot));

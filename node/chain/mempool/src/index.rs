@@ -37,6 +37,8 @@ pub struct PoolConfig {
     pub min_age: Duration,
     /// The percentage by which a wallet must raise the priority fee to replace a pending transaction.
     pub price_bump_percent: u64,
+    /// True if the transactions of a checkpoint that L1 removes are dropped. Otherwise they become pending again.
+    pub drops_after_reorg: bool,
     /// The public functions that a transaction may call in its setup phase.
     pub allow_list: AllowList,
     /// The operator's limits on gas and transactions per block, from the `VALIDATOR_MAX_*` settings.
@@ -122,6 +124,7 @@ impl Default for PoolConfig {
             max_pending: 1_000,
             min_age: Duration::from_secs(2),
             price_bump_percent: 10,
+            drops_after_reorg: false,
             allow_list: AllowList::default(),
             limits: ValidatorLimits::default(),
         }
@@ -333,8 +336,8 @@ impl Index {
     }
 
     /// Returns the transactions that were mined in blocks after `block`.
-    pub(crate) fn mined_after(&self, block: BlockNumber) -> impl Iterator<Item = &TxMetadata> {
-        self.mined.values().filter(move |(mined_in, _)| *mined_in > block).map(|(_, entry)| entry)
+    pub(crate) fn mined_after(&self, block: BlockNumber) -> impl Iterator<Item = &(BlockNumber, TxMetadata)> {
+        self.mined.values().filter(move |(mined_in, _)| *mined_in > block)
     }
 
     /// Returns the hashes of the pending transactions, highest priority first.

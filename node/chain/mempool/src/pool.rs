@@ -14,7 +14,7 @@ use ollin_l1::L1;
 use ollin_protocol::genesis::fee_juice_balance_slot;
 use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{Tx, TxHash};
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{BlockNumber, Slot};
 use ollin_verifier::Verifier;
 use ollin_world_state::StateView;
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
@@ -36,8 +36,10 @@ pub struct Pool {
     pub(crate) index: RwLock<Index>,
     /// The chain position at which the pool was last updated. Always lock `index` before this mutex.
     pub(crate) followed: Mutex<Option<FollowedChain>>,
+    /// The newest block on L1 that the archive held when the pool was opened.
+    pub(crate) opened_at: BlockNumber,
     store: PoolStore,
-    config: PoolConfig,
+    pub(crate) config: PoolConfig,
     runtime: Arc<ExecutionRuntime>,
     verifier: Option<Verifier>,
     pub(crate) form: StatelessValidator,
@@ -77,7 +79,7 @@ impl Pool {
         let form = StatelessValidator { chain_id: l1.constants().chain_id, rollup_version: l1.constants().rollup_version };
         let (store, entries) =
             PoolStore::open(directory, form, if verifier.is_some() { Proofs::Verified } else { Proofs::Unverified })?;
-        let mut index = Index::default();
+        let (mut index, opened_at) = (Index::default(), archiver.state().tip()?.block());
         for mut entry in entries {
             let (hash, block) = (entry.hash, archiver.block_of(entry.hash)?);
             if block.is_none()
@@ -98,7 +100,18 @@ impl Pool {
             }
         }
         let runtime = ExecutionRuntime::new(archiver.clone(), config.allow_list.clone());
-        Ok(Self { index: RwLock::new(index), followed: Mutex::default(), store, config, runtime, verifier, form, archiver, l1 })
+        Ok(Self {
+            index: RwLock::new(index),
+            followed: Mutex::default(),
+            opened_at,
+            store,
+            config,
+            runtime,
+            verifier,
+            form,
+            archiver,
+            l1,
+        })
     }
 
     /// Returns the execution runtime with which the pool validates transactions. Blocks must be executed with the same runtime.

@@ -282,6 +282,7 @@ pub(crate) fn pool(reader: &mut SettingsReader<'_>, notes: &mut Vec<String>) -> 
     let asked = reader.required("pool.max_pending", parse::count);
     let min_age = reader.required("pool.min_age_ms", parse::milliseconds(0, DAY_S * 1000));
     let price_bump = reader.required("pool.price_bump_percent", parse::number(0, u64::from(u32::MAX)));
+    let drops_after_reorg = reader.required("pool.drop_after_reorg", parse::switch);
     let allow_list = reader.optional("pool.setup_allow_list", parse::allow_list).unwrap_or_default();
     let limits = ValidatorLimits {
         l2_gas_per_block: reader.optional("validator.max_l2_block_gas", parse::number(0, u64::MAX)),
@@ -294,7 +295,15 @@ pub(crate) fn pool(reader: &mut SettingsReader<'_>, notes: &mut Vec<String>) -> 
         notes.push(format!("P2P_MAX_PENDING_TX_COUNT asks for more than the {MAX_PENDING} transactions that a pool holds"));
         MAX_PENDING
     });
-    Some(PoolConfig { is_open: !disabled?, max_pending, min_age: min_age?, price_bump_percent: price_bump?, allow_list, limits })
+    Some(PoolConfig {
+        is_open: !disabled?,
+        max_pending,
+        min_age: min_age?,
+        price_bump_percent: price_bump?,
+        drops_after_reorg: drops_after_reorg?,
+        allow_list,
+        limits,
+    })
 }
 
 /// The fee limits for L1 transactions, and the rules for raising the fees of a transaction that is not included.

@@ -165,6 +165,9 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text("archive.cache_mib", "OLLIN_ARCHIVE_CACHE_MIB", "Size of the archiver's read cache, in MiB").number().default("64"),
     text("pool.disabled", "TRANSACTIONS_DISABLED", "Refuse all transactions").switch().default("false"),
     text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Maximum number of pending transactions").number().default("1000"),
+    text("pool.drop_after_reorg", "P2P_TX_POOL_DELETE_TXS_AFTER_REORG", "Drop the transactions of checkpoints that L1 removes")
+        .switch()
+        .default("false"),
     text("pool.min_age_ms", "P2P_MIN_TX_POOL_AGE_MS", "Minimum time in the pool before a transaction is included in a block")
         .number()
         .default("2000"),
