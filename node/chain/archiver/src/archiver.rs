@@ -6,12 +6,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ollin_l1::{L1, L1Head};
 use ollin_protocol::genesis::Genesis;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use crate::disk::DiskReserve;
 use crate::error::{ArchiverError, SyncError};
 use crate::record::StoreBinding;
+use crate::reporter::SyncReporter;
 use crate::store::{ArchiverStore, DEFAULT_CACHE_BYTES, move_aside};
 use crate::sync::Synchronizer;
 use crate::view::{ArchiverHandle, ArchiverView};
@@ -31,7 +33,17 @@ const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 /// behind looks like a reorg at first.
 const LOWER_HEAD_DELAY_L1_SLOTS: u64 = 2;
 
+/// The advice in the error for blobs that no source has.
+const MISSING_BLOBS_REMEDY: &str = "Check the sources of blobs. If these blobs have expired, this replica copies the archive of \
+    another replica that has caught up. If no copy begins, add a store that has them to BLOB_FILE_STORE_URLS, or stop the \
+    replica, move data/archiver away, put a backup from `ollin archive save` in its place if you have one, and start it again";
+
+/// Checks the store's trees against its last checkpoint, and creates the synchronizer. The first pass then compares that
+/// checkpoint with L1, so a store that was restored from a backup is checked like any other.
 fn start_synchronizer(l1: &L1, store: ArchiverStore) -> Result<(Arc<ArchiverStore>, Synchronizer), ArchiverError> {
+    if let Some(last) = store.last_checkpoint()? {
+        store.check_trees(&last)?;
+    }
     let store = Arc::new(store);
     let synchronizer = Synchronizer::new(l1.clone(), Arc::clone(&store))?;
     Ok((store, synchronizer))
@@ -42,11 +54,10 @@ fn start_synchronizer(l1: &L1, store: ArchiverStore) -> Result<(Arc<ArchiverStor
 pub struct Archiver {
     synchronizer: Synchronizer,
     l1: L1,
-    store: Arc<ArchiverStore>,
-    view: watch::Sender<Arc<ArchiverView>>,
+    /// The store and the view, which the archiver shares with its readers.
+    handle: ArchiverHandle,
+    reporter: SyncReporter,
     poll_interval: Duration,
-    /// A signal from an `ArchiverHandle` to poll L1 at once instead of waiting for the next interval.
-    poll_requested: Arc<Notify>,
     /// The time at which L1 first reported a head lower than the block already synced, or `None` if the head is not lower.
     lower_head_since: Option<Instant>,
     /// The time until which periodic polls are skipped, because they would most likely find nothing new.
@@ -68,13 +79,7 @@ impl Archiver {
     /// # Errors
     /// The same as for [`Self::open`].
     pub fn open_with_cache(directory: &Path, l1: L1, genesis: &Genesis, cache_bytes: usize) -> Result<Self, ArchiverError> {
-        let constants = l1.constants();
-        let binding = StoreBinding {
-            chain_id: constants.chain_id,
-            rollup: l1.contracts().rollup,
-            rollup_version: constants.rollup_version,
-            genesis_archive_root: constants.genesis_archive_root,
-        };
+        let binding = StoreBinding::of(&l1);
         let open =
             || ArchiverStore::open(directory, &binding, genesis, cache_bytes).and_then(|store| start_synchronizer(&l1, store));
         let (store, synchronizer) = match open() {
@@ -88,13 +93,14 @@ impl Archiver {
         let view = watch::Sender::new(Arc::new(ArchiverView::new(synchronizer.tip().clone())));
         let poll =
             if l1.schedule().ethereum_slot_duration <= FAST_L1_SLOT_MAX_SECONDS { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+        let control = synchronizer.control();
+        let handle = ArchiverHandle { store, view, schedule: l1.schedule(), poll_requested: Arc::default(), control };
         Ok(Self {
             synchronizer,
+            reporter: SyncReporter::new(l1.clone(), handle.clone()),
             l1,
-            store,
-            view,
+            handle,
             poll_interval: poll,
-            poll_requested: Arc::default(),
             lower_head_since: None,
             paused_until: Instant::now(),
         })
@@ -107,13 +113,22 @@ impl Archiver {
         self
     }
 
+    /// Sets the disk space that the archiver leaves free.
+    #[must_use]
+    pub fn with_disk_reserve(mut self, reserve: DiskReserve) -> Self {
+        self.synchronizer.disk_reserve = reserve;
+        self
+    }
+
+    /// Sets the time after which a pass stops at the next checkpoint, so that a new pass continues. The default is a minute.
+    #[must_use]
+    pub fn with_pass_limit(mut self, limit: Duration) -> Self {
+        self.synchronizer.pass_limit = limit;
+        self
+    }
+
     pub fn handle(&self) -> ArchiverHandle {
-        ArchiverHandle {
-            store: self.store.clone(),
-            view: self.view.clone(),
-            schedule: self.l1.schedule(),
-            poll_requested: self.poll_requested.clone(),
-        }
+        self.handle.clone()
     }
 
     /// Follows L1 until `shutdown` is cancelled. A sync pass in progress is dropped at its next await point. This is safe because
@@ -125,7 +140,7 @@ impl Archiver {
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 _ = tick.tick() => if Instant::now() < self.paused_until { continue },
-                () = self.poll_requested.notified() => {}
+                () = self.handle.poll_requested.notified() => {}
             }
             tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -136,7 +151,7 @@ impl Archiver {
 
     /// Fetches the L1 head, and runs a sync pass unless that head has already been synced without error.
     async fn poll_l1(&mut self) {
-        let seen = self.view.borrow().clone();
+        let seen = self.handle.view.borrow().clone();
         let head = match self.l1.head().await {
             Ok(head) => head,
             Err(error) => return self.publish_error(&seen, seen.l1_head, error.to_string()),
@@ -156,15 +171,26 @@ impl Archiver {
             return self.publish_error(&seen, seen.l1_head, error);
         }
         self.lower_head_since = None;
-        match self.synchronizer.run_pass(&head).await {
+        if self.handle.control.is_paused() {
+            return self.handle.view.send_modify(|view| Arc::make_mut(view).l1_head = Some(head));
+        }
+        let passed = tokio::select! {
+            passed = self.synchronizer.run_pass(&head) => passed,
+            never = self.reporter.accompany_pass() => match never {},
+        };
+        let l1_head = Some(self.reporter.head_after_pass(head));
+        match passed {
             Ok(passed) => {
+                if self.reporter.finish() && passed.fault.is_none() {
+                    tracing::info!(checkpoint = %passed.tips.checkpointed.checkpoint, "the archive has caught up with L1");
+                }
                 let synced_at = if passed.fault.is_none() { Some(head) } else { seen.synced_at };
                 report_fault(&seen, passed.fault.as_deref());
                 metrics::gauge!("ollin_archiver_checkpoint").set(gauge(passed.tips.checkpointed.checkpoint.get()));
                 metrics::gauge!("ollin_archiver_proven_checkpoint").set(gauge(passed.tips.proven.checkpoint.get()));
                 metrics::gauge!("ollin_archiver_l1_block").set(gauge(head.number.get()));
                 self.publish(ArchiverView {
-                    l1_head: Some(head),
+                    l1_head,
                     synced_at,
                     tips: passed.tips,
                     tip: self.synchronizer.tip().clone(),
@@ -172,16 +198,36 @@ impl Archiver {
                     invalid: passed.invalid,
                     fault: passed.fault,
                     last_error: None,
+                    missing_blobs: None,
+                    progress: None,
                 });
             }
-            Err(error) => {
-                if matches!(error, SyncError::Blobs(_)) {
-                    self.paused_until =
-                        Instant::now() + MAX_POLL_DELAY.min(Duration::from_secs(self.l1.schedule().ethereum_slot_duration) / 2);
-                }
-                self.publish_error(&seen, Some(head), error.to_string());
+            Err(SyncError::Unfinished) => {
+                self.reporter.report();
+                self.handle.view.send_modify(|view| {
+                    *view = Arc::new(ArchiverView { l1_head, last_error: None, missing_blobs: None, ..(**view).clone() });
+                });
             }
+            Err(error) => self.handle_failed_pass(&seen, l1_head, &error),
         }
+    }
+
+    /// Publishes the error of a pass and the progress that the pass made. Delays the next pass if an early retry cannot succeed.
+    fn handle_failed_pass(&mut self, seen: &ArchiverView, l1_head: Option<L1Head>, error: &SyncError) {
+        if matches!(error, SyncError::Blobs(_) | SyncError::LowDisk(_)) {
+            self.paused_until =
+                Instant::now() + MAX_POLL_DELAY.min(Duration::from_secs(self.l1.schedule().ethereum_slot_duration) / 2);
+        }
+        self.reporter.report_if_behind();
+        let (next, lacks_blobs) = (self.synchronizer.tip().checkpoint.saturating_add(1), matches!(error, SyncError::Blobs(_)));
+        let missing_blobs = (lacks_blobs || seen.missing_blobs == Some(next)).then_some(next);
+        self.handle.view.send_modify(|view| Arc::make_mut(view).missing_blobs = missing_blobs);
+        let message = if lacks_blobs {
+            format!("checkpoint {next} cannot be read: {error}. {MISSING_BLOBS_REMEDY}")
+        } else {
+            error.to_string()
+        };
+        self.publish_error(seen, l1_head, message);
     }
 
     /// Checks whether an L1 head that is lower than the synced head should still be ignored, because it may come from a lagging
@@ -202,14 +248,16 @@ impl Archiver {
             tracing::warn!(error, "failed to sync to the L1 head, will retry");
         }
         metrics::counter!("ollin_archiver_failed_passes_total").increment(1);
-        self.view.send_modify(|view| *view = Arc::new(ArchiverView { l1_head, last_error: Some(error), ..(**view).clone() }));
+        self.handle
+            .view
+            .send_modify(|view| *view = Arc::new(ArchiverView { l1_head, last_error: Some(error), ..(**view).clone() }));
     }
 
     /// Makes `next` the view that the archiver's readers see. Its proposed tip is computed under the view's lock, so that the tip
     /// cannot miss a block that another task proposes at the same time.
     fn publish(&self, mut next: ArchiverView) {
-        self.view.send_modify(|view| {
-            next.follow_proposed(&self.store, &self.l1.schedule());
+        self.handle.view.send_modify(|view| {
+            next.follow_proposed(&self.handle.store, &self.l1.schedule());
             *view = Arc::new(next);
         });
     }

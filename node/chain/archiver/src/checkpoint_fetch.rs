@@ -1,14 +1,19 @@
 //! Fetches the calldata and blobs of a checkpoint that L1 has logged, and validates its attestations. None of this depends on the
 //! world state, so later checkpoints can be fetched while earlier checkpoints are being verified.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use alloy_primitives::{Address, B256};
 use futures::{StreamExt, stream};
-use ollin_l1::{BlobFetchError, CheckpointProposed, L1, L1Block};
+use ollin_l1::{BlobFetchError, CheckpointProposed, L1, L1Block, L1Error};
 use ollin_protocol::attestations::{CommitteeAttestations, CommitteeEntry};
 use ollin_protocol::blob::{Blob, BlobCommitment, blobs_from_fields, commitments_match, decode_blob_input};
 use ollin_protocol::invalidation::Invalidation;
 use ollin_protocol::propose::ProposeCall;
-use ollin_protocol::units::Slot;
+use ollin_protocol::units::{Epoch, Slot};
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 use tokio::task::spawn_blocking;
 
 use crate::calldata::fetch_propose;
@@ -17,8 +22,31 @@ use crate::fault::CheckpointFault;
 use crate::offence::Offence;
 use crate::store::ArchiverStore;
 
-/// The number of checkpoints that are fetched concurrently.
-pub(crate) const CONCURRENT_FETCHES: usize = 4;
+/// The members that must attest in an epoch, or `None` if the epoch's escape hatch is open.
+type RequiredCommittee = Option<Vec<Address>>;
+
+/// The L1 block as of which checkpoints are fetched, with the committees that have been read for them.
+pub(crate) struct RollupAtBlock {
+    block: B256,
+    /// The committee of each epoch, in a cell so that concurrent fetches share one read. The lock is not held during a read.
+    committees: Mutex<BTreeMap<Epoch, Arc<OnceCell<RequiredCommittee>>>>,
+}
+
+impl RollupAtBlock {
+    pub(crate) fn new(block: B256) -> Self {
+        Self { block, committees: Mutex::default() }
+    }
+
+    async fn required_committee(&self, l1: &L1, slot: Slot) -> Result<RequiredCommittee, L1Error> {
+        let epoch = l1.schedule().epoch_of(slot);
+        let cell = Arc::clone(self.committees.lock().entry(epoch).or_default());
+        let read = || async move {
+            let (is_open, committee) = tokio::join!(l1.escape_hatch_open(self.block, epoch), l1.committee(slot));
+            if is_open? { Ok(None) } else { committee.map(Some) }
+        };
+        cell.get_or_try_init(read).await.cloned()
+    }
+}
 
 /// The result of fetching a checkpoint of L1's pending chain.
 pub(crate) enum FetchedCheckpoint {
@@ -49,7 +77,7 @@ impl AttestedCheckpoint {
     }
 }
 
-/// Fetches the checkpoint of `event` as of the L1 block `head`. Returns `None` if L1 has dropped the checkpoint by that block.
+/// Fetches the checkpoint of `event` as of `rollup`'s L1 block. Returns `None` if L1 has dropped the checkpoint by that block.
 ///
 /// The attestations are validated before the header is parsed. A single committee member can put an unparsable header on L1, and
 /// such a checkpoint must be invalidated like any other that lacks attestations.
@@ -58,11 +86,13 @@ impl AttestedCheckpoint {
 pub(crate) async fn fetch(
     l1: &L1,
     store: &ArchiverStore,
-    head: B256,
+    rollup: &RollupAtBlock,
     event: &CheckpointProposed,
 ) -> Result<Option<FetchedCheckpoint>, SyncError> {
     let checkpoint = event.checkpoint;
-    if l1.archive_at(head, checkpoint).await? != event.archive {
+    // The L1 block is needed only at the end. Requesting it now saves a round trip.
+    let (archive, block) = tokio::join!(l1.archive_at(rollup.block, checkpoint), l1.block_at(event.l1_block));
+    if archive? != event.archive {
         return Ok(None);
     }
     let mut raw = match fetch_propose(l1, event).await? {
@@ -73,11 +103,10 @@ pub(crate) async fn fetch(
     // The list of signers in the calldata is not trusted. The logged hashes do not cover it, so the sender could have placed a
     // copy of the call with a false list before the real call.
     raw.signers.clear();
-    if !l1.escape_hatch_open(head, l1.schedule().epoch_of(slot)).await? {
-        let committee = l1.committee(slot).await?;
+    if let Some(committee) = rollup.required_committee(l1, slot).await? {
         if let Err(fault) = raw.attestations.validate(&committee, &raw.attestation_root()) {
             let invalidation = Invalidation::for_fault(&fault, checkpoint, raw.attestations, committee);
-            let offence = Offence::confirmed_by_l1(l1, head, (event, slot), invalidation.as_ref()).await?;
+            let offence = Offence::confirmed_by_l1(l1, rollup.block, (event, slot), invalidation.as_ref()).await?;
             return Ok(Some(FetchedCheckpoint::Unattested { slot, reason: fault.to_string(), invalidation, offence }));
         }
         raw.signers = signers(&raw.attestations, committee);
@@ -86,7 +115,7 @@ pub(crate) async fn fetch(
         Ok(call) => call,
         Err(source) => return Ok(Some(FetchedCheckpoint::Unreadable(CheckpointFault::Unparsable { checkpoint, slot, source }))),
     };
-    let block = l1.block_at(event.l1_block).await?.filter(|block| block.hash == event.l1_block_hash);
+    let block = block?.filter(|block| block.hash == event.l1_block_hash);
     let block = block.ok_or(SyncError::BlockGone { checkpoint, block: event.l1_block })?;
     let blobs = store.executed(&call.args.header)?.and_then(|fields| blobs_from_fields(&fields).ok()).map(Ok);
     Ok(Some(FetchedCheckpoint::Attested(Box::new(AttestedCheckpoint {
@@ -98,14 +127,14 @@ pub(crate) async fn fetch(
 }
 
 /// Downloads and checks the blobs of the checkpoints that have transactions and that this replica has not executed itself.
-pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut AttestedCheckpoint>) {
+pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut AttestedCheckpoint>, concurrency: usize) {
     checkpoints.retain(|attested| attested.blobs.is_none() && !attested.call.args.header.total_mana_used.is_zero());
-    let together = if checkpoints.len() > 1 { download_together(l1, &checkpoints).await } else { None };
+    let together = if checkpoints.len() > 1 { download_together(l1, &checkpoints, concurrency).await } else { None };
     let downloaded: Vec<Result<Vec<Blob>, BlobFetchError>> = match together {
         Some(all) => all.into_iter().map(Ok).collect(),
         None => {
             let downloads: Vec<_> = checkpoints.iter().map(|attested| l1.blobs(&attested.block, &attested.blob_hashes)).collect();
-            stream::iter(downloads).buffered(CONCURRENT_FETCHES).collect().await
+            stream::iter(downloads).buffered(concurrency).collect().await
         }
     };
     for (attested, blobs) in checkpoints.into_iter().zip(downloaded) {
@@ -115,11 +144,11 @@ pub(crate) async fn download_blobs(l1: &L1, mut checkpoints: Vec<&mut AttestedCh
 
 /// Downloads the blobs of several checkpoints and checks them in one batch, which computes a single KZG commitment. Returns
 /// `None` if any blob is missing or wrong.
-async fn download_together(l1: &L1, checkpoints: &[&mut AttestedCheckpoint]) -> Option<Vec<Vec<Blob>>> {
+async fn download_together(l1: &L1, checkpoints: &[&mut AttestedCheckpoint], concurrency: usize) -> Option<Vec<Vec<Blob>>> {
     let commitments = checkpoints.iter().map(|attested| attested.commitments()).collect::<Option<Vec<_>>>()?;
     let downloads: Vec<_> =
         checkpoints.iter().map(|attested| l1.unchecked_blobs(&attested.block, &attested.blob_hashes)).collect();
-    let (mut downloads, mut all) = (stream::iter(downloads).buffered(CONCURRENT_FETCHES), Vec::new());
+    let (mut downloads, mut all) = (stream::iter(downloads).buffered(concurrency), Vec::new());
     while let Some(blobs) = downloads.next().await {
         all.push(blobs?);
     }

@@ -6,6 +6,7 @@ use ollin_l1::{BlobFetchError, L1Error};
 use ollin_protocol::units::CheckpointNumber;
 use ollin_world_state::StateReadError;
 
+use crate::disk::LowDisk;
 use crate::inbox::InboxFault;
 
 /// An error from opening or reading the archiver's store.
@@ -32,7 +33,7 @@ pub enum ArchiverError {
         expected: String,
     },
     /// The stored data is damaged.
-    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, move this directory away, and start it again. It then reads L1 anew, which needs BLOB_FILE_STORE_URLS for blobs older than 18 days", .path.display())]
+    #[error("the archiver's store at {} is corrupt ({what}): stop the replica, move this directory away, and start it again. It then reads L1 anew, or copies the archive of another replica", .path.display())]
     Corrupt { path: PathBuf, what: String },
     /// A later release of Ollin has written the store.
     #[error(
@@ -59,6 +60,18 @@ pub enum ArchiverError {
 }
 
 impl ArchiverError {
+    /// Describes what is wrong with a store, without its path and without the remedy. Those do not apply to a copy of a store.
+    pub(crate) fn fault(&self) -> String {
+        match self {
+            Self::Store { source, .. } => source.to_string(),
+            Self::OtherRollup { what, found, expected, .. } => format!("it is for {what} {found}, expected {expected}"),
+            Self::Corrupt { what, .. } => format!("it is corrupt ({what})"),
+            Self::Newer { what, found, newest, .. } => format!("it has {what} {found}, and this release knows up to {newest}"),
+            Self::WithoutBlocks { schema, .. } => format!("it has schema {schema}, which holds no blocks"),
+            Self::NotMoved { .. } | Self::State(_) => self.to_string(),
+        }
+    }
+
     /// Checks whether the error means that the store is corrupt or too old to migrate. The archiver moves such a store aside and
     /// starts with an empty store.
     pub(crate) fn is_unreadable(&self) -> bool {
@@ -81,6 +94,13 @@ pub(crate) enum SyncError {
     Blobs(#[from] BlobFetchError),
     #[error(transparent)]
     Inbox(#[from] InboxFault),
+    /// The archiver stores nothing more, so that the signing log keeps its room on the disk.
+    #[error("archiving has stopped, because {0}")]
+    LowDisk(#[from] LowDisk),
+    /// The pass has stored checkpoints, and has stopped before its target because its time is up or a pause was requested. The
+    /// next pass continues from a newer L1 block.
+    #[error("the pass has ended before its target")]
+    Unfinished,
     /// The inbox contract counts more messages than were found in its logs.
     #[error("the inbox has {expected} messages, its logs show {found}")]
     MessagesMissing { expected: u64, found: u64 },

@@ -17,21 +17,26 @@
 //!    blocks, which are not on L1 yet, until their slot ends.
 //!
 //! The store can be rebuilt from L1 only while some source still has the blobs. It is therefore migrated or moved aside, and
-//! never deleted.
+//! never deleted. [`SnapshotRequest`] copies it for a backup or for another replica, and [`check_copy`] checks such a copy.
 
 mod archiver;
 mod calldata;
 mod checkpoint_fetch;
+mod copy_check;
+mod disk;
 mod error;
 mod fault;
 #[cfg(test)]
 mod fuzz;
 mod inbox;
 mod offence;
+mod progress;
 mod proposed;
 mod recent_attestations;
 mod record;
+mod reporter;
 mod retention;
+mod snapshot;
 mod store;
 mod sync;
 mod tip;
@@ -42,14 +47,19 @@ mod view;
 
 pub use archiver::Archiver;
 pub use calldata::{CalldataError, fetch_propose, recover_propose};
+pub use copy_check::{CopyCheckError, check_copy};
+pub use disk::{DiskReserve, LowDisk};
 pub use error::ArchiverError;
 pub use fault::CheckpointFault;
 pub use inbox::InboxFault;
 pub use offence::{Offence, OffenceKind};
+pub use progress::{Progress, ProgressMeter, format_bytes};
 pub use proposed::{LatestState, ProposedBlock, ProposedBlocks};
 pub use recent_attestations::{ObservedAttestation, find_recent_attestations};
 pub use record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint, StoredMessage};
-pub use store::{DEFAULT_CACHE_BYTES, Durability};
+pub use snapshot::{ArchiveFile, SYNC_INTERVAL_BYTES, Snapshot, SnapshotError, SnapshotRequest};
+pub use store::{ArchiveSummary, DEFAULT_CACHE_BYTES, Durability, move_aside};
+pub use sync::SyncPause;
 pub use tip::{ArchiverTips, Tip, TipState};
 pub use topic::{LogTopic, TxLog};
 pub use tx_position::TxPosition;

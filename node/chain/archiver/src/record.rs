@@ -1,7 +1,7 @@
 //! The records that the archiver's store holds.
 
 use alloy_primitives::{Address, B256, FixedBytes};
-use ollin_l1::CheckpointProposed;
+use ollin_l1::{CheckpointProposed, L1};
 use ollin_protocol::attestations::CommitteeAttestations;
 use ollin_protocol::blob::TxEffect;
 use ollin_protocol::chain::ChainState;
@@ -171,4 +171,16 @@ pub(crate) struct StoreBinding {
     pub(crate) rollup: Address,
     pub(crate) rollup_version: u64,
     pub(crate) genesis_archive_root: Fr,
+}
+
+impl StoreBinding {
+    pub(crate) fn of(l1: &L1) -> Self {
+        let constants = l1.constants();
+        Self {
+            chain_id: constants.chain_id,
+            rollup: l1.contracts().rollup,
+            rollup_version: constants.rollup_version,
+            genesis_archive_root: constants.genesis_archive_root,
+        }
+    }
 }

@@ -1,10 +1,12 @@
 //! Runs a sync pass, which brings the store in line with the rollup's state at one L1 block.
 
+mod control;
 mod messages;
 mod process;
 mod scan;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alloy_primitives::B256;
 use ollin_l1::{L1, L1Head, LogCheck, RollupStatus};
@@ -13,7 +15,10 @@ use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
+pub(crate) use self::control::SyncControl;
+pub use self::control::SyncPause;
 use self::scan::FaultyCheckpoint;
+use crate::disk::DiskReserve;
 use crate::error::{ArchiverError, SyncError};
 use crate::record::{InvalidCheckpoint, StoredCheckpoint};
 use crate::retention;
@@ -29,6 +34,11 @@ const BATCH_CHECKPOINTS: u64 = 100;
 ///
 /// Source: npm @aztec/archiver 4.1.2, `src/modules/l1_synchronizer.ts`.
 const REWIND_BLOCKS: u64 = 64;
+/// The default time after which a pass stops. A pass reads the state at one L1 block, and ordinary endpoints drop that state
+/// after about 25 minutes.
+const PASS_LIMIT: Duration = Duration::from_secs(60);
+/// The number of checkpoints that are fetched concurrently while L1 answers every request.
+const MAX_CONCURRENT_FETCHES: usize = 32;
 
 /// The results of a completed sync pass over L1. The state at the chain's tip is not included, and is read from
 /// `Synchronizer::tip`.
@@ -58,8 +68,17 @@ pub(crate) struct Synchronizer {
     /// The check applied to an endpoint's responses to L1 log queries. Responses are trusted until the contracts' state shows
     /// that some logs are missing.
     scrutiny: LogCheck,
+    /// The newest proven checkpoint as of the current pass's L1 block. It may not be stored yet.
+    proven_on_l1: CheckpointNumber,
     proven: Tip,
     finalized: Tip,
+    control: Arc<SyncControl>,
+    /// The number of checkpoints that are fetched concurrently. A failed pass halves it and each batch raises it by one, so that
+    /// it settles below a provider's rate limit.
+    concurrent_fetches: usize,
+    pass_began: Instant,
+    pub(crate) pass_limit: Duration,
+    pub(crate) disk_reserve: DiskReserve,
 }
 
 impl Synchronizer {
@@ -79,9 +98,19 @@ impl Synchronizer {
             faulty_checkpoint: None,
             last_head: None,
             scrutiny: LogCheck::Trust,
+            proven_on_l1: genesis.checkpoint,
             proven: genesis,
             finalized: genesis,
+            control: Arc::default(),
+            concurrent_fetches: MAX_CONCURRENT_FETCHES,
+            pass_began: Instant::now(),
+            pass_limit: PASS_LIMIT,
+            disk_reserve: DiskReserve::default(),
         })
+    }
+
+    pub(crate) fn control(&self) -> Arc<SyncControl> {
+        Arc::clone(&self.control)
     }
 
     /// Returns the state at the tip of the pending chain.
@@ -91,7 +120,14 @@ impl Synchronizer {
 
     /// Runs one sync pass, which brings the store in line with L1 as of the block `head`.
     pub(crate) async fn run_pass(&mut self, head: &L1Head) -> Result<SyncPassResult, SyncError> {
+        self.pass_began = Instant::now();
+        let began_at = self.tip.checkpoint;
         let passed = self.read(head).await;
+        if passed.is_err() && self.tip.checkpoint > began_at {
+            // The next pass continues near the new tip. From the old sync point, it would read all logs of this pass again.
+            self.store.set_sync_point(None)?;
+            self.prune_while_catching_up().await?;
+        }
         if matches!(passed, Err(SyncError::CheckpointsMissing { .. })) {
             // Logs before the sync point were missed. Clearing it makes the next pass read them again, starting before the tip's
             // L1 block.
@@ -102,12 +138,17 @@ impl Synchronizer {
             Err(SyncError::CheckpointsMissing { .. } | SyncError::MessagesMissing { .. } | SyncError::Inbox(_)) => {
                 self.scrutiny = LogCheck::DetectPruning
             }
+            Err(SyncError::L1(_)) => self.concurrent_fetches = self.concurrent_fetches.div_ceil(2),
             Err(_) => {}
         }
         passed
     }
 
     async fn read(&mut self, head: &L1Head) -> Result<SyncPassResult, SyncError> {
+        if self.last_head.is_none() {
+            // Learn the target first, so that progress can be shown while the messages of a long chain are read.
+            self.control.set_target(self.l1.rollup_status(head.hash, self.tip.checkpoint).await?.pending);
+        }
         let inbox_in_progress = self.sync_messages(head).await?;
         let status = self.unwind_to_common(head).await?;
         let next_l1_block = head.timestamp.saturating_add(self.schedule.ethereum_slot_duration);
@@ -115,6 +156,8 @@ impl Synchronizer {
         // The rollup performs a due prune as part of the next proposal, so the next checkpoint must already be built on the
         // proven chain.
         let target = if is_prune_due { status.proven } else { status.pending };
+        self.control.set_target(target);
+        self.proven_on_l1 = status.proven;
         if self.tip.checkpoint > target {
             tracing::warn!(tip = %self.tip.checkpoint, proven = %status.proven, "unproven checkpoints are dropped: a prune is due");
             self.unwind(target).await?;
@@ -183,7 +226,7 @@ impl Synchronizer {
     /// endpoint that is days behind. The caller must then not unwind, because checkpoints whose blobs have expired could not be
     /// read again.
     async fn require_common_history(&self, head: &L1Head) -> Result<(), SyncError> {
-        let checkpoint = self.lowest_unwind_target()?;
+        let checkpoint = lowest_unwind_target(&self.store, &self.schedule)?;
         let Some(kept) = self.store.checkpoint(checkpoint)? else { return Ok(()) };
         if self.l1.archive_at(head.hash, checkpoint).await? == kept.archive.root.to_word() {
             return Ok(());
@@ -191,15 +234,18 @@ impl Synchronizer {
         Err(SyncError::Pruned { checkpoint, kept_from: checkpoint })
     }
 
-    /// Returns the lowest checkpoint to which the chain can be unwound, given the checkpoints and world states that the store has
-    /// pruned.
-    fn lowest_unwind_target(&self) -> Result<CheckpointNumber, ArchiverError> {
-        let of_records = retention::lowest_unwind_target(self.store.kept_from()?, self.schedule.epoch_duration);
-        Ok(self.store.history_from()?.max(of_records.unwrap_or_default()))
+    /// Prunes old world states before the sync has reached its target. Otherwise a long sync would keep the world state of every
+    /// block until its end.
+    async fn prune_while_catching_up(&self) -> Result<(), SyncError> {
+        if let Ok(finalized) = self.l1.proven_at_finalized().await {
+            let history_from = retention::history_from(finalized.min(self.tip.checkpoint));
+            while !self.blocking(move |store| store.prune_history(history_from)).await? {}
+        }
+        Ok(())
     }
 
     async fn unwind(&mut self, to: CheckpointNumber) -> Result<(), SyncError> {
-        let kept_from = self.lowest_unwind_target()?;
+        let kept_from = lowest_unwind_target(&self.store, &self.schedule)?;
         if to < kept_from {
             return Err(SyncError::Pruned { checkpoint: to, kept_from });
         }
@@ -291,6 +337,13 @@ impl Synchronizer {
         let checkpointed = self.tip_at(self.tip.checkpoint, None)?.unwrap_or_else(Tip::genesis);
         Ok(ArchiverTips { proposed: checkpointed, checkpointed, proven: self.proven, finalized: self.finalized })
     }
+}
+
+/// Returns the lowest checkpoint to which the chain can be unwound, given the checkpoints and world states that the store has
+/// pruned.
+pub(crate) fn lowest_unwind_target(store: &ArchiverStore, schedule: &Schedule) -> Result<CheckpointNumber, ArchiverError> {
+    let of_records = retention::lowest_unwind_target(store.kept_from()?, schedule.epoch_duration);
+    Ok(store.history_from()?.max(of_records.unwrap_or_default()))
 }
 
 /// Returns the tip state after a stored checkpoint, or the genesis state for `None`.

@@ -34,6 +34,8 @@ pub(crate) struct CheckpointVerifier {
     pub(crate) versioned_blob_hashes: Vec<B256>,
     /// The blob commitments from the calldata.
     pub(crate) commitments: Vec<BlobCommitment>,
+    /// True if L1 has accepted a proof of the checkpoint.
+    pub(crate) is_proven: bool,
     /// This replica's chain state before the checkpoint.
     pub(crate) parent: ChainState,
     /// The proposed blocks that this replica has already executed. If the checkpoint contains them, their state trees are reused.
@@ -79,7 +81,7 @@ impl CheckpointVerifier {
     /// holds. The caller must have checked the blobs against the logged hashes.
     ///
     /// Without blobs, the checkpoint is assumed to be one empty block. If that assumption is wrong, verification fails, because
-    /// the rebuilt blob does not have the logged hash.
+    /// the rebuilt block is not the one in the checkpoint's header.
     pub(crate) fn verify(&self, blobs: Option<&[Blob]>) -> Result<VerifiedCheckpoint, VerificationError> {
         let mut builder = CheckpointBuilder::begin(&self.parent, self.inputs.clone()).map_err(|error| self.build_fault(error))?;
         self.compare_start().map_err(|difference| self.mismatch(difference))?;
@@ -174,7 +176,13 @@ impl CheckpointVerifier {
 
     /// Returns the KZG commitment of a rebuilt blob. If the blob equals a fetched blob, whose hash was already checked, the
     /// commitment from the calldata is reused instead of computed again.
+    ///
+    /// It is also reused for a proven checkpoint that is rebuilt without its blob. The proof has tied that commitment to the
+    /// block, and the block is still compared with the header. Computing it would take most of the time of an empty checkpoint.
     fn commitment(&self, blob: &Blob, fetched: &[Blob]) -> Result<BlobCommitment, BlobCodecError> {
+        if let (true, [], [proven]) = (self.is_proven, fetched, self.commitments.as_slice()) {
+            return Ok(*proven);
+        }
         let mut known = fetched.iter().zip(&self.versioned_blob_hashes).zip(&self.commitments);
         match known.find(|((fetched, hash), commitment)| *fetched == blob && commitment.versioned_hash() == **hash) {
             Some((_, commitment)) => Ok(*commitment),

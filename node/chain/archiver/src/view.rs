@@ -1,5 +1,6 @@
 //! The read interface of the archiver, used by the rest of the replica.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use ollin_l1::L1Head;
@@ -17,9 +18,11 @@ use tokio::sync::{Notify, watch};
 
 use crate::error::ArchiverError;
 use crate::offence::Offence;
+use crate::progress::Progress;
 use crate::proposed::{LatestState, ProposedBlock, ProposedBlocks};
 use crate::record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint};
-use crate::store::{ArchiverStore, Durability};
+use crate::store::{ArchiveSummary, ArchiverStore, Durability};
+use crate::sync::{SyncControl, SyncPause};
 use crate::tip::{ArchiverTips, Tip, TipState};
 use crate::topic::LogTopic;
 use crate::tx_position::TxPosition;
@@ -45,6 +48,11 @@ pub struct ArchiverView {
     pub fault: Option<String>,
     /// The error that ended the last sync pass early, if any. The next pass retries.
     pub last_error: Option<String>,
+    /// The checkpoint before which the archiver is waiting, because no source has its blobs.
+    pub missing_blobs: Option<CheckpointNumber>,
+    /// The progress in checkpoints while the archiver is catching up with L1. The chain data of this view changes only at the
+    /// end.
+    pub progress: Option<Progress>,
 }
 
 impl ArchiverView {
@@ -76,6 +84,8 @@ impl ArchiverView {
             invalid: Vec::new(),
             fault: None,
             last_error: None,
+            missing_blobs: None,
+            progress: None,
         }
     }
 }
@@ -97,6 +107,7 @@ pub struct ArchiverHandle {
     pub(crate) view: watch::Sender<Arc<ArchiverView>>,
     pub(crate) schedule: Schedule,
     pub(crate) poll_requested: Arc<Notify>,
+    pub(crate) control: Arc<SyncControl>,
 }
 
 impl ArchiverHandle {
@@ -108,6 +119,23 @@ impl ArchiverHandle {
     /// Makes the archiver poll L1 now instead of waiting for the next interval.
     pub fn poll_now(&self) {
         self.poll_requested.notify_one();
+    }
+
+    /// Keeps the archiver from reading checkpoints for as long as the returned guard exists.
+    pub fn pause(&self) -> SyncPause {
+        SyncPause::begin(&self.control)
+    }
+
+    pub fn directory(&self) -> &Path {
+        self.store.path()
+    }
+
+    /// Returns the archive's format, rollup and tip. During a sync pass the tip may be ahead of the published view.
+    ///
+    /// # Errors
+    /// [`ArchiverError`] if the store cannot be read.
+    pub fn summary(&self) -> Result<ArchiveSummary, ArchiverError> {
+        self.store.summary()
     }
 
     /// Returns the L1-to-L2 messages that a checkpoint must include. Returns `None` while the inbox is still filling the

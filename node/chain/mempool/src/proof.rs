@@ -23,8 +23,8 @@ use crate::stateless::CheckedTx;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedTx(CheckedTx);
 
-/// One lock for each transaction that is being verified for a block. Several peers are asked for the same transaction, and one valid
-/// copy is enough.
+/// The locks of the transactions that are being verified for a block. Several peers are asked for the same transaction, and one
+/// valid copy is enough.
 #[derive(Debug, Default)]
 pub(crate) struct VerificationLocks(parking_lot::Mutex<BTreeMap<TxHash, Weak<Mutex<()>>>>);
 

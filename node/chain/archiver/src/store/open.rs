@@ -84,7 +84,10 @@ impl ArchiverStore {
 
 /// Renames the store's directory to `NAME.aside-SECONDS`, creates an empty directory in its place, and returns the new name. If
 /// `path` is a symbolic link, this is done to the link's target.
-pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
+///
+/// # Errors
+/// [`ArchiverError::NotMoved`].
+pub fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
     let rename = || {
         let directory = path.canonicalize()?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -97,7 +100,7 @@ pub(crate) fn move_aside(path: &Path) -> Result<PathBuf, ArchiverError> {
 }
 
 /// Reads the version of a store's database layout, without changing any file. Returns `None` if there is no store yet.
-fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
+pub(super) fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
     let corrupt = |what: &str| ArchiverError::Corrupt { path: path.to_owned(), what: what.to_owned() };
     if !path.join("CURRENT").exists() {
         // Without a `CURRENT` file, RocksDB would create a new database and delete the existing table files as orphans.
@@ -114,7 +117,7 @@ fn usable_schema(path: &Path) -> Result<Option<u32>, ArchiverError> {
     }
 }
 
-fn options() -> Options {
+pub(super) fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);

@@ -9,7 +9,9 @@ use ollin_protocol::units::L1BlockNumber;
 use ollin_world_state::PublishedContracts;
 
 use super::*;
+use crate::disk::DiskReserve;
 use crate::record::{StoreBinding, StoredBlock};
+use crate::snapshot::{SnapshotError, SnapshotRequest};
 
 fn binding() -> StoreBinding {
     StoreBinding { chain_id: 31337, rollup: Address::repeat_byte(1), rollup_version: 7, genesis_archive_root: Fr::ZERO }
@@ -213,4 +215,88 @@ fn offences_are_listed_by_slot_until_they_are_too_old_for_any_vote() {
     assert_eq!([slots_from(0), slots_from(9), slots_from(301)], [vec![5, 9, 300], vec![9, 300], vec![]]);
     insert(16_393);
     assert_eq!(slots_from(0), [9, 300, 16_393]);
+}
+
+fn snapshot_request<'a>(archive: &'a Path, destination: &'a Path) -> SnapshotRequest<'a> {
+    SnapshotRequest { archive, destination, reserve: DiskReserve { bytes: Some(0) } }
+}
+
+#[test]
+fn a_snapshot_is_whole_although_rocksdb_replaces_its_files_meanwhile() {
+    let (archive, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = open(archive.path()).unwrap();
+    let add = |number| store.insert_checkpoint(&crate::retention::tests::checkpoint(number), &[]).unwrap();
+    add(1);
+    store.db.flush().unwrap();
+    add(2);
+    let mut newest = 2;
+    let churn = |_, _| {
+        if newest < 6 {
+            store.db.compact_range(None::<&[u8]>, None::<&[u8]>);
+            newest += 1;
+            add(newest);
+        }
+    };
+    let request = snapshot_request(archive.path(), copy.path());
+    let snapshot = request.take(churn).unwrap();
+    request.verify().unwrap();
+    assert_eq!(snapshot.summary, store.summary().unwrap());
+    assert_eq!(snapshot.summary.checkpoint, CheckpointNumber::new(6));
+    let copied = open(copy.path()).unwrap();
+    assert!((1..=6).all(|number| copied.checkpoint(CheckpointNumber::new(number)).unwrap().is_some()));
+}
+
+#[test]
+fn a_snapshot_is_refused_for_a_damaged_archive_a_used_directory_and_a_full_disk() {
+    let (archive, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let request = snapshot_request(archive.path(), copy.path());
+    assert!(matches!(request.take(|_, _| ()), Err(SnapshotError::NoArchive(_))));
+    let store = open(archive.path()).unwrap();
+    store.insert_messages(&Vec::from_iter((0..5_000).map(message))).unwrap();
+    store.db.flush().unwrap();
+    let table = archive.path().join(store.db.live_files().unwrap()[0].name.trim_start_matches('/'));
+    assert!(matches!(snapshot_request(archive.path(), archive.path()).take(|_, _| ()), Err(SnapshotError::NotEmpty(_))));
+    let full = SnapshotRequest { reserve: DiskReserve { bytes: Some(u64::MAX) }, ..request };
+    assert!(matches!(full.take(|_, _| ()), Err(SnapshotError::LowDisk(_))));
+
+    let mut bytes = std::fs::read(&table).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(&table, bytes).unwrap();
+    let refusal = request.take(|_, _| ()).and_then(|_| request.verify()).unwrap_err();
+    assert!(refusal.to_string().contains("checksum"), "{refusal}");
+    assert_eq!(std::fs::read_dir(copy.path()).unwrap().count(), 0, "nothing that looks like a backup is left");
+}
+
+#[test]
+fn trees_that_differ_from_their_checkpoint_count_as_corruption() {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, header) = (open(directory.path()).unwrap(), Genesis::default().header());
+    let right = StoredCheckpoint { block_header: header, block_hash: header.hash(), ..crate::retention::tests::checkpoint(1) };
+    store.check_trees(&right).unwrap();
+    let changes: [fn(&mut StoredCheckpoint); 3] = [
+        |checkpoint| checkpoint.archive.root = Fr::ZERO,
+        |checkpoint| checkpoint.block_header.state.partial.nullifier.root = Fr::ZERO,
+        |checkpoint| checkpoint.block_hash = Fr::ZERO,
+    ];
+    for change in changes {
+        let mut wrong = right.clone();
+        change(&mut wrong);
+        assert!(store.check_trees(&wrong).unwrap_err().is_unreadable());
+    }
+    let tip = store.db.cf_handle("state").unwrap();
+    store.db.delete_range_cf(tip, [0], [u8::MAX]).unwrap();
+    assert!(store.check_trees(&right).unwrap_err().is_unreadable(), "the roots are right, but the nodes are gone");
+}
+
+#[test]
+fn an_archive_of_another_rollup_or_a_later_schema_cannot_replace_ours() {
+    let directory = tempfile::tempdir().unwrap();
+    let own = open(directory.path()).unwrap().summary().unwrap();
+    let summary = |schema: u32, binding: StoreBinding| -> ArchiveSummary {
+        postcard::from_bytes(&postcard::to_stdvec(&(schema, binding, 9_u64, 9_u64)).unwrap()).unwrap()
+    };
+    assert_eq!(summary(migration::OLDEST_MIGRATED, binding()).mismatch(&own), None);
+    assert!(summary(migration::SCHEMA + 1, binding()).mismatch(&own).unwrap().contains("upgrade this replica"));
+    assert!(summary(migration::SCHEMA, StoreBinding { chain_id: 5, ..binding() }).mismatch(&own).unwrap().contains("chain 5"));
 }

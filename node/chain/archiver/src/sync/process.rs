@@ -47,6 +47,7 @@ impl Synchronizer {
         event: &CheckpointProposed,
         attested: AttestedCheckpoint,
     ) -> Result<Option<CheckpointFault>, SyncError> {
+        self.disk_reserve.require_room(self.store.path(), 0)?;
         let AttestedCheckpoint { call, block, blobs, .. } = attested;
         let (checkpoint, slot, is_guess) = (event.checkpoint, call.args.header.slot, blobs.is_none());
         let mut verified = self.verify(event, &call, blobs.transpose()?).await?;
@@ -108,6 +109,7 @@ impl Synchronizer {
             args: call.args,
             versioned_blob_hashes: event.versioned_blob_hashes.clone(),
             commitments: decode_blob_input(&call.blob_input).unwrap_or_default(),
+            is_proven: checkpoint <= self.proven_on_l1,
             parent: self.tip.chain.clone(),
             executed: self.store.proposed(),
             state: self.store.state().tip().map_err(|error| self.store.state_error(error))?,

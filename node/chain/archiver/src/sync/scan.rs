@@ -13,18 +13,22 @@ use ollin_protocol::units::{CheckpointNumber, L1BlockNumber};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::{REWIND_BLOCKS, Synchronizer};
-use crate::checkpoint_fetch::{self, CONCURRENT_FETCHES, FetchedCheckpoint};
+use super::{MAX_CONCURRENT_FETCHES, REWIND_BLOCKS, Synchronizer};
+use crate::checkpoint_fetch::{self, FetchedCheckpoint, RollupAtBlock};
 use crate::error::SyncError;
 use crate::fault::CheckpointFault;
 use crate::record::SyncPoint;
-use crate::retention;
 
-/// The number of checkpoints whose blobs are checked against their commitments in one batch. At most two batches are in memory,
-/// which is 24 MiB of blobs.
+/// The number of checkpoints whose blobs are checked against their commitments in one batch. At most four batches are in memory,
+/// which is 48 MiB of blobs.
 const BLOB_BATCH_CHECKPOINTS: usize = 16;
+/// The number of batches whose blobs are downloaded concurrently.
+const CONCURRENT_BLOB_BATCHES: usize = 2;
 /// The delay before a missing transaction trace is requested again.
 const TRACE_RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The result of fetching a checkpoint, with the checkpoint's log.
+type FetchResult = (Result<Option<FetchedCheckpoint>, SyncError>, CheckpointProposed);
 
 /// A faulty checkpoint that keeps the archiver from advancing.
 #[derive(Clone, Debug)]
@@ -47,7 +51,7 @@ impl Synchronizer {
         // root, so comparing roots would not reveal that we missed it.
         let skipped = self.store.invalid_checkpoints()?;
         let mut from = skipped.iter().map(|invalid| invalid.l1_block).fold(self.scan_start().await?, Ord::min);
-        let mut obstacle = None::<FaultyCheckpoint>;
+        let (mut obstacle, began_at) = (None::<FaultyCheckpoint>, self.tip.checkpoint);
         while from <= head.number {
             let to = self.batch_end(from, head.number);
             let mut events = not_replaced(self.l1.checkpoints_proposed(from, to, self.scrutiny).await?.events);
@@ -63,19 +67,15 @@ impl Synchronizer {
             self.unwind_replaced(&events).await?;
             events.retain(|event| self.tip.checkpoint < event.checkpoint && event.checkpoint <= target);
             self.reconcile_with_skipped(&mut events)?;
-            // The first checkpoint is processed alone, so that a pass that fails on it downloads nothing else.
-            let later = events.split_off(events.len().min(1));
+            // The pass's first checkpoint is processed alone, so that a pass that fails on it downloads nothing else.
+            let later = if self.tip.checkpoint > began_at { Vec::new() } else { events.split_off(events.len().min(1)) };
             obstacle = self.process_checkpoints(head, events).await?;
             if obstacle.is_none() {
                 obstacle = self.process_checkpoints(head, later).await?;
             }
-            // Prune between batches. Otherwise the first pass over a long chain would keep the world state of every block until
-            // the pass ends.
-            if to < head.number
-                && let Ok(finalized) = self.l1.proven_at_finalized().await
-            {
-                let history_from = retention::history_from(finalized.min(self.tip.checkpoint));
-                while !self.blocking(move |store| store.prune_history(history_from)).await? {}
+            self.concurrent_fetches = MAX_CONCURRENT_FETCHES.min(self.concurrent_fetches + 1);
+            if to < head.number {
+                self.prune_while_catching_up().await?;
             }
         }
         if obstacle.is_none() {
@@ -147,12 +147,18 @@ impl Synchronizer {
             return Ok(Some(known.clone()));
         }
         let (l1, store) = (&self.l1.clone(), &Arc::clone(&self.store));
+        let (rollup, concurrency) = (&RollupAtBlock::new(head.hash), self.concurrent_fetches);
         let (send, mut fetched) = mpsc::channel(BLOB_BATCH_CHECKPOINTS);
         let fetching = async move {
-            let fetch = |event| async move { (checkpoint_fetch::fetch(l1, store, head.hash, &event).await, event) };
-            let mut groups = stream::iter(events).map(fetch).buffered(CONCURRENT_FETCHES).chunks(BLOB_BATCH_CHECKPOINTS);
-            while let Some(mut group) = groups.next().await {
-                checkpoint_fetch::download_blobs(l1, group.iter_mut().filter_map(attested).collect()).await;
+            let fetch = |event| async move { (checkpoint_fetch::fetch(l1, store, rollup, &event).await, event) };
+            let download = |mut group: Vec<FetchResult>| async move {
+                let concurrency = concurrency.div_ceil(CONCURRENT_BLOB_BATCHES);
+                checkpoint_fetch::download_blobs(l1, group.iter_mut().filter_map(attested).collect(), concurrency).await;
+                group
+            };
+            let groups = stream::iter(events).map(fetch).buffered(concurrency).chunks(BLOB_BATCH_CHECKPOINTS);
+            let mut groups = groups.map(download).buffered(CONCURRENT_BLOB_BATCHES);
+            while let Some(group) = groups.next().await {
                 for next in group {
                     // The send result can be ignored, because the receiver lives as long as this future is polled.
                     drop(send.send(next).await);
@@ -166,6 +172,11 @@ impl Synchronizer {
                     let retry_at = matches!(fault, CheckpointFault::Calldata { .. }).then(|| Instant::now() + TRACE_RETRY_DELAY);
                     return Ok(Some(FaultyCheckpoint { event, reason: fault.to_string(), retry_at }));
                 }
+                // Stop only after a checkpoint was stored, so that the next pass starts further ahead than this one did.
+                let is_midway = self.tip.checkpoint == event.checkpoint && event.checkpoint < self.control.target();
+                if is_midway && (self.pass_began.elapsed() >= self.pass_limit || self.control.is_paused()) {
+                    return Err(SyncError::Unfinished);
+                }
             }
             Ok(None)
         });
@@ -176,9 +187,7 @@ impl Synchronizer {
     }
 }
 
-fn attested(
-    fetched: &mut (Result<Option<FetchedCheckpoint>, SyncError>, CheckpointProposed),
-) -> Option<&mut checkpoint_fetch::AttestedCheckpoint> {
+fn attested(fetched: &mut FetchResult) -> Option<&mut checkpoint_fetch::AttestedCheckpoint> {
     if let Ok(Some(FetchedCheckpoint::Attested(attested))) = &mut fetched.0 { Some(attested) } else { None }
 }
 

@@ -87,6 +87,7 @@ impl Followed {
             args: ProposeArgs { archive: snapshot(&published["archive"]).root, fee_asset_price_modifier: 0, header },
             versioned_blob_hashes: commitments.iter().map(BlobCommitment::versioned_hash).collect(),
             commitments,
+            is_proven: false,
             parent,
             executed: ProposedBlocks::default(),
             state: self.store.state().tip().unwrap(),
@@ -100,6 +101,8 @@ impl Followed {
             let VerifiedCheckpoint { built, blocks } = verification.verify(Some(&blobs)).unwrap();
             let is_empty = blocks.iter().all(|block| block.effects.is_empty());
             assert_eq!(verification.verify(None).is_ok(), is_empty, "only an empty one needs no blobs");
+            let proven = CheckpointVerifier { is_proven: true, ..verification.clone() };
+            assert_eq!(proven.verify(None).is_ok(), is_empty, "a proof does not make a checkpoint pass as empty");
             let CheckpointInputs { checkpoint: number, first_block, .. } = verification.inputs;
             let stored = StoredCheckpoint {
                 first_block,

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
+mod copy;
 mod hostile;
 mod limits;
 mod proposer;
