@@ -1,6 +1,7 @@
 //! The `ollin start` command. It builds and connects the parts of a replica, and supervises their tasks. At shutdown it drains
 //! the ports for official nodes first and closes the signing log last.
 
+mod archive;
 mod engines;
 mod http;
 mod log;
@@ -12,6 +13,7 @@ mod task;
 use std::time::Duration;
 
 use anyhow::Context;
+use ollin_archive_copy::CopyStatus;
 use ollin_config::NodeConfig;
 use ollin_consensus::{SigningLog, require_unused};
 use ollin_drop_in::Ports;
@@ -189,12 +191,14 @@ impl ReplicaRuntime {
             .zip(chain.as_ref())
             .zip(reached)
             .map(|((ports, chain), reached)| self.engines().serve(ports, chain, reached.votes, &leading));
-        let to_start_anew = self.watch_for_restart(chain.as_ref().map(|chain| chain.rollup.rollup()));
+        let archive_copy = self.engines().spawn_archive_copy(chain.as_ref());
+        let to_start_anew = self.watch_for_restart(chain.as_ref().map(|chain| chain.rollup.rollup()), archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
         let status = StatusFeed::start(status::StatusSources {
             log: log.clone(),
             chain: chain.clone(),
+            archive_copy,
             transactions: transactions.clone(),
             draft_sender,
             votes: votes.clone(),
@@ -244,7 +248,11 @@ impl ReplicaRuntime {
 
     /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]), and returns a channel
     /// whose value then becomes true. `read` is the rollup that this process reads, if any.
-    fn watch_for_restart(&mut self, read: Option<RollupId>) -> watch::Receiver<bool> {
+    fn watch_for_restart(
+        &mut self,
+        read: Option<RollupId>,
+        mut archive_copy: watch::Receiver<CopyStatus>,
+    ) -> watch::Receiver<bool> {
         let (search, log, mut admitted) = (RollupConnector::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);
         let outdated = async move {
@@ -256,6 +264,7 @@ impl ReplicaRuntime {
         let watch = async move {
             tokio::select! {
                 Ok(_) = admitted.wait_for(|admitted| *admitted) => {}
+                Ok(_) = archive_copy.wait_for(|copy| copy.is_ready) => {}
                 () = outdated => {}
             }
             anew.send_replace(true);

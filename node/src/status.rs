@@ -1,5 +1,6 @@
 //! Gathers this replica's view of the cluster into the status that the HTTP ports serve.
 
+mod catch_up;
 mod members;
 mod official;
 mod rollup;
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use alloy_primitives::Address;
+use ollin_archive_copy::CopyStatus;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
 use ollin_drop_in::PortActivity;
@@ -45,6 +47,7 @@ pub(crate) struct StatusSources {
     /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
     /// start.
     pub(crate) chain: Option<ChainHandles>,
+    pub(crate) archive_copy: watch::Receiver<CopyStatus>,
     /// The transaction pool and the executor. `None` unless this replica builds blocks.
     pub(crate) transactions: Option<Transactions>,
     /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
@@ -166,6 +169,7 @@ impl StatusFeed {
         let led = head.and_then(|head| schedule?.slot_of_next_block(head));
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
+        catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(self.rollup_warnings.borrow().iter().cloned());
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
@@ -244,6 +248,7 @@ impl StatusFeed {
             warnings: self.warnings(view, archiver, &l1),
             l1,
             l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
+            catch_up: None,
             transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
             official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
             votes: self.sources.votes.as_ref().map(Votes::status),

@@ -63,7 +63,9 @@ impl Engines<'_> {
         let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
             raise_open_file_limit();
             let directory = config.data_directory.join("archiver");
-            let archiver = Archiver::open_with_cache(&directory, l1.clone(), genesis, config.archive_cache_bytes)?;
+            ollin_archive_copy::install_checked_copy(&directory);
+            let archiver = Archiver::open_with_cache(&directory, l1.clone(), genesis, config.archive_cache_bytes)?
+                .with_disk_reserve(config.archive_limits.reserve);
             let handle = archiver.handle();
             spawn(tasks, "archiver", ok(archiver.run(shutdown.clone())));
             (HeadFeed::from(handle.clone()), Some(handle))

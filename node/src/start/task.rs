@@ -19,7 +19,7 @@ pub(crate) enum ShutdownReason {
     /// The replica received a stop signal.
     Stopped,
     /// The process must restart itself. Either the replica was added to the cluster and must take its Raft id, or L1 has become
-    /// usable, or the cluster was bound to a rollup other than the one that this process reads.
+    /// usable, or the cluster was bound to a rollup other than the one that this process reads, or a copied archive is ready.
     Restart,
 }
 

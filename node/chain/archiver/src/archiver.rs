@@ -35,8 +35,8 @@ const LOWER_HEAD_DELAY_L1_SLOTS: u64 = 2;
 
 /// The advice in the error for blobs that no source has.
 const MISSING_BLOBS_REMEDY: &str = "Check the sources of blobs. If these blobs have expired, this replica copies the archive of \
-    another replica that has caught up. If no copy begins, add a store that has them to BLOB_FILE_STORE_URLS, or stop the \
-    replica, move data/archiver away, put a backup from `ollin archive save` in its place if you have one, and start it again";
+    another replica that has caught up. If no copy begins, add a store that has them to BLOB_FILE_STORE_URLS, or restore a \
+    newer backup from `ollin archive save`";
 
 /// Checks the store's trees against its last checkpoint, and creates the synchronizer. The first pass then compares that
 /// checkpoint with L1, so a store that was restored from a backup is checked like any other.

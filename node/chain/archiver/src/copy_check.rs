@@ -69,24 +69,28 @@ pub async fn check_copy(
 
 /// Finds the newest stored checkpoint whose archive root L1 has, by binary search.
 async fn newest_on_l1(store: &ArchiverStore, l1: &L1, needed: CheckpointNumber) -> Result<StoredCheckpoint, CopyCheckError> {
-    let (head, tip) = (l1.head().await?.hash, store.summary()?.checkpoint);
+    let (head, tip) = (l1.head().await?, store.summary()?.checkpoint);
     if tip < needed {
         return Err(CopyCheckError::Refused(format!("it ends at checkpoint {tip}, and checkpoint {needed} is needed")));
     }
     let lowest = lowest_unwind_target(store, &l1.schedule())?.max(needed);
+    if let Some(published_in) = store.checkpoint(lowest)?.map(|stored| stored.l1_block).filter(|block| *block > head.number) {
+        return Err(CopyCheckError::Undecided(format!(
+            "the L1 endpoint is at block {}, and must first reach block {published_in}",
+            head.number
+        )));
+    }
     let (mut low, mut high, mut found) = (lowest.get(), tip.get().saturating_add(1), None);
     while low < high {
         let middle = CheckpointNumber::new(low.midpoint(high));
-        let on_l1 = l1.archive_at(head, middle).await?;
+        let on_l1 = l1.archive_at(head.hash, middle).await?;
         match store.checkpoint(middle)?.filter(|stored| stored.archive.root.to_word() == on_l1) {
             Some(stored) => (low, found) = (middle.get().saturating_add(1), Some(stored)),
             None => high = middle.get(),
         }
     }
     found.ok_or_else(|| {
-        CopyCheckError::Refused(format!(
-            "L1 has none of its checkpoints {lowest} to {tip}, so L1 has dropped that chain or the L1 endpoint is far behind"
-        ))
+        CopyCheckError::Refused(format!("L1 has none of its checkpoints {lowest} to {tip}, so L1 has dropped that chain"))
     })
 }
 

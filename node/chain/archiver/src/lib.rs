@@ -57,7 +57,7 @@ pub use progress::{Progress, ProgressMeter, format_bytes};
 pub use proposed::{LatestState, ProposedBlock, ProposedBlocks};
 pub use recent_attestations::{ObservedAttestation, find_recent_attestations};
 pub use record::{InvalidCheckpoint, MinedTx, SlotLookup, StoredBlock, StoredCheckpoint, StoredMessage};
-pub use snapshot::{ArchiveFile, SYNC_INTERVAL_BYTES, Snapshot, SnapshotError, SnapshotRequest};
+pub use snapshot::{ArchiveFile, ArchiveSnapshot, SYNC_INTERVAL_BYTES, SnapshotError, SnapshotRequest};
 pub use store::{ArchiveSummary, DEFAULT_CACHE_BYTES, Durability, move_aside};
 pub use sync::SyncPause;
 pub use tip::{ArchiverTips, Tip, TipState};

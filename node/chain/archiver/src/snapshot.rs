@@ -70,7 +70,7 @@ impl fmt::Display for ArchiveFile {
 
 /// The description of a finished snapshot.
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub struct ArchiveSnapshot {
     pub summary: ArchiveSummary,
     /// The snapshot's files, with their sizes in bytes.
     pub files: Vec<(ArchiveFile, u64)>,
@@ -115,7 +115,7 @@ impl SnapshotRequest<'_> {
     ///
     /// # Errors
     /// [`SnapshotError`]. The files that were already copied are then removed.
-    pub fn take(&self, progress: impl FnMut(u64, u64)) -> Result<Snapshot, SnapshotError> {
+    pub fn take(&self, progress: impl FnMut(u64, u64)) -> Result<ArchiveSnapshot, SnapshotError> {
         if !self.archive.join(CURRENT).try_exists().map_err(|error| self.io_error(error))? {
             return Err(SnapshotError::NoArchive(self.archive.to_owned()));
         }
@@ -170,12 +170,12 @@ impl SnapshotRequest<'_> {
     }
 
     /// Completes the snapshot, and removes the tables that its manifest does not list. RocksDB may still be writing to them.
-    fn finish(&self, manifest: ArchiveFile) -> Result<Snapshot, SnapshotError> {
+    fn finish(&self, manifest: ArchiveFile) -> Result<ArchiveSnapshot, SnapshotError> {
         manifest.make_current(self.destination).map_err(|error| self.io_error(error))?;
         let summary = ArchiveSummary::read(self.destination)?.ok_or_else(|| SnapshotError::NoArchive(self.archive.to_owned()))?;
         let live = ReadOnlyArchive::open(self.destination)?.tables()?;
         let files = self.retain(|(file, _)| !matches!(file, ArchiveFile::Table(_)) || live.contains(file))?;
-        Ok(Snapshot { summary, files })
+        Ok(ArchiveSnapshot { summary, files })
     }
 
     fn version(&self) -> Result<ArchiveVersion, SnapshotError> {

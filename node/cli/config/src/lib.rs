@@ -73,6 +73,8 @@ pub struct NodeConfig {
     pub sequencer: SequencerConfig,
     /// The size, in bytes, of the read cache for the archiver's database.
     pub archive_cache_bytes: usize,
+    /// The disk space that the archive leaves free, and the rate at which it is copied between replicas.
+    pub archive_limits: ollin_archive_copy::CopyLimits,
     /// The transaction pool's limits and admission rules.
     pub pool: ollin_mempool::PoolConfig,
     /// The settings for verifying proofs. `None` if they are not verified, or if this replica handles no transactions.
@@ -167,6 +169,8 @@ impl NodeConfig {
             P2pConfig::read(&mut reader, &mut notes, (data_directory.as_deref(), external_ip), modules.sequencer && !is_witness);
         let network = network::review(&layers, &mut reader, modules);
         let archive_cache_mib: Option<u64> = reader.required("archive.cache_mib", parse::number(8, 1 << 20));
+        let copy_kib: Option<u64> = reader.required("archive.copy_kib_per_second", parse::number(1, 1 << 30));
+        let min_free_mib: Option<u64> = reader.optional("archive.min_free_mib", parse::number(0, 1 << 30));
         let outlet_record = reader.optional("outlet_record", parse::path);
         let failpoints = reader.optional("failpoints", parse::failpoints);
         let planted = reader.optional("planted", parse::planted);
@@ -202,6 +206,10 @@ impl NodeConfig {
             l1,
             sequencer,
             archive_cache_bytes: usize::try_from(archive_cache_mib << 20).unwrap_or(usize::MAX),
+            archive_limits: ollin_archive_copy::CopyLimits {
+                bytes_per_second: copy_kib.unwrap_or_default() << 10,
+                reserve: ollin_archiver::DiskReserve { bytes: min_free_mib.map(|mib| mib << 20) },
+            },
             pool,
             proofs,
             publishing,

@@ -163,6 +163,14 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text("genesis.sponsored_fpc", "SPONSORED_FPC", "The genesis funds the sponsored fee payer").switch().default("false"),
     text("genesis.prefund_addresses", "PREFUND_ADDRESSES", "Further addresses that the genesis funds").list(),
     text("archive.cache_mib", "OLLIN_ARCHIVE_CACHE_MIB", "Size of the archiver's read cache, in MiB").number().default("64"),
+    text(
+        "archive.copy_kib_per_second",
+        "OLLIN_ARCHIVE_COPY_KIB_PER_SECOND",
+        "Rate limit for copying the archive between replicas",
+    )
+    .number()
+    .default("16384"),
+    text("archive.min_free_mib", "OLLIN_ARCHIVE_MIN_FREE_MIB", "Free disk space below which the archive stops growing").number(),
     text("pool.disabled", "TRANSACTIONS_DISABLED", "Refuse all transactions").switch().default("false"),
     text("pool.max_pending", "P2P_MAX_PENDING_TX_COUNT", "Maximum number of pending transactions").number().default("1000"),
     text("pool.drop_after_reorg", "P2P_TX_POOL_DELETE_TXS_AFTER_REORG", "Drop the transactions of checkpoints that L1 removes")

@@ -52,6 +52,14 @@ fn faults(environment: &Environment) -> Vec<String> {
 }
 
 #[test]
+fn the_limits_of_the_archive_are_read_in_their_units() {
+    let limits = |changes| NodeConfig::load(&request(), &with(changes)).unwrap().archive_limits;
+    assert_eq!((limits(&[]).bytes_per_second, limits(&[]).reserve.bytes), (16 << 20, None));
+    assert_eq!(limits(&[("OLLIN_ARCHIVE_MIN_FREE_MIB", "3")]).reserve.bytes, Some(3 << 20));
+    assert_eq!(faults(&with(&[("OLLIN_ARCHIVE_COPY_KIB_PER_SECOND", "0"), ("OLLIN_ARCHIVE_MIN_FREE_MIB", "1G")])).len(), 2);
+}
+
+#[test]
 fn a_witness_holds_no_keys_and_any_other_replica_does() {
     let mut witness = with(&[("OLLIN_WITNESS", "true")]);
     let refused = faults(&witness);

@@ -5,6 +5,7 @@ use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
 use serde::{Deserialize, Serialize};
 
 use super::P2pSection;
+use super::catch_up::CatchUpSection;
 use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
@@ -52,6 +53,9 @@ pub struct ClusterStatus {
     /// The state of this replica's L1 endpoints, and the latest L1 block.
     pub l1: L1Section,
     pub l2_tips: L2Tips,
+    /// The progress of a long sync, or of a copy of another replica's archive. Absent if neither is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catch_up: Option<CatchUpSection>,
     /// The transaction pool, the world state and the latest block. It is `null` on a replica that only signs or does not read L1.
     #[serde(default)]
     pub transactions: Option<TransactionsSection>,
@@ -102,7 +106,7 @@ impl ClusterStatus {
         }
         // Hide these messages, because errors from L1 endpoints and remote signers contain host names.
         for warning in &mut summary.warnings {
-            if ["signer", "archiver", "official_refused"].contains(&warning.code.as_str()) {
+            if ["signer", "archiver", "archive_copy", "official_refused"].contains(&warning.code.as_str()) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
             }
         }

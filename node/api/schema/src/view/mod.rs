@@ -2,6 +2,7 @@
 //! status` reads them.
 
 mod admin_config;
+mod catch_up;
 mod cluster_status;
 pub(crate) mod decimal;
 mod duties;
@@ -14,6 +15,7 @@ mod transactions;
 mod votes;
 
 pub use admin_config::AdminConfig;
+pub use catch_up::{CatchUpSection, CatchUpStep};
 pub use cluster_status::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, LeaderChange, LogPosition, MemberStatus,
     ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
