@@ -112,6 +112,7 @@ fn table(world: &World, leader: u64) -> Result<Vec<CommandCase>> {
     std::fs::write(&garbage, "{\"format\": \"ollin-interchange\"}")?;
     let garbage = garbage.display().to_string();
     let exported = world.directory().join("all-duties.json").display().to_string();
+    let saved = world.directory().join("saved-archive").display().to_string();
     let data = world.replica(leader.parse()?)?.directory().join("data").display().to_string();
     let attester = world.l1_info().validators.first().context("no attesters")?.address.to_string();
     let certificates_of_leader =
@@ -206,6 +207,13 @@ fn table(world: &World, leader: u64) -> Result<Vec<CommandCase>> {
         case("duties import", CommandTarget::Replica, "before this cluster is created", None, (&[&garbage], "file")),
         case("duties missed", CommandTarget::Replica, "reason", Some((&[], "missed")), (&["--data-directory", &data], "running")),
         case("duties verify", CommandTarget::Files, "offline", Some((&[&data], "valid")), (&[&garbage], "")),
+        case(
+            "archive save",
+            CommandTarget::Files,
+            "running or stopped",
+            Some((&[&saved, "--data-directory", &data], "checkpoint")),
+            (&[&saved, "--data-directory", &data], "not_empty"),
+        ),
         case("attester add", CommandTarget::Replica, "from the next slot on", None, (&[KEYLESS_ADDRESS], "no_key")),
         case(
             "attester unfreeze",

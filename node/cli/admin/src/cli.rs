@@ -34,6 +34,9 @@ pub enum OperatorCommand {
     /// Add, release or unfreeze an attester
     #[command(subcommand)]
     Attester(duties::AttesterCommand),
+    /// Back up the archive, which is a replica's copy of the chain
+    #[command(subcommand)]
+    Archive(crate::archive::ArchiveCommand),
 }
 
 /// The arguments of `ollin status`.

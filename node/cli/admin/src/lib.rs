@@ -1,4 +1,4 @@
-//! The operator's commands: `ollin status`, `ollin cluster`, `ollin duties` and `ollin attester`.
+//! The operator's commands: `ollin status`, `ollin cluster`, `ollin duties`, `ollin attester` and `ollin archive`.
 //!
 //! They run in the operator's shell. A command either sends HTTP requests to a running replica, or works on local files such as
 //! the data directory of a stopped replica. For example, `ollin cluster transfer` takes these steps:
@@ -10,6 +10,7 @@
 //! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which
 //!    changed nothing, from a failure whose outcome may be unknown.
 
+mod archive;
 mod certificates;
 mod cli;
 mod discard;
@@ -38,6 +39,7 @@ impl OperatorCommand {
             Self::Status(arguments) => http::status(arguments).await?,
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
+            Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,
             Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,
