@@ -12,8 +12,8 @@
 //!
 //! Invariants:
 //!
-//! - The doctor works whether or not the replica is running, and does not disturb it. It opens no store, takes no lock, binds no
-//!   port, signs nothing, and presents no certificate to another replica.
+//! - The doctor works whether or not the replica is running, and does not disturb it. It reads no store but the archive, takes no
+//!   lock, binds no port, signs nothing, and presents no certificate to another replica.
 //! - It connects only to addresses named in the settings and their files, and every wait has a timeout.
 //! - No line contains a key, or the path or query of an endpoint's URL.
 //! - Something that could not be checked is never reported as ok.
@@ -24,6 +24,7 @@ mod clock;
 mod diagnosis;
 mod disk;
 mod endpoint;
+mod history;
 mod keystore;
 mod p2p;
 mod port;
@@ -95,9 +96,10 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         lines.extend(blob::check_beacons(&rollup.l1).await);
         if let Some(l1) = rollup::examine(rollup, &endpoints, &mut lines).await {
             let blobs = blob::check_sources(&l1, &endpoints, &mut lines).await;
+            let old_blobs = history::check_oldest_blobs(&l1, &settings.data_directory).await.map(|line| lines.push(line));
             let stake = stake::examine(&l1, &attesters, &mut lines).await;
             let read = rollup::tips(&l1).await.map(|read| tips = Some(read));
-            lines.extend(blobs.and(stake).and(read).err().map(|error| Diagnosis::L1Unread.with_message(error)));
+            lines.extend(blobs.and(old_blobs).and(stake).and(read).err().map(|error| Diagnosis::L1Unread.with_message(error)));
         }
     }
     lines.extend(settings.ports.as_ref().map(port::check_official_ports));

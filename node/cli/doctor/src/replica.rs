@@ -100,7 +100,9 @@ fn check_reachable(status: &RawClusterStatus, member: &Value) -> Option<CheckRes
 
 fn check_sync(status: &Value, l1: &RollupStatus) -> Option<CheckResult> {
     let tip = |name: &str| status["l2_tips"][name]["checkpoint"]["number"].as_u64();
-    let (own, proven) = (tip("checkpointed")?, tip("proven")?);
+    // The tips change only at the end of a long sync.
+    let reading = status["catch_up"]["done"].as_u64().filter(|_| status["catch_up"]["step"] == "syncing");
+    let (own, proven) = (reading.or(tip("checkpointed"))?, tip("proven")?);
     let message = format!("it has checkpoint {own} ({proven} proven), L1 has {} ({} proven)", l1.pending, l1.proven);
     // Allow a lag of one checkpoint, because the newest checkpoint may have reached L1 only a moment ago.
     Some(if own < l1.pending.get().saturating_sub(1) {
