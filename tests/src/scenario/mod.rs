@@ -12,6 +12,7 @@ mod dead_endpoint;
 mod drop_in_migration;
 mod failover;
 mod fee_spike;
+mod first_sync;
 mod follow;
 mod foreign_signer;
 mod hostile_checkpoints;
@@ -33,6 +34,7 @@ mod official_keys;
 mod official_move;
 mod official_nodes;
 mod official_signer;
+mod old_chain;
 mod parent_lost;
 mod pause;
 mod peer;
@@ -212,6 +214,10 @@ pub enum ScenarioName {
     Tips,
     /// An official node and wallet build a chain. Our replicas sync it, with kills along the way, and then continue it.
     OfficialHistory,
+    /// L1 has dropped the old blobs, so a replica copies another replica's archive while both are killed, or restores a backup.
+    OldChain,
+    /// A new replica reads a long chain behind a delay of 50 ms, and shows its progress.
+    FirstSync,
     /// The database port and the signer port must accept valid requests from official nodes and refuse all others.
     Ports,
     /// The official signing code runs against PostgreSQL and against three replicas, and the results are compared for each
@@ -257,6 +263,7 @@ impl ScenarioName {
             | Self::HostileCheckpoints
             | Self::Proofs => (RollupProfile::Committee, Prover::Off),
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
+            Self::FirstSync => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Votes => (RollupProfile::Votes, Prover::Off),
             Self::Networks => (RollupProfile::Committee, Prover::Off),
@@ -294,6 +301,7 @@ impl ScenarioName {
             | Self::Swap
             | Self::Bytecode
             | Self::OfficialHistory
+            | Self::OldChain
             | Self::Ports
             | Self::OfficialSigner
             | Self::PortFaults
@@ -318,7 +326,15 @@ impl ScenarioName {
     fn starts_replicas(self) -> bool {
         matches!(
             self,
-            Self::Networks | Self::Real | Self::Peer | Self::Contracts | Self::HostileCheckpoints | Self::Proofs | Self::Votes
+            Self::Networks
+                | Self::Real
+                | Self::Peer
+                | Self::Contracts
+                | Self::HostileCheckpoints
+                | Self::Proofs
+                | Self::Votes
+                | Self::OldChain
+                | Self::FirstSync
         )
     }
 
@@ -363,6 +379,8 @@ impl ScenarioName {
                 | Self::HostileWallets
                 | Self::Proofs
                 | Self::Votes
+                | Self::OldChain
+                | Self::FirstSync
         )
     }
 
@@ -378,6 +396,7 @@ impl ScenarioName {
                 | Self::HostileWallets
                 | Self::Proofs
                 | Self::Votes
+                | Self::FirstSync
         )
     }
 
@@ -436,6 +455,8 @@ impl ScenarioName {
             Self::OfficialHistory => {
                 official_history::run_scenario(world, request.form.pick(5, 20), request.form.pick(2, 10)).await
             }
+            Self::OldChain => old_chain::run_scenario(world).await,
+            Self::FirstSync => first_sync::run_scenario(world, request.form.pick(400, 2_000)).await,
             Self::RestoredStores => restored_stores::run_scenario(world).await,
             Self::Members => members::run_scenario(world).await,
             Self::Upgrade => upgrade::run_scenario(world).await,
@@ -552,7 +573,10 @@ async fn run_one(name: ScenarioName, world: &mut World, request: ScenarioOptions
     if request.form == RunLength::Full {
         outcome.require_optional_checks();
     }
-    judge::judge(world, &mut outcome).await?;
+    // No cluster is created in `first-sync`, so the oracles would have nothing to check.
+    if name != ScenarioName::FirstSync {
+        judge::judge(world, &mut outcome).await?;
+    }
     Ok(outcome)
 }
 
