@@ -4,6 +4,7 @@ use anyhow::Context;
 use clap::Args;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_config::{CompanionRequest, CompanionSettings};
+use ollin_console::out;
 use ollin_drop_in::Companion;
 
 use crate::start::Signals;
@@ -26,7 +27,7 @@ pub(crate) struct CompanionArgs {
 pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
     let settings = CompanionSettings::load(&arguments.request, &ollin_config::environment())?;
     if arguments.print_config {
-        print!("{}", settings.print());
+        out!("{}", settings.print());
         return Ok(());
     }
     telemetry::init(&settings.log)?;

@@ -17,6 +17,9 @@
 //! 7. After a signal, the replica hands leadership over and drains the ports for official nodes. It then stops the other tasks,
 //!    and closes the signing log last.
 
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod admin;
 mod cli;
 mod companion;
@@ -33,6 +36,7 @@ use std::process::ExitCode;
 use cli::{Cli, OllinCommand};
 use ollin_admin::refusal;
 use ollin_config::NodeConfig;
+use ollin_console::{errln, out, output};
 use ollin_text::secret;
 
 fn main() -> ExitCode {
@@ -42,10 +46,14 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return report_usage_error(&error),
     };
-    match run(cli) {
+    let outcome = run(cli).and_then(|code| match output::failure() {
+        Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),
+        Some(_) | None => Ok(code),
+    });
+    match outcome {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("ollin: {}", secret::hide_arguments(&format!("{error:#}")));
+            errln!("ollin: {}", secret::hide_arguments(&format!("{error:#}")));
             ExitCode::FAILURE
         }
     }
@@ -55,7 +63,7 @@ fn main() -> ExitCode {
 /// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
 fn report_usage_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
-        eprint!("{}", secret::hide_arguments(&error.to_string()));
+        errln!("{}", secret::hide_arguments(error.to_string().trim_end()));
     } else {
         // If standard output cannot be written, there is nowhere to report the error.
         let _ = error.print();
@@ -73,8 +81,8 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         OllinCommand::Start(arguments) => {
             let config = load_settings(&arguments.request())?;
             if arguments.print_config {
-                config.network.warnings.iter().for_each(|warning| eprintln!("ollin: warning: {warning}"));
-                print!("{}", config.print());
+                config.network.warnings.iter().for_each(|warning| errln!("ollin: warning: {warning}"));
+                out!("{}", config.print());
                 return Ok(ExitCode::SUCCESS);
             }
             telemetry::init(&config.log)?;

@@ -21,7 +21,9 @@ pub(crate) fn init(config: &LogConfig) -> anyhow::Result<()> {
     let unnamed = QUIET_UNLESS_NAMED.into_iter().filter(|(library, _)| !config.directives.contains(library));
     let directives = unnamed.fold(config.directives.clone(), |directives, (_, quiet)| format!("{directives},{quiet}"));
     let filter = EnvFilter::try_new(&directives).with_context(|| format!("log filter {directives}"))?;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter);
+    // A replica keeps performing its duties if the reader of its log has gone. The library would report each lost line with
+    // `eprintln!`, which panics if standard error is closed too.
+    let builder = tracing_subscriber::fmt().log_internal_errors(false).with_env_filter(filter);
     let started = if config.json { builder.json().try_init() } else { builder.with_ansi(false).try_init() };
     started.map_err(|error| anyhow::anyhow!("logging cannot be started: {error}"))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use ollin_config::NodeConfig;
+use ollin_console::output;
 use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
@@ -45,7 +46,7 @@ impl HttpPorts {
         // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
         // fails.
         if let Some(fresh) = key.fresh() {
-            print_admin_key(fresh);
+            print_admin_key(fresh)?;
         }
         let bind = async |address: SocketAddr, setting: &str| {
             let bound = TcpListener::bind(address).await;
@@ -159,9 +160,10 @@ fn admin_config(config: &NodeConfig, votes: Option<Votes>) -> Arc<dyn Fn() -> Ad
 }
 
 /// Prints a newly generated admin key on standard output. The key is shown only this once, and is never logged.
-fn print_admin_key(key: &secrecy::SecretString) {
+fn print_admin_key(key: &secrecy::SecretString) -> anyhow::Result<()> {
     use secrecy::ExposeSecret;
-    println!("admin API key (shown this once): {}", key.expose_secret());
+    output::try_print(format_args!("admin API key (shown this once): {}\n", key.expose_secret()))
+        .context("the new admin key cannot be shown on standard output: start once with --reset-admin-api-key to get another")
 }
 
 /// Drains the metrics recorder's samples periodically until `shutdown`. Without this they would pile up if the metrics were never

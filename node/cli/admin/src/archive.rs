@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use ollin_archiver::{ArchiveSnapshot, DiskReserve, ProgressMeter, SnapshotError, SnapshotRequest, format_bytes};
+use ollin_console::{errln, outln};
 use serde_json::json;
 
 use crate::refusal::{CliError, exit, require_access};
@@ -45,18 +46,18 @@ fn save(SaveArgs { directory, data_directory, json }: &SaveArgs) -> Result<(), C
     let show_progress = |done, total| {
         let progress = meter.record(Instant::now(), done, total);
         if meter.is_log_due(Instant::now(), &progress) {
-            eprintln!("copied {}", progress.in_bytes());
+            errln!("copied {}", progress.in_bytes());
         }
     };
     let ArchiveSnapshot { summary, files } = request.take(show_progress).map_err(refusal)?;
     let bytes: u64 = files.iter().map(|(_, size)| size).sum();
-    eprintln!("reading the backup's {} to check them", format_bytes(bytes));
+    errln!("reading the backup's {} to check them", format_bytes(bytes));
     request.verify().map_err(refusal)?;
     let (path, checkpoint) = (directory.display().to_string(), summary.checkpoint);
     if *json {
-        println!("{}", json!({ "done": "saved", "directory": path, "checkpoint": checkpoint.get(), "bytes": bytes }));
+        outln!("{}", json!({ "done": "saved", "directory": path, "checkpoint": checkpoint.get(), "bytes": bytes }));
     } else {
-        println!("the archive up to checkpoint {checkpoint} is saved in {path}");
+        outln!("the archive up to checkpoint {checkpoint} is saved in {path}");
     }
     Ok(())
 }

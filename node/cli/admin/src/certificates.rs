@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use ollin_consensus::certificates::{self, CertificatesError, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
+use ollin_console::outln;
 use ollin_protocol::units::ReplicaId;
 use serde::Serialize;
 
@@ -53,18 +54,18 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
         .collect();
     let ca_key = out.join("ca-key.pem");
     if arguments.json {
-        println!("{}", serde_json::json!({ "cluster_id": made.cluster_id, "replicas": replicas, "ca_key": ca_key }));
+        outln!("{}", serde_json::json!({ "cluster_id": made.cluster_id, "replicas": replicas, "ca_key": ca_key }));
         return Ok(());
     }
-    println!("cluster {}", made.cluster_id);
+    outln!("cluster {}", made.cluster_id);
     for CertifiedReplica { replica, address, directory, .. } in replicas {
         let (files, setting) = match arguments.ports {
             true => (directory.join("ports-*.pem"), "OLLIN_PORTS_CERTIFICATE and OLLIN_PORTS_KEY"),
             false => (directory, "OLLIN_CLUSTER_DIRECTORY"),
         };
-        println!("replica {replica} at {address}: copy {} to it, as {setting}", files.display());
+        outln!("replica {replica} at {address}: copy {} to it, as {setting}", files.display());
     }
-    println!("keep {} off the replicas: it makes certificates, and no replica can be added without it", ca_key.display());
+    outln!("keep {} off the replicas: it makes certificates, and no replica can be added without it", ca_key.display());
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 
 use std::process::ExitCode;
 
+use ollin_console::outln;
 use serde_json::json;
 
 use crate::cli::DiscardArgs;
@@ -19,9 +20,9 @@ pub(crate) fn run(arguments: &DiscardArgs) -> ExitCode {
         Ok(aside) => {
             let path = aside.display().to_string();
             if *json {
-                println!("{}", json!({ "done": "discarded", "replica": confirm, "aside": path }));
+                outln!("{}", json!({ "done": "discarded", "replica": confirm, "aside": path }));
             } else {
-                println!("the store of replica {confirm} was moved to {path}; it is no longer needed and may be deleted");
+                outln!("the store of replica {confirm} was moved to {path}; it is no longer needed and may be deleted");
             }
             ExitCode::SUCCESS
         }

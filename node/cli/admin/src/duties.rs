@@ -23,6 +23,7 @@ use std::process::ExitCode;
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
+use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
 use ollin_schema::{DropInRequest, DutiesRequest, DutiesResponse};
@@ -107,14 +108,14 @@ async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
         .map(|(attester, _)| attester)
         .collect();
     if !unreleased.is_empty() {
-        eprintln!(
+        errln!(
             "ollin: {} of these attesters are not released: this cluster still signs for them, so the file does not prevent double signing",
             unreleased.len()
         );
-        eprintln!("ollin: to move a key, release it first: ollin attester release {}", unreleased[0]);
+        errln!("ollin: to move a key, release it first: ollin attester release {}", unreleased[0]);
     }
     let Some(out) = out else {
-        print!("{file}");
+        out!("{file}");
         return Ok(ExitCode::SUCCESS);
     };
     write_interchange(out, &file, admin)
@@ -131,9 +132,9 @@ fn write_interchange(out: &Path, file: &str, admin: &AdminAccess) -> Result<Exit
     written.with_context(|| format!("{} cannot be written", out.display()))?;
     let (duties, stop_line) = (interchange.duties().len(), interchange.stop_line());
     if admin.json {
-        println!("{}", serde_json::json!({ "file": out, "duties": duties, "stop_line": stop_line }));
+        outln!("{}", serde_json::json!({ "file": out, "duties": duties, "stop_line": stop_line }));
     } else {
-        println!("{duties} duties of {} attesters, stop line {stop_line}: {}", interchange.attesters().len(), out.display());
+        outln!("{duties} duties of {} attesters, stop line {stop_line}: {}", interchange.attesters().len(), out.display());
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -182,23 +183,23 @@ async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
     let TableTakeover { table, writers } = postgres::take_over(url, table.rollup).await?;
     if writers.is_empty() {
-        eprintln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
+        errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
-    eprintln!("ollin: write privileges on validator_duties are revoked ({writers}): the official signers can no longer sign");
+    errln!("ollin: write privileges on validator_duties are revoked ({writers}): the official signers can no longer sign");
     let (file, unproven) = table
         .to_interchange(chain_id)
         .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;
     if arguments.drop_in {
         let listed: Vec<_> = file.attesters().keys().map(ToString::to_string).collect();
-        eprintln!(
+        errln!(
             "ollin: the table names {}. Version 6 keeps rows for a day only: any other attester of the nodes signs nothing until \
              `ollin attester add ADDRESS --drop-in --accept unheard`",
             listed.join(", ")
         );
     }
     if unproven > 0 {
-        eprintln!(
+        errln!(
             "ollin: {unproven} rows have no signature that confirms their signing root: nothing new is signed up to the stop line {}",
             file.stop_line()
         );
@@ -261,9 +262,9 @@ fn read_stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Addres
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let verified = verify(&arguments.paths, arguments.head.as_ref())?;
     if arguments.json {
-        println!("{}", serde_json::to_string_pretty(&verified)?);
+        outln!("{}", serde_json::to_string_pretty(&verified)?);
     } else {
-        print!("{}", verified.text());
+        out!("{}", verified.text());
     }
     Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(EXIT_REFUSED) })
 }
@@ -274,9 +275,9 @@ async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Resul
 
 fn print_response(admin: &AdminAccess, answer: &DutiesResponse) -> Result<ExitCode, CliError> {
     if admin.json {
-        println!("{}", response_json(answer)?);
+        outln!("{}", response_json(answer)?);
     } else {
-        print!("{}", text(answer));
+        out!("{}", text(answer));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,11 +1,12 @@
 //! The HTTP client for a running replica's ports, and the commands `ollin status` and `ollin cluster create`.
 
-use std::io::{IsTerminal, Write, stdout};
+use std::io::{IsTerminal, stdout};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ollin_console::{out, outln, output};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
@@ -25,7 +26,8 @@ const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(200);
 /// The refresh interval of `ollin status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs `ollin status` once, or with `--watch` until interrupted. The exit code of a single run reflects the cluster's health.
+/// Runs `ollin status` once, or with `--watch` until it is interrupted or its reader has gone. The exit code of a single run
+/// reflects the cluster's health.
 ///
 /// # Errors
 /// If the replica cannot be reached, or its response is not a status. With `--watch`, such errors are printed and polling
@@ -33,7 +35,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<ExitCode> {
     if !arguments.watch {
         let status = fetch(arguments).await?;
-        print!("{}", format_status(&status, arguments)?);
+        out!("{}", format_status(&status, arguments)?);
         return Ok(ExitCode::from(ClusterHealth::from_status(&status).exit_code()));
     }
     let mut tick = tokio::time::interval(WATCH_INTERVAL);
@@ -47,8 +49,10 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
             Ok(status) => format_status(&status, arguments)?,
             Err(error) => format!("{error:#}\n"),
         };
-        print!("{clear}{text}");
-        stdout().flush()?;
+        if let Err(error) = output::try_print(format_args!("{clear}{text}")) {
+            output::ignore_closed_pipe(Err(error)).context("standard output cannot be written")?;
+            return Ok(ExitCode::SUCCESS);
+        }
     }
 }
 
@@ -86,38 +90,36 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
     let created: ClusterCreated =
         post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
     if arguments.admin.json {
-        println!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
+        outln!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());
     }
-    println!("cluster {} is created", created.cluster_id);
-    println!("floor: slot {} (nothing is signed at or below it)", created.floor);
+    outln!("cluster {} is created", created.cluster_id);
+    outln!("floor: slot {} (nothing is signed at or below it)", created.floor);
     for attester in &created.attesters {
-        println!("attester {attester}");
+        outln!("attester {attester}");
     }
     if let (Some(family), Some(database)) = (created.family, &created.database) {
-        println!("official nodes of {family} sign by the database {database}");
+        outln!("official nodes of {family} sign by the database {database}");
         match (&created.companion, &created.database_url) {
             (Some(companion), _) => print_companion(companion),
             (None, Some(url)) => {
-                println!("give each its own NAME and SECRET; this URL names one replica only:\nVALIDATOR_HA_DATABASE_URL={url}")
+                outln!("give each its own NAME and SECRET; this URL names one replica only:\nVALIDATOR_HA_DATABASE_URL={url}")
             }
-            (None, None) => println!("this replica has no port for them yet: set OLLIN_DATABASE_PORT"),
+            (None, None) => outln!("this replica has no port for them yet: set OLLIN_DATABASE_PORT"),
         }
     }
     Ok(())
 }
 
 fn print_companion(companion: &CompanionSetup) {
-    println!(
+    outln!(
         "\n# Run `ollin companion` beside each node with these settings. Its directory holds the cluster's ca.pem, and a file"
     );
-    println!("# `secret` with that node's line `NAME SECRET`.\n{}", companion.settings.join("\n"));
-    println!(
-        "\n# Give the node these, with its own NAME and SECRET. With Compose, write `ollin-companion` in place of 127.0.0.1."
-    );
-    println!("VALIDATOR_HA_DATABASE_URL={}", companion.database_url);
+    outln!("# `secret` with that node's line `NAME SECRET`.\n{}", companion.settings.join("\n"));
+    outln!("\n# Give the node these, with its own NAME and SECRET. With Compose, write `ollin-companion` in place of 127.0.0.1.");
+    outln!("VALIDATOR_HA_DATABASE_URL={}", companion.database_url);
     if let Some(url) = &companion.signer_url {
-        println!("# In its keystore: \"remoteSigner\": \"{url}\"");
+        outln!("# In its keystore: \"remoteSigner\": \"{url}\"");
     }
 }
 

@@ -9,6 +9,7 @@
 use std::process::ExitCode;
 
 use anyhow::Context;
+use ollin_console::outln;
 use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
 
 use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
@@ -53,11 +54,11 @@ pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
         .and_then(|upgraded| {
             let RulesUpgraded { version, already } = upgraded;
             if admin.json {
-                println!("{}", serde_json::to_string_pretty(&upgraded).context("the answer as JSON")?);
+                outln!("{}", serde_json::to_string_pretty(&upgraded).context("the answer as JSON")?);
             } else if already {
-                println!("version {version} of the rules is in force; no member knows a newer one");
+                outln!("version {version} of the rules is in force; no member knows a newer one");
             } else {
-                println!("version {version} of the rules is in force");
+                outln!("version {version} of the rules is in force");
             }
             Ok(ExitCode::SUCCESS)
         });
@@ -66,9 +67,9 @@ pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
 
 fn show(admin: &AdminAccess, done: &LeadershipRequestOutcome) -> Result<(), CliError> {
     if admin.json {
-        println!("{}", serde_json::to_string_pretty(done).context("the answer as JSON")?);
+        outln!("{}", serde_json::to_string_pretty(done).context("the answer as JSON")?);
     } else {
-        println!("{}", done.message);
+        outln!("{}", done.message);
     }
     Ok(())
 }

@@ -10,6 +10,9 @@
 //! 4. Otherwise the [`refusal`] module prints the error and chooses the exit code. The code distinguishes a refusal, which
 //!    changed nothing, from a failure whose outcome may be unknown.
 
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod archive;
 mod certificates;
 mod cli;

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use ollin_consensus::{ClusterFile, MemberKind};
+use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{MemberChange, MembersChanged};
@@ -66,28 +67,28 @@ pub(crate) async fn run(command: &MembersCommand) -> ExitCode {
 
 fn print(done: &MembershipOutput, json: bool) {
     for warning in &done.changed.warnings {
-        eprintln!("warning: {warning}");
+        errln!("warning: {warning}");
     }
     if json {
         if let Ok(text) = serde_json::to_string(done) {
-            println!("{text}");
+            outln!("{text}");
         }
         return;
     }
     let MembersChanged { replica, raft_id, voters, already, handed_over_to, .. } = &done.changed;
     if let Some(leader) = handed_over_to {
-        println!("leadership was handed over to replica {leader} first");
+        outln!("leadership was handed over to replica {leader} first");
     }
     let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
     let already = if *already { "already " } else { "" };
-    println!("replica {replica} (Raft id {raft_id}) is {already}{}; voters: {}", done.done, voters.join(", "));
+    outln!("replica {replica} (Raft id {raft_id}) is {already}{}; voters: {}", done.done, voters.join(", "));
 }
 
 async fn add(arguments: &AddMemberArgs) -> Result<MembershipOutput, CliError> {
     let AddMemberArgs { replica, newcomer, target } = arguments;
     let changed = send_with_retries(target, &newcomer.add_request(*replica)?).await?;
     if !target.admin.json {
-        eprintln!("start replica {replica}, if it does not run; when it has caught up: ollin cluster promote {replica}");
+        errln!("start replica {replica}, if it does not run; when it has caught up: ollin cluster promote {replica}");
     }
     Ok(MembershipOutput { done: if changed.already { "a member" } else { "added as a learner" }, changed })
 }
@@ -178,7 +179,7 @@ async fn send_with_retries(target: &MembershipOptions, change: &MemberChange) ->
 
 fn print_progress(target: &MembershipOptions, text: &str) {
     if !target.admin.json {
-        eprintln!("{text}");
+        errln!("{text}");
     }
 }
 

@@ -11,6 +11,7 @@ use std::process::ExitCode;
 
 use ollin_consensus::state::audit::file::AuditCheck;
 use ollin_consensus::{ConsensusConfig, OperatorConfirmation, RecoveredCluster, default_anchor_directory, recover_from_survivor};
+use ollin_console::{out, outln};
 use serde_json::json;
 
 use crate::cli::RecoverArgs;
@@ -21,9 +22,9 @@ use crate::refusal::{CliError, exit, require_access};
 pub(crate) async fn run(arguments: &RecoverArgs) -> ExitCode {
     let recovered = recover(arguments).await.map(|recovered| {
         if arguments.json {
-            println!("{}", as_json(&recovered));
+            outln!("{}", as_json(&recovered));
         } else {
-            print!("{}", as_text(&recovered, arguments));
+            out!("{}", as_text(&recovered, arguments));
         }
         ExitCode::SUCCESS
     });

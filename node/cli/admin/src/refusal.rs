@@ -4,11 +4,12 @@
 //! output.
 
 use std::fs;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ollin_console::{errln, outln};
 use serde::Serialize;
 
 /// The exit code of a command that failed, or whose outcome is unknown.
@@ -60,12 +61,11 @@ impl CliError {
     pub fn report(&self, json: bool) -> ExitCode {
         let error = &Self { message: ollin_text::secret::hide_arguments(&self.message), ..self.clone() };
         match self.code.as_str() {
-            "failed" => eprintln!("ollin: {}", error.message),
-            code => eprintln!("ollin: {} ({code})", error.message),
+            "failed" => errln!("ollin: {}", error.message),
+            code => errln!("ollin: {} ({code})", error.message),
         }
         if json && let Ok(text) = serde_json::to_string(&JsonErrorOutput { error }) {
-            // A failed write to standard output is ignored, because the message is already on standard error.
-            let _ = writeln!(std::io::stdout(), "{text}");
+            outln!("{text}");
         }
         ExitCode::from(self.exit)
     }

@@ -18,6 +18,9 @@
 //! - No line contains a key, or the path or query of an endpoint's URL.
 //! - Something that could not be checked is never reported as ok.
 
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod blob;
 mod certificate;
 mod clock;
@@ -35,8 +38,10 @@ mod settings;
 mod stake;
 mod verifier;
 
-use std::io::{IsTerminal, Write, stdout};
+use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
+
+use ollin_console::out;
 
 pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
@@ -67,8 +72,7 @@ pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputA
     } else {
         report.to_string()
     };
-    // A failed write, such as to a closed pipe, is ignored. The exit code still reports the result.
-    let _ = stdout().write_all(redact(&text).as_bytes());
+    out!("{}", redact(&text));
     ExitCode::from(match report.verdict() {
         Severity::Ok | Severity::Note => 0,
         Severity::Warn => 1,

@@ -20,6 +20,9 @@
 //! Keystores are read by `ollin-keystore`, as in a replica. A keystore that passes `ollin keys check` is therefore also accepted
 //! at startup.
 
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod bls;
 mod check;
 mod error;

@@ -88,7 +88,8 @@ pub(crate) fn run(arguments: &NewArgs, json: bool) -> Result<(), KeysError> {
     }
     let fresh = arguments.from_mnemonic.is_none().then(|| mnemonic.phrase());
     let answer = if json { as_json } else { as_text };
-    writer.files.print_and_keep(&answer(arguments, &made, fresh.as_deref().map(String::as_str)))
+    let answer = answer(arguments, &made, fresh.as_deref().map(String::as_str));
+    if fresh.is_some() { writer.files.print_mnemonic_and_keep(&answer) } else { writer.files.print_and_keep(&answer) }
 }
 
 /// A writer of the keystore's key entries. An entry is the key in hex or, if a password is set, a reference to an encrypted key

@@ -1,15 +1,16 @@
 //! All-or-nothing creation of a command's output files. An existing file is never overwritten.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use ollin_console::{errln, output};
 use serde::Serialize;
 
 use crate::error::KeysError;
 
-/// The files that a command has created so far. Dropping this value deletes them, unless `print_and_keep` has succeeded.
+/// The files that a command has created so far. Dropping this value deletes them, unless the result was printed.
 #[derive(Default)]
 pub(crate) struct NewFiles(Vec<PathBuf>);
 
@@ -29,10 +30,19 @@ impl NewFiles {
         file.sync_all().and_then(|()| File::open(folder)?.sync_all()).map_err(failed)
     }
 
-    /// Prints the command's result, and keeps the files only if printing succeeds. Otherwise an operator could stake on keys
-    /// whose mnemonic was never shown.
-    pub(crate) fn print_and_keep(mut self, answer: &str) -> Result<(), KeysError> {
-        writeln!(io::stdout(), "{answer}").map_err(|error| KeysError::Write("standard output".into(), error))?;
+    /// Prints the command's result, and keeps the files if printing succeeds or the reader has gone.
+    pub(crate) fn print_and_keep(self, answer: &str) -> Result<(), KeysError> {
+        self.keep_if(output::ignore_closed_pipe(output::try_print(format_args!("{answer}\n"))))
+    }
+
+    /// Prints a result that holds a new mnemonic, and keeps the files only if printing succeeds. Otherwise an operator could
+    /// stake on keys whose mnemonic was never shown.
+    pub(crate) fn print_mnemonic_and_keep(self, answer: &str) -> Result<(), KeysError> {
+        self.keep_if(output::try_print(format_args!("{answer}\n")))
+    }
+
+    fn keep_if(mut self, printed: io::Result<()>) -> Result<(), KeysError> {
+        printed.map_err(|error| KeysError::Write("standard output".into(), error))?;
         self.0.clear();
         Ok(())
     }
@@ -42,7 +52,7 @@ impl Drop for NewFiles {
     fn drop(&mut self) {
         for path in &self.0 {
             if let Err(error) = fs::remove_file(path) {
-                eprintln!("ollin: remove {}, which is left over: {error}", path.display());
+                errln!("ollin: remove {}, which is left over: {error}", path.display());
             }
         }
     }

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use alloy::primitives::{Address, U256};
+use ollin_console::errln;
 use ollin_keys::{Registration, input};
 use ollin_l1::staking::StakeState;
 use ollin_l1::staking::abi::{IErc20, IStaking};
@@ -74,7 +75,7 @@ async fn filter_unregistered(rollup: &StakeContext, all: Vec<Registration>) -> R
         let attester = registration.attester;
         let stake_status = rollup.l1.stake_status(&rollup.terms, attester).await?;
         if stake_status.state == StakeState::Validating || queue.contains(&attester) {
-            eprintln!("attester {attester} has its deposit already");
+            errln!("attester {attester} has its deposit already");
         } else if stake_status.withdrawer.is_some() {
             let message = format!("attester {attester} was registered before, and no address is admitted twice: make new keys");
             return Err(StakeError::refused("used", message));

@@ -15,6 +15,9 @@
 //! - Each command reads the current L1 state before it plans its transactions, so an interrupted command can be run again.
 //! - Only the key in `--key-file` signs here. A publisher's key is refused, because the cluster manages publishers' nonces.
 
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod call;
 mod checkpoint;
 mod connection;
@@ -27,8 +30,9 @@ mod status;
 mod status_text;
 mod wallet;
 
-use std::io::Write;
 use std::process::ExitCode;
+
+use ollin_console::outln;
 
 pub use error::StakeError;
 pub use status::PUBLISHER_BALANCE_MIN_WEI;
@@ -78,5 +82,6 @@ pub async fn run(arguments: &SequencerArgs) -> Result<ExitCode, StakeError> {
 
 fn print(answer: &(impl serde::Serialize + std::fmt::Display), json: bool) -> std::io::Result<()> {
     let text = if json { serde_json::to_string_pretty(answer)? } else { answer.to_string() };
-    writeln!(std::io::stdout(), "{}", text.trim_end())
+    outln!("{}", text.trim_end());
+    Ok(())
 }

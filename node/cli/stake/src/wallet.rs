@@ -10,6 +10,7 @@ use alloy::eips::Encodable2718;
 use alloy::primitives::{Address, B256, U256};
 use alloy::signers::SignerSync;
 use alloy::signers::local::PrivateKeySigner;
+use ollin_console::{errln, output};
 use ollin_keys::input;
 use ollin_l1::simulation::TRANSACTION_GAS_LIMIT;
 use ollin_l1::{L1, SendError};
@@ -121,8 +122,8 @@ impl<'a> StakeWallet<'a> {
             let message = format!("{sender} holds {}, and gas may cost {}: send it ether", ether(balance), ether(cost));
             return Err(StakeError::refused("funds", message));
         }
-        eprintln!("{}\n  from {sender} to {} on chain {}", call.explanation, call.to, transaction.chain_id);
-        eprintln!("  simulated: succeeds with {gas} gas, and costs at most {}", ether(cost));
+        errln!("{}\n  from {sender} to {} on chain {}", call.explanation, call.to, transaction.chain_id);
+        errln!("  simulated: succeeds with {gas} gas, and costs at most {}", ether(cost));
         self.confirm()?;
         let signature = key.sign_hash_sync(&transaction.signature_hash())?;
         let signed = transaction.into_signed(signature);
@@ -149,7 +150,7 @@ impl<'a> StakeWallet<'a> {
         if self.arguments.yes {
             return Ok(());
         }
-        eprint!("Type yes to send it: ");
+        output::print_error(format_args!("Type yes to send it: "));
         let mut answer = String::new();
         match io::stdin().lock().take(64).read_line(&mut answer) {
             Ok(_) if answer.trim() == "yes" => Ok(()),
@@ -158,7 +159,7 @@ impl<'a> StakeWallet<'a> {
     }
 
     async fn wait_until_mined(&self, hash: B256) -> Result<B256, StakeError> {
-        eprintln!("  sent as {hash}, waiting for a block");
+        errln!("  sent as {hash}, waiting for a block");
         let receipt = async {
             loop {
                 tokio::time::sleep(RECEIPT_POLL_INTERVAL).await;

@@ -7,6 +7,7 @@ use std::path::Path;
 use alloy_primitives::Address;
 use anyhow::anyhow;
 use ollin_consensus::{DirectoryError, OfflineError, OfflineLog};
+use ollin_console::errln;
 use ollin_duty_monitor::list::SigningStateView;
 use ollin_duty_monitor::missed::read_missed;
 use ollin_protocol::units::Slot;
@@ -46,7 +47,7 @@ pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<Str
     let only: BTreeSet<Address> = attesters.iter().copied().collect();
     let interchange = log.export((!only.is_empty()).then_some(&only));
     let interchange = interchange.map_err(|error| CliError::new("export", error.to_string()))?;
-    eprintln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
+    errln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
     Ok(interchange.to_json())
 }
 
@@ -70,7 +71,7 @@ fn read(data_directory: &Path) -> Result<OfflineLog, CliError> {
         anyhow::Error::new(error).context(format!("reading {}", directory.display())).into()
     })?;
     if log.uncommitted() > 0 {
-        eprintln!(
+        errln!(
             "ollin: {} entries may or may not be committed, and are left out: query a running replica to be sure",
             log.uncommitted()
         );

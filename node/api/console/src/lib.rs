@@ -1,0 +1,5 @@
+//! The text that passes between an operator and the commands.
+//!
+//! - [`out!`], [`outln!`] and [`errln!`] print without a panic if the reader has gone. See [`output`].
+
+pub mod output;
