@@ -38,7 +38,7 @@ pub(crate) async fn run(arguments: &DoctorArgs) -> ExitCode {
     let request = StartRequest { modules, file: arguments.config.clone(), flags: arguments.settings.clone() };
     let loaded = NodeConfig::resolve(&request, &ollin_config::environment()).await;
     let loaded = loaded.map(settings).map_err(|error| error.faults.iter().map(ToString::to_string).collect());
-    ollin_doctor::run(loaded, &arguments.output, ollin_text::secret::hide_arguments).await
+    ollin_doctor::run(loaded, &arguments.output).await
 }
 
 fn settings(config: NodeConfig) -> DoctorSettings {

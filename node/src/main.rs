@@ -29,6 +29,7 @@ mod start;
 mod status;
 mod telemetry;
 mod transactions;
+mod usage;
 
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
@@ -36,15 +37,14 @@ use std::process::ExitCode;
 use cli::{Cli, OllinCommand};
 use ollin_admin::refusal;
 use ollin_config::NodeConfig;
-use ollin_console::{errln, out, output};
-use ollin_text::secret;
+use ollin_console::{errln, out, output, secret};
 
 fn main() -> ExitCode {
     // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(error) => return report_usage_error(&error),
+        Err(error) => return usage::report(error),
     };
     let outcome = run(cli).and_then(|code| match output::failure() {
         Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),
@@ -56,23 +56,6 @@ fn main() -> ExitCode {
             errln!("ollin: {}", secret::hide_arguments(&format!("{error:#}")));
             ExitCode::FAILURE
         }
-    }
-}
-
-/// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
-/// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
-fn report_usage_error(error: &clap::Error) -> ExitCode {
-    if error.use_stderr() {
-        errln!("{}", secret::hide_arguments(error.to_string().trim_end()));
-    } else {
-        // If standard output cannot be written, there is nowhere to report the error.
-        let _ = error.print();
-    }
-    let is_status = std::env::args_os().nth(1).is_some_and(|command| command == "status");
-    match error.use_stderr() {
-        false => ExitCode::SUCCESS,
-        true if is_status => ExitCode::from(1),
-        true => ExitCode::from(2),
     }
 }
 

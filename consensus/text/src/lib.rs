@@ -5,9 +5,6 @@
 //! 1. [`read`] or [`decode`] converts a file to a string. It skips a UTF-8 byte-order mark, which some editors and shells add.
 //!    For UTF-16 or UTF-32, the error names the encoding.
 //! 2. [`unquoted`] removes quotes that were left around the value of a setting.
-//! 3. If the input is quoted in a message, [`secret`] redacts anything that looks like a key or a mnemonic.
-
-pub mod secret;
 
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;

@@ -1,5 +1,7 @@
 //! The text that passes between an operator and the commands.
 //!
 //! - [`out!`], [`outln!`] and [`errln!`] print without a panic if the reader has gone. See [`output`].
+//! - [`secret`] hides keys, mnemonics and passwords in messages.
 
 pub mod output;
+pub mod secret;

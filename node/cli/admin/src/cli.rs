@@ -134,10 +134,10 @@ pub struct CreateArgs {
 enum ReplicaArgumentError {
     #[error("expected ID=HOST:PORT, such as 1=replica-one:7000")]
     Form,
-    #[error("the id is {0}, expected a whole number, at least 1")]
-    Id(String),
-    #[error("the port is {0}, expected 1 to 65535")]
-    Port(String),
+    #[error("expected a whole number, at least 1, as the id")]
+    Id,
+    #[error("expected a port from 1 to 65535")]
+    Port,
 }
 
 fn parse_server_name(text: &str) -> Result<String, InvalidDnsNameError> {
@@ -151,10 +151,10 @@ fn parse_replica_address(text: &str) -> Result<(ReplicaId, String), ReplicaArgum
     if host.is_empty() || (host.contains(':') && !is_bracketed) || host.contains(['/', ' ', '@']) {
         return Err(ReplicaArgumentError::Form);
     }
-    let number = id.parse().ok().filter(|id| *id != 0).ok_or_else(|| ReplicaArgumentError::Id(id.to_owned()))?;
+    let number = id.parse().ok().filter(|id| *id != 0).ok_or(ReplicaArgumentError::Id)?;
     let valid_port = port.parse::<u16>().is_ok_and(|port| port != 0);
     if !valid_port {
-        return Err(ReplicaArgumentError::Port(port.to_owned()));
+        return Err(ReplicaArgumentError::Port);
     }
     Ok((ReplicaId::new(number), address.to_owned()))
 }

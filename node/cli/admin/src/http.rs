@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ollin_console::{out, outln, output};
+use ollin_console::{out, outln, output, secret};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
@@ -47,7 +47,7 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
         }
         let text = match fetch(arguments).await {
             Ok(status) => format_status(&status, arguments)?,
-            Err(error) => format!("{error:#}\n"),
+            Err(error) => secret::hide_arguments(&format!("{error:#}\n")),
         };
         if let Err(error) = output::try_print(format_args!("{clear}{text}")) {
             output::ignore_closed_pipe(Err(error)).context("standard output cannot be written")?;

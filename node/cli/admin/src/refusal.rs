@@ -59,7 +59,7 @@ impl CliError {
 
     /// Prints the error and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
-        let error = &Self { message: ollin_text::secret::hide_arguments(&self.message), ..self.clone() };
+        let error = &Self { message: ollin_console::secret::hide_arguments(&self.message), ..self.clone() };
         match self.code.as_str() {
             "failed" => errln!("ollin: {}", error.message),
             code => errln!("ollin: {} ({code})", error.message),

@@ -177,7 +177,7 @@ fn database_name(text: &str) -> Result<String, ExpectedValue> {
 /// Parses a path and rejects it if no such file exists. The value could be a secret pasted by mistake, and a later error from
 /// opening the file would print it.
 fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, ExpectedValue> {
-    let path = if ollin_text::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
+    let path = if ollin_console::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
     match path.try_exists() {
         Ok(false) => Err(ExpectedValue::rule("a file that exists").remedy(remedy)),
         Ok(true) | Err(_) => Ok(path),

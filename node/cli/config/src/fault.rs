@@ -26,7 +26,7 @@ pub struct ConfigFault(String);
 impl ConfigFault {
     /// Creates a problem from a free-form message, hiding anything in it that looks like a key.
     pub(crate) fn plain(message: impl Into<String>) -> Self {
-        Self(ollin_text::secret::hide(&message.into()))
+        Self(ollin_console::secret::hide_keys(&message.into()))
     }
 
     /// Creates a problem for an invalid value, in the form `key (origin) is value, expected rule`.

@@ -1,5 +1,6 @@
 //! Hides secrets in the values of settings before they are displayed.
 
+use ollin_console::secret;
 use reqwest::Url;
 
 use crate::setting::Secrecy;
@@ -11,7 +12,7 @@ const MIN_PORT_SECRET_CHARS: usize = 32;
 /// Returns a setting's value for display, with any secret parts hidden.
 pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
-        Secrecy::Open | Secrecy::NoPortSecret => truncate(text),
+        Secrecy::Open | Secrecy::NoPortSecret => truncate(&secret::hide_credentials(text)),
         Secrecy::Urls => text.split(',').map(|part| url(part.trim())).collect::<Vec<_>>().join(","),
         Secrecy::UrlOrPath if text.contains("://") && !text.starts_with("file:///") => url(text),
         Secrecy::UrlOrPath => truncate(text),
@@ -23,8 +24,8 @@ pub(crate) fn show(secrecy: Secrecy, text: &str) -> String {
 /// setting.
 pub(crate) fn show_refused(secrecy: Secrecy, text: &str) -> String {
     match secrecy {
-        Secrecy::Open => truncate(&ollin_text::secret::hide(text)),
-        Secrecy::NoPortSecret => truncate(&without_port_secrets(&ollin_text::secret::hide(text))),
+        Secrecy::Open => truncate(&secret::hide(text)),
+        Secrecy::NoPortSecret => truncate(&without_port_secrets(&secret::hide(text))),
         Secrecy::Urls | Secrecy::UrlOrPath | Secrecy::Hidden => show(secrecy, text),
     }
 }
@@ -40,7 +41,7 @@ fn without_port_secrets(text: &str) -> String {
 pub(crate) fn url(text: &str) -> String {
     // A `[placeholder]` copied from Aztec's operator guide is not secret, and showing it helps the operator find the mistake.
     if (text.starts_with('[') || text.ends_with(']')) && !text.contains("//") && !text.contains('@') {
-        return truncate(text);
+        return truncate(&secret::hide(text));
     }
     let Ok(parsed) = Url::parse(text) else { return length(text) };
     let Some(host) = parsed.host_str() else { return length(text) };

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use ollin_text::secret;
+use ollin_console::secret;
 
 use crate::fault::ExpectedValue;
 use crate::request::Environment;

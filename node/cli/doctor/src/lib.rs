@@ -41,7 +41,7 @@ mod verifier;
 use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 
-use ollin_console::out;
+use ollin_console::{out, secret};
 
 pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
@@ -55,16 +55,19 @@ pub struct OutputArgs {
     json: bool,
 }
 
-/// Runs all checks and prints the report after passing it through `redact`. If `settings` is an error, the report lists only the
-/// invalid settings.
+/// Runs all checks and prints the report, with secrets hidden. If `settings` is an error, the report lists only the invalid
+/// settings.
 ///
 /// The exit code is 0 if there is no warning or failure, 1 for warnings, and 2 if something keeps this replica from performing
 /// its duties.
-pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs, redact: fn(&str) -> String) -> ExitCode {
-    let report = match settings {
+pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs) -> ExitCode {
+    let mut report = match settings {
         Ok(settings) => examine(&settings).await,
         Err(faults) => DoctorReport { lines: faults.into_iter().map(|fault| Diagnosis::Setting.with_message(fault)).collect() },
     };
+    for line in &mut report.lines {
+        line.message = secret::hide_arguments(&line.message);
+    }
     let text = if output.json {
         format!("{:#}\n", serde_json::json!({"verdict": report.verdict(), "checks": report.lines}))
     } else if stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
@@ -72,7 +75,7 @@ pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputA
     } else {
         report.to_string()
     };
-    out!("{}", redact(&text));
+    out!("{text}");
     ExitCode::from(match report.verdict() {
         Severity::Ok | Severity::Note => 0,
         Severity::Warn => 1,

@@ -222,11 +222,7 @@ impl LocatedAccount {
 /// Decrypts a JSON V3 file, or every `*.json` file in a directory, using the same password for each.
 fn decrypt_key_files(place: &FieldLocation, path: &std::path::Path, password: &str, reading: &mut LoadDiagnostics) -> Vec<Key> {
     let unreadable = |error: std::io::Error| {
-        place.key("path").fault(
-            format!("is {}, which cannot be read ({error})", path.display()),
-            "a JSON V3 key file",
-            "check path and owner",
-        )
+        place.key("path").fault(value::describe_unreadable(path, &error), "a JSON V3 key file", "check path and owner")
     };
     let files = match path.is_dir() {
         true => match json_files(path) {

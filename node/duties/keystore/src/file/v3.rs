@@ -34,7 +34,7 @@ pub(super) fn decrypt(
     let name = file.display();
     let fault = |found: String, expected: &str, remedy: &str| place.key("path").fault(found, expected, remedy);
     let unreadable = |error: std::io::Error| {
-        fault(format!("is {name}, which cannot be read ({error})"), "a JSON V3 key file", "check path and owner")
+        fault(super::value::describe_unreadable(file, &error), "a JSON V3 key file", "check path and owner")
     };
     let (text, metadata) = super::read(file).map_err(unreadable)?;
     reading.warn_about_mode(file, &metadata);

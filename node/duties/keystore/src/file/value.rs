@@ -1,6 +1,9 @@
 //! Parsing of single values in a keystore file, and redaction of invalid values in error messages.
 
+use std::path::Path;
+
 use alloy_primitives::{Address, hex};
+use ollin_console::secret;
 use ollin_protocol::field::Fr;
 use reqwest::Url;
 use zeroize::Zeroizing;
@@ -114,6 +117,11 @@ pub(super) fn describe_secret(text: &str) -> String {
         true => format!("is \"{text}\""),
         false => format!("is <{} characters>", text.chars().count()),
     }
+}
+
+/// Describes, for an error message, a path that cannot be read. It may be a key that was written in place of the path.
+pub(super) fn describe_unreadable(path: &Path, error: &std::io::Error) -> String {
+    format!("is {}, which cannot be read ({error})", secret::hide(&path.to_string_lossy()))
 }
 
 /// Describes, for an error message, the value of a field that is not secret. A long value might be a misplaced key, so at most
