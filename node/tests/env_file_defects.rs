@@ -67,6 +67,9 @@ fn what_is_surely_not_meant_is_refused_with_its_cause() {
         ("DATA_DIRECTORY", "$HOME/data", "no shell has expanded it"),
         ("KEY_STORE_DIRECTORY", "/home/${USER}/keys", "no shell has expanded it"),
         ("DATA_DIRECTORY", "\"/data", "a quote"),
+        ("DATA_DIRECTORY", "“/data”", "a quote"),
+        ("OLLIN_ANCHOR_DIRECTORY", "\u{200b}/dev/shm/ollin", "U+200B"),
+        ("OLLIN_OUTLET_RECORD", "/data/outlet;", "`;`"),
         ("DATA_DIRECTORY", "\"/data\" # the volume", "no comment"),
         ("ETHEREUM_SLOT_DURATION", "1   # seconds", "no comment"),
         ("AZTEC_PORT", "tcp://10.96.14.7:8080", "enableServiceLinks: false"),
@@ -76,9 +79,18 @@ fn what_is_surely_not_meant_is_refused_with_its_cause() {
 }
 
 #[test]
+fn no_command_writes_to_a_path_that_is_surely_not_meant() {
+    let directory = tempfile::tempdir().unwrap();
+    let commands: [&[&str]; 3] = [&["keys", "new"], &["cluster", "certificates"], &["duties", "export"]];
+    for command in commands {
+        says(ollin(command).current_dir(&directory).args(["--out", "“/volume”"]), 2, "a quote");
+    }
+}
+
+#[test]
 fn a_store_in_a_folder_of_such_a_name_stays_in_use() {
     let directory = tempfile::tempdir().unwrap();
-    for name in ["\"/data\"", "~/data", "data # the volume"] {
+    for name in ["\"/data\"", "~/data", "data # the volume", "“/data”"] {
         std::fs::create_dir_all(directory.path().join(name)).unwrap();
         let printed = says(ollin(&PRINT).current_dir(&directory).env("DATA_DIRECTORY", name), 0, "data_directory");
         assert_eq!(printed.parse::<toml::Table>().unwrap()["data_directory"].as_str(), Some(name));

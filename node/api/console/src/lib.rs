@@ -2,6 +2,8 @@
 //!
 //! - [`out!`], [`outln!`] and [`errln!`] print without a panic if the reader has gone. See [`output`].
 //! - [`secret`] hides keys, mnemonics and passwords in messages.
+//! - [`path`] refuses paths that are surely not meant.
 
 pub mod output;
+pub mod path;
 pub mod secret;

@@ -83,7 +83,7 @@ pub enum ClusterCommand {
 #[derive(Debug, Args)]
 pub struct CertificatesArgs {
     /// Output directory. It gets one subdirectory to copy to each replica, and ca-key.pem, which you keep off the replicas
-    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(long, value_name = "DIRECTORY", value_parser = ollin_console::path::parser())]
     pub(crate) out: PathBuf,
     /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
     #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica_address)]

@@ -127,8 +127,8 @@ impl NodeConfig {
 
         let modules = request.modules;
         let data_directory = reader.required("data_directory", parse::path);
-        if let Some(slip) = data_directory.as_ref().and_then(|path| value_check::path_mistake(path.to_str()?)) {
-            notes.push(format!("DATA_DIRECTORY is used as it is written, since a folder of that very name exists, but {slip}: is it on your volume?"));
+        if let Some(Err(mistake)) = data_directory.as_deref().map(ollin_console::path::check_form) {
+            notes.push(format!("DATA_DIRECTORY is used as it is written, since a folder of that very name exists, but check that it is on your volume: {mistake}"));
         }
         let log = LogConfig::read(&mut reader, &mut notes);
         let rpc = RpcConfig::read(&mut reader, data_directory.as_deref());

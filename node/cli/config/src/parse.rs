@@ -7,22 +7,24 @@ use std::time::Duration;
 
 use alloy_primitives::Address;
 use ollin_consensus::SupportedRules;
+use ollin_console::secret;
 use ollin_leader_policy::TimerProfile;
 use reqwest::Url;
 
 use crate::fault::ExpectedValue;
-use crate::value_check;
 
 /// The maximum number of URLs in one setting.
 const MAX_URLS: usize = 16;
 
-/// Parses a path. Rejects an empty value, a `[placeholder]`, and likely mistakes such as an unexpanded `~`.
+/// Parses a path. Rejects an empty value, a key, and any path that is not sound and does not exist.
 pub(crate) fn path(text: &str) -> Result<PathBuf, ExpectedValue> {
-    if let Some(slip) = value_check::path_mistake(text).filter(|_| !value_check::path_exists(text)) {
-        return Err(ExpectedValue::rule("a path").remedy(slip));
+    let (path, rule) = (PathBuf::from(text), ExpectedValue::rule("a path"));
+    match ollin_console::path::check(&path) {
+        Err(mistake) => Err(rule.remedy(mistake.to_string())),
+        Ok(()) if secret::is_key(text) && !path.exists() => Err(rule.remedy("keys belong into a keystore file")),
+        Ok(()) if text.is_empty() => Err(rule),
+        Ok(()) => Ok(path),
     }
-    let is_placeholder = text.starts_with('[') && text.ends_with(']');
-    if text.is_empty() || is_placeholder { Err(ExpectedValue::rule("a path")) } else { Ok(PathBuf::from(text)) }
 }
 
 /// Parses the path of the failpoint directory. Fails in a build without failpoints.

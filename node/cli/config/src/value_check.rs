@@ -1,9 +1,7 @@
-//! Detects common mistakes in the values of settings, such as a trailing comment, a stray quote or an unexpanded `~`. They occur
-//! because `docker run --env-file`, Compose lists and systemd unit files do not process values as a shell does.
+//! Detects common mistakes in the values of settings, such as a trailing comment. They occur because
+//! `docker run --env-file`, Compose lists and systemd unit files do not process values as a shell does.
 
 use std::path::Path;
-
-use ollin_console::secret;
 
 use crate::fault::ExpectedValue;
 use crate::request::Environment;
@@ -29,22 +27,9 @@ pub(crate) fn check(text: &str) -> Result<(), ExpectedValue> {
     Ok(())
 }
 
-/// Returns a description of the mistake if `text` is almost certainly not the path that the operator intended.
-pub(crate) fn path_mistake(text: &str) -> Option<&'static str> {
-    if text.starts_with('~') || text.split('/').any(|part| part.starts_with('$')) {
-        Some("no shell has expanded it, write it in full")
-    } else if text.starts_with(['"', '\'']) || text.ends_with(['"', '\'']) {
-        Some("a quote has become a part of it")
-    } else if has_comment(text) {
-        Some("a comment has become a part of it")
-    } else {
-        secret::is_key(text).then_some("keys belong into a keystore file")
-    }
-}
-
 /// Checks whether `text`, taken literally, names an existing path. Such a path is accepted even if it looks like a mistake, for
 /// example an unexpanded `~`. It may already hold a signing log, which a corrected path would leave behind.
-pub(crate) fn path_exists(text: &str) -> bool {
+fn path_exists(text: &str) -> bool {
     Path::new(text).exists()
 }
 

@@ -21,6 +21,7 @@ pub(crate) struct KeysListArgs {
     keystore: PathBuf,
     /// Write the public keys needed for registration to this file as well (staker_output.json if no name is given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
+    #[arg(value_parser = ollin_console::path::parser())]
     staker_output: Option<PathBuf>,
 }
 

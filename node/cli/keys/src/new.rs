@@ -29,7 +29,7 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     coinbase: Option<Address>,
     /// Directory to write keystore.json to
-    #[arg(long, value_name = "DIRECTORY", default_value = "keys")]
+    #[arg(long, value_name = "DIRECTORY", default_value = "keys", value_parser = ollin_console::path::parser())]
     out: PathBuf,
     /// Number of attesters to create; each gets its own publisher
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
@@ -45,11 +45,12 @@ pub(crate) struct NewArgs {
     #[arg(long, value_name = "FILE", requires = "encrypted")]
     password_file: Option<PathBuf>,
     /// Path at which the node will see the --out directory, such as /var/lib/keystore in a container
-    #[arg(long, value_name = "DIRECTORY", requires = "encrypted")]
+    #[arg(long, value_name = "DIRECTORY", requires = "encrypted", value_parser = ollin_console::path::parser())]
     mounted_at: Option<PathBuf>,
     /// Derive BLS keys as well, and write the public keys needed for registration to this file (staker_output.json if no name is
     /// given)
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = Registration::FILE)]
+    #[arg(value_parser = ollin_console::path::parser())]
     staker_output: Option<PathBuf>,
 }
 

@@ -70,7 +70,7 @@ pub struct ExportArgs {
     #[arg(long = "attester", value_name = "ADDRESS")]
     pub(crate) attesters: Vec<Address>,
     /// File to write instead of standard output. An existing file is not overwritten
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = ollin_console::path::parser())]
     pub(crate) out: Option<PathBuf>,
 }
 
@@ -93,7 +93,7 @@ pub struct ImportArgs {
     pub(crate) rollup: Option<Address>,
     /// Write the duties from PostgreSQL to this interchange file instead of sending them to a replica. An existing file is not
     /// overwritten
-    #[arg(long, value_name = "FILE", requires = "from_postgres")]
+    #[arg(long, value_name = "FILE", requires = "from_postgres", value_parser = ollin_console::path::parser())]
     pub(crate) out: Option<PathBuf>,
     /// Register exactly the attesters in the table or file, as drop-in, so that official nodes perform their duties
     #[arg(long)]

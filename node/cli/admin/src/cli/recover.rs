@@ -23,7 +23,7 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) cluster_directory: PathBuf,
     /// The surviving replica's anchor directory, if it runs with OLLIN_ANCHOR_DIRECTORY set
-    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(long, value_name = "DIRECTORY", value_parser = ollin_console::path::parser())]
     pub(crate) anchor_directory: Option<PathBuf>,
     /// The ids of all other voters, separated by commas. This confirms that they will never run again with their old data
     /// directories
