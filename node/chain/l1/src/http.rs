@@ -97,12 +97,7 @@ pub(crate) async fn fetch(
     headers: &HeaderMap,
     limit: usize,
 ) -> Result<Option<Vec<u8>>, HttpError> {
-    let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
-    let query = query.into_iter().chain(base.query()).collect::<Vec<_>>().join("&");
-    let mut url = base.clone();
-    url.set_path(&format!("{}/{path}", base.path().trim_end_matches('/')));
-    url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
-    let response = http.get(url).headers(headers.clone()).send().await?;
+    let response = http.get(ollin_http::join(base, path)).headers(headers.clone()).send().await?;
     match response.status() {
         StatusCode::NOT_FOUND => Ok(None),
         status if status.is_success() => read_body(response, limit).await.map(Some),

@@ -43,7 +43,7 @@ pub enum OperatorCommand {
 #[derive(Debug, Args)]
 pub struct ClusterStatusArgs {
     /// URL of a replica's public port, or of its admin port if --api-key-file is given
-    #[arg(long, default_value = "http://127.0.0.1:8080")]
+    #[arg(long, default_value = "http://127.0.0.1:8080", value_parser = parse_http_url)]
     pub(crate) url: Url,
     /// File that holds the admin key
     #[arg(long, value_name = "FILE")]
@@ -138,6 +138,11 @@ enum ReplicaArgumentError {
     Id,
     #[error("expected a port from 1 to 65535")]
     Port,
+}
+
+fn parse_http_url(text: &str) -> Result<Url, &'static str> {
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    url.ok_or("expected a URL that starts with http:// or https://")
 }
 
 fn parse_server_name(text: &str) -> Result<String, InvalidDnsNameError> {

@@ -18,6 +18,7 @@ use crate::health::ClusterHealth;
 use crate::refusal::{CliError, exit};
 use crate::status_text::{self, ColourMode};
 
+const STATUS_ROUTE: &str = "/cluster/status";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a request to a replica's admin port. It exceeds the replica's own timeout for carrying out the request, so
 /// that the replica's response arrives first.
@@ -57,11 +58,13 @@ pub(crate) async fn status(arguments: &ClusterStatusArgs) -> anyhow::Result<Exit
 }
 
 async fn fetch(arguments: &ClusterStatusArgs) -> anyhow::Result<ClusterStatus> {
-    let url = arguments.url.join("/cluster/status").context("the URL of the replica")?;
-    fetch_status(&url, arguments.api_key_file.as_deref()).await
+    fetch_status(&arguments.url, arguments.api_key_file.as_deref()).await
 }
 
-pub(crate) async fn fetch_status(url: &Url, api_key_file: Option<&Path>) -> anyhow::Result<ClusterStatus> {
+/// Fetches the status from the port at `base`, which may also be the URL of the status itself.
+pub(crate) async fn fetch_status(base: &Url, api_key_file: Option<&Path>) -> anyhow::Result<ClusterStatus> {
+    let is_whole = base.path().trim_end_matches('/').ends_with(STATUS_ROUTE);
+    let url = &if is_whole { base.clone() } else { ollin_http::join(base, STATUS_ROUTE) };
     let request = with_key(client()?.get(url.clone()), api_key_file)?.timeout(STATUS_TIMEOUT);
     let response = send(request, url).await?;
     response.json().await.with_context(|| format!("the answer of {url} is not a cluster status"))
@@ -131,7 +134,7 @@ pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     order: &impl Serialize,
     undone: &str,
 ) -> Result<T, CliError> {
-    let url = admin.admin_url.join(path).context("the admin URL of the replica")?;
+    let url = ollin_http::join(&admin.admin_url, path);
     let request = with_key(client()?.post(url.clone()), admin.api_key_file.as_deref())?;
     let response = send_allowing_error_status(request.json(order).timeout(ADMIN_REQUEST_TIMEOUT), &url).await?;
     let status = response.status();

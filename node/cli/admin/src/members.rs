@@ -7,7 +7,6 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use ollin_consensus::{ClusterFile, MemberKind};
 use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
@@ -188,8 +187,7 @@ async fn send_change(target: &MembershipOptions, change: &MemberChange) -> Resul
 }
 
 async fn status(target: &MembershipOptions) -> anyhow::Result<ClusterStatus> {
-    let url = target.admin.admin_url.join("/cluster/status").context("the admin URL of the replica")?;
-    http::fetch_status(&url, target.admin.api_key_file.as_deref()).await
+    http::fetch_status(&target.admin.admin_url, target.admin.api_key_file.as_deref()).await
 }
 
 impl NewReplicaArgs {

@@ -1,0 +1,51 @@
+//! Tests how the commands reach HTTP servers, and what they report of the answers.
+
+use std::sync::{Arc, Mutex};
+
+use axum::http::{StatusCode, Uri};
+
+use crate::host::OperatorShell;
+
+/// A server that notes the target of each request.
+struct MockServer {
+    url: String,
+    /// The mutex lets the server's task and the test share the list.
+    targets: Arc<Mutex<Vec<String>>>,
+}
+
+impl MockServer {
+    /// Starts a server that responds with the status and the body that `answer` returns for the request's body.
+    async fn start(answer: impl Fn(&str) -> (u16, &'static str) + Clone + Send + Sync + 'static) -> Self {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = Self { url: format!("http://{}", listener.local_addr().unwrap()), targets: Arc::default() };
+        let targets = Arc::clone(&server.targets);
+        let handler = move |target: Uri, body: String| {
+            targets.lock().unwrap().push(target.to_string());
+            let (status, text) = answer(&body);
+            std::future::ready((StatusCode::from_u16(status).unwrap(), text))
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(handler)).into_future());
+        server
+    }
+
+    fn take_targets(&self) -> Vec<String> {
+        std::mem::take(&mut self.targets.lock().unwrap())
+    }
+}
+
+#[tokio::test]
+async fn every_url_keeps_its_path_and_its_query() {
+    let (host, server) = (OperatorShell::new(), MockServer::start(|_| (502, "")).await);
+    for (command, path, target) in [
+        ("cluster drain --admin-url", "/three/", "/three/cluster/leadership"),
+        ("cluster drain --admin-url", "", "/cluster/leadership"),
+        ("cluster heal 2 --admin-url", "/a/three", "/a/three/cluster/status"),
+        ("duties list --admin-url", "/?replica=3", "/duties?replica=3"),
+        ("status --url", "/three", "/three/cluster/status"),
+        ("status --url", "/three/cluster/status", "/three/cluster/status"),
+    ] {
+        host.run(&format!("{command} {}{path}", server.url)).await.assert_exit(1);
+        assert_eq!(server.take_targets(), [target], "{command}");
+    }
+    host.run("cluster drain --admin-url localhost:1").await.assert_exit(2).assert_contains("http://");
+}
