@@ -1,7 +1,12 @@
 //! The rules that all of Ollin's HTTP clients and servers share.
 //!
 //! - [`join`] builds the URL of a request, and keeps the path and the query of the URL that the operator gave.
+//! - [`server_message`] finds the cause in the body of an error response. [`redact`] and [`redact_message`] remove API keys.
 
+mod message;
+mod redaction;
 mod route;
 
+pub use message::server_message;
+pub use redaction::{redact, redact_message};
 pub use route::join;

@@ -7,6 +7,7 @@ pub(crate) mod file_store;
 
 use alloy::primitives::{B256, Bytes, hex};
 use alloy::providers::Provider;
+use ollin_http::redact;
 use ollin_protocol::blob::{BLOB_BYTES, Blob, BlobCodecError as DecodingError};
 
 use crate::client::L1;
@@ -14,7 +15,6 @@ use crate::config::BeaconEndpoint;
 use crate::error::L1Error;
 use crate::http::HttpError;
 use crate::reader::{L1Block, name_call_error};
-use crate::redaction::redact;
 
 use beacon::BeaconNode;
 use file_store::FileStore;

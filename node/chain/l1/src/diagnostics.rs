@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use alloy::primitives::{Address, B256, U64};
 use alloy::providers::Provider;
+use ollin_http::redact;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
@@ -17,7 +18,6 @@ use crate::error::L1Error;
 use crate::http::{fetch, http_client, with_timeout};
 use crate::pool::EndpointPool;
 use crate::reader::{ContractReader, name_call_error};
-use crate::redaction::redact;
 use crate::trace::trace_requests;
 
 /// The maximum size in bytes of a beacon node's response to a status request.

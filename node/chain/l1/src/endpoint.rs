@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use ollin_http::redact;
 use ollin_protocol::units::L1BlockNumber;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
 
 use crate::log_limits::LogLimits;
-use crate::redaction::redact;
 
 /// The backoff before a failed endpoint is first probed again. It doubles with each further failure.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);

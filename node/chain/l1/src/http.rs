@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use ollin_http::{redact_message, server_message};
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
 use url::Url;
 
-use crate::redaction::redact_message;
-
-/// The maximum number of bytes read from the body of an HTTP error response.
+/// The number of bytes after which the rest of an HTTP error response is not read.
 const MAX_ERROR_BODY_BYTES: usize = 16 << 10;
 
 /// An error from an HTTP request. The message never contains the URL, which may hold credentials.
@@ -21,8 +20,8 @@ pub(crate) enum HttpError {
     Transport { reason: String },
     #[error("HTTP {status}{}{said}", if said.is_empty() { "" } else { ": " })]
     Status { status: u16, said: String, rest: Option<Duration> },
-    #[error("HTTP {status} without a JSON-RPC answer")]
-    NoJsonRpc { status: u16 },
+    #[error("HTTP {status} without a JSON-RPC answer{}{said}", if said.is_empty() { "" } else { ": " })]
+    NoJsonRpc { status: u16, said: String },
     #[error("rate limited (JSON-RPC error {code}): {said}")]
     RateLimited { code: i64, said: String, rest: Option<Duration> },
     #[error("{said}")]
@@ -67,19 +66,30 @@ pub(crate) async fn read_body(mut response: Response, limit: usize) -> Result<Ve
     Ok(body)
 }
 
+/// Reads the beginning of an error response, which is enough to find its message.
+async fn read_beginning(mut response: Response) -> Vec<u8> {
+    let mut body = Vec::new();
+    while body.len() < MAX_ERROR_BODY_BYTES
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    body
+}
+
 /// Converts an unsuccessful response into an error that quotes the server's message. `url` and `headers` are those of the
 /// request, and any keys in them are removed from the quote.
 pub(crate) async fn status_error(response: Response, url: &Url, headers: &HeaderMap) -> HttpError {
     let status = response.status();
     let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    let body: Value =
-        serde_json::from_slice(&read_body(response, MAX_ERROR_BODY_BYTES).await.unwrap_or_default()).unwrap_or_default();
-    let message = body["error"]["message"].as_str().or(body["message"].as_str()).unwrap_or_default();
+    let body = read_beginning(response).await;
+    let message = server_message(&body);
+    let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     // HTTP 402 means that the provider's credits are used up until the next day, so use the longest pause.
     let spent = (status == StatusCode::PAYMENT_REQUIRED).then_some(Duration::MAX);
     HttpError::Status {
         status: status.as_u16(),
-        said: redact_message(message, url, headers.values().filter_map(|value| value.to_str().ok())),
+        said: redact_message(&message, url, headers.values().filter_map(|value| value.to_str().ok())),
         rest: retry_after.map(Duration::from_secs).or(requested_backoff(&body["error"]["data"])).or(spent),
     }
 }

@@ -43,7 +43,6 @@ mod past_slot;
 pub mod pool;
 mod probe;
 mod reader;
-mod redaction;
 mod registry;
 mod release;
 pub mod revert;

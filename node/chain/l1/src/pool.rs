@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use alloy::rpc::json_rpc::{RequestPacket, Response, ResponsePacket, ResponsePayload};
 use alloy::transports::{TransportError, TransportErrorKind, TransportFut};
+use ollin_http::{redact_message, server_message};
 use reqwest::StatusCode;
 use tokio::time::Instant;
 use tower::Service;
@@ -22,7 +23,6 @@ use url::Url;
 
 use crate::endpoint::{EndpointHead, EndpointStatus, PoolEndpoint, lag};
 use crate::http::{HttpError, read_body, requested_backoff, status_error, with_timeout};
-use crate::redaction::redact_message;
 
 /// The maximum size of a JSON-RPC response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
@@ -219,8 +219,10 @@ impl EndpointPool {
         }
         let body = read_body(response, MAX_RESPONSE_BYTES).await?;
         // A JSON-RPC error may arrive with HTTP status 400, so parse the body whatever the status is.
-        let mut answer: ResponsePacket =
-            serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc { status: status.as_u16() })?;
+        let mut answer: ResponsePacket = serde_json::from_slice(&body).map_err(|_| HttpError::NoJsonRpc {
+            status: status.as_u16(),
+            said: redact_message(&server_message(&body), &endpoint.url, []),
+        })?;
         if let ResponsePacket::Single(Response { payload: ResponsePayload::Failure(error), .. }) = &mut answer {
             error.message = redact_message(&error.message, &endpoint.url, []).into();
             let rest = error.data.as_ref().and_then(|data| requested_backoff(&serde_json::from_str(data.get()).ok()?));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use alloy::primitives::{B256, hex};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use ollin_http::{redact, redact_message};
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use url::Url;
@@ -15,7 +16,6 @@ use url::Url;
 use crate::blob_source::SourceFailure;
 use crate::client::L1;
 use crate::http::{HttpError, status_error, with_timeout};
-use crate::redaction::{redact, redact_message};
 
 /// The maximum length of a call's data, in hex digits. A contract would need 130 million gas for the memory of a longer call.
 const MAX_CALL_HEX_DIGITS: usize = 16 << 20;

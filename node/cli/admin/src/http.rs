@@ -67,7 +67,11 @@ pub(crate) async fn fetch_status(base: &Url, api_key_file: Option<&Path>) -> any
     let url = &if is_whole { base.clone() } else { ollin_http::join(base, STATUS_ROUTE) };
     let request = with_key(client()?.get(url.clone()), api_key_file)?.timeout(STATUS_TIMEOUT);
     let response = send(request, url).await?;
-    response.json().await.with_context(|| format!("the answer of {url} is not a cluster status"))
+    let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
+    serde_json::from_str(&text).with_context(|| match quote(&text, url).as_str() {
+        "" => format!("the answer of {url} is not a cluster status"),
+        said => format!("the answer of {url} is not a cluster status ({said})"),
+    })
 }
 
 fn format_status(status: &ClusterStatus, arguments: &ClusterStatusArgs) -> anyhow::Result<String> {
@@ -140,13 +144,22 @@ pub(crate) async fn post_admin_request<T: DeserializeOwned>(
     let status = response.status();
     let text = response.text().await.with_context(|| format!("the answer of {url}"))?;
     if status == StatusCode::OK {
-        let done = serde_json::from_str(&text).with_context(|| format!("the answer of {url}, is it an admin port? {text}"));
+        let done = serde_json::from_str(&text)
+            .with_context(|| format!("the answer of {url}, is it an admin port? {}", quote(&text, &url)));
         return Ok(done?);
     }
     match serde_json::from_str::<CommandRefused>(&text) {
         Ok(refused) => Err(CliError::new(refused.code, format!("{undone}: {}", refused.message))),
-        Err(_) => Err(anyhow!("{url} answered {status}: {text}").into()),
+        Err(_) => Err(anyhow!("{url} answered {status}: {}", quote(&text, &url)).into()),
     }
+}
+
+/// Returns what a server other than a replica, such as a reverse proxy, says in the body of its response.
+fn quote(body: &str, url: &Url) -> String {
+    // The path is left out, because its words, such as `cluster`, would be taken for API keys.
+    let mut server = url.clone();
+    server.set_path("");
+    ollin_http::redact_message(&ollin_http::server_message(body.as_bytes()), &server, [])
 }
 
 /// Builds an HTTP client that ignores the environment's proxy settings, so that only the replica sees the admin key.
@@ -163,7 +176,7 @@ pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::
 async fn send(request: RequestBuilder, url: &Url) -> anyhow::Result<Response> {
     let response = send_allowing_error_status(request, url).await?;
     if !response.status().is_success() {
-        bail!("{url} answered {}: {}", response.status(), response.text().await.unwrap_or_default());
+        bail!("{url} answered {}: {}", response.status(), quote(&response.text().await.unwrap_or_default(), url));
     }
     Ok(response)
 }

@@ -49,3 +49,18 @@ async fn every_url_keeps_its_path_and_its_query() {
     }
     host.run("cluster drain --admin-url localhost:1").await.assert_exit(2).assert_contains("http://");
 }
+
+#[tokio::test]
+async fn a_refusal_is_reported_in_the_servers_words_without_the_key() {
+    for (status, body, words) in [
+        (403, "invalid host specified\n", "invalid host specified"),
+        (404, "no project SwordFish", "no project ..."),
+        (200, "this is the metrics port", "this is the metrics port"),
+        (401, r#"{"error": "the key has expired"}"#, "the key has expired"),
+        (502, "<html><head><title>502 Bad Gateway</title></head><body>nginx</body></html>", "HTTP 502: 502 Bad Gateway"),
+    ] {
+        let server = MockServer::start(move |_| (status, body)).await;
+        let host = OperatorShell::new().with("ETHEREUM_HOSTS", format!("{}/SwordFish", server.url));
+        host.run("sequencer status").await.assert_exit(1).assert_contains(words).assert_omits("SwordFish");
+    }
+}

@@ -11,7 +11,7 @@ const SHOWN_CHARACTERS_MAX: usize = 400;
 
 /// Returns only the scheme, host and port of a URL. The rest is hidden because providers put API keys in the user part, the path
 /// and the query.
-pub(crate) fn redact(url: &Url) -> String {
+pub fn redact(url: &Url) -> String {
     let host = url.host_str().unwrap_or("?");
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
     let rest = if url.path().len() > 1 || url.query().is_some() { "/..." } else { "" };
@@ -20,7 +20,7 @@ pub(crate) fn redact(url: &Url) -> String {
 
 /// Returns a server's message as one line that is safe to show. It removes every part of `url` that may be a key, and the secrets
 /// in `others`, such as header values.
-pub(crate) fn redact_message<'a>(text: &str, url: &'a Url, others: impl IntoIterator<Item = &'a str>) -> String {
+pub fn redact_message<'a>(text: &str, url: &'a Url, others: impl IntoIterator<Item = &'a str>) -> String {
     let query = url.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
     let parts = url.path().split('/').chain(query).chain([url.username()]).filter(|part| part.len() >= SECRET_BYTES_MIN);
     let decoded = |part: &str| form_urlencoded::parse(part.as_bytes()).next().map(|(text, _)| text.into_owned());
