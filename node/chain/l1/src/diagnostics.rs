@@ -115,8 +115,12 @@ impl BeaconStatus {
         let failure = |reason: String| SourceFailure { source: redact(&endpoint.url), reason };
         let http = http_client().map_err(|error| failure(error.to_string()))?;
         let get = async |path| {
-            let body =
-                with_timeout(timeout, fetch(&http, &endpoint.url, path, &endpoint.headers, MAX_BEACON_RESPONSE_BYTES)).await;
+            let body = with_timeout(
+                &endpoint.url,
+                timeout,
+                fetch(&http, &endpoint.url, path, &endpoint.headers, MAX_BEACON_RESPONSE_BYTES),
+            )
+            .await;
             body.map(|body| serde_json::from_slice::<Value>(&body.unwrap_or_default()).unwrap_or_default())
         };
         let sync = get("eth/v1/node/syncing").await.map_err(|error| failure(error.to_string()))?;

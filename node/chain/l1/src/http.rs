@@ -30,6 +30,23 @@ pub(crate) enum HttpError {
     TooLarge { limit: usize },
 }
 
+impl HttpError {
+    /// Adds the proxy for `url`, if there is one, to an error that the proxy may have caused.
+    fn naming_proxy(self, url: &Url) -> Self {
+        let Some(proxy) = ollin_http::proxy_name(url) else { return self };
+        let note = format!("[asked through {proxy}; list the host in NO_PROXY to ask it directly]");
+        match self {
+            Self::Status { status, said, rest } => {
+                Self::Status { status, said: format!("{said} {note}").trim().to_owned(), rest }
+            }
+            Self::Timeout { .. } | Self::Transport { .. } | Self::NoJsonRpc { .. } => {
+                Self::Transport { reason: format!("{self} {note}") }
+            }
+            Self::RateLimited { .. } | Self::Paused { .. } | Self::TooLarge { .. } => self,
+        }
+    }
+}
+
 impl From<reqwest::Error> for HttpError {
     fn from(error: reqwest::Error) -> Self {
         Self::Transport { reason: describe(&error) }
@@ -45,13 +62,14 @@ fn describe(error: &reqwest::Error) -> String {
     cause.map_or_else(|| "HTTP request failed".to_owned(), ToString::to_string)
 }
 
-/// Runs an HTTP request with a timeout of `limit`.
+/// Runs an HTTP request to `url` with a timeout of `limit`. If the request goes through a proxy, its error says so.
 pub(crate) async fn with_timeout<T>(
+    url: &Url,
     limit: Duration,
     exchange: impl Future<Output = Result<T, HttpError>>,
 ) -> Result<T, HttpError> {
     let answer = tokio::time::timeout(limit, exchange).await;
-    answer.unwrap_or(Err(HttpError::Timeout { waited_ms: limit.as_millis() }))
+    answer.unwrap_or(Err(HttpError::Timeout { waited_ms: limit.as_millis() })).map_err(|error| error.naming_proxy(url))
 }
 
 /// Reads a response body of at most `limit` bytes. A longer body is an error, whatever length the server declared.
@@ -118,7 +136,5 @@ pub(crate) async fn fetch(
 /// Creates the HTTP client for L1 endpoints, beacon nodes and file stores. It does not follow redirects, so requests go only to
 /// the configured URLs.
 pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
-    // This fails if another part of the process has already installed a rustls crypto provider. That provider works just as well.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    reqwest::Client::builder().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
+    ollin_http::client_with_proxy().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
 }

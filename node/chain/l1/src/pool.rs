@@ -190,7 +190,7 @@ impl EndpointPool {
         if let Some(said) = resting.filter(|_| packet.method_names().all(|method| method != SEND_METHOD)) {
             return Err(HttpError::Paused { said });
         }
-        let answer = with_timeout(self.inner.request_timeout, self.exchange(endpoint, packet)).await;
+        let answer = with_timeout(&endpoint.url, self.inner.request_timeout, self.exchange(endpoint, packet)).await;
         match &answer {
             Ok(_) => {
                 if endpoint.health.lock().record_success() {

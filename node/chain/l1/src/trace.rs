@@ -85,7 +85,7 @@ impl L1 {
                 let mut failures = Vec::new();
                 for (method, parameters) in trace_requests(transaction) {
                     let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters});
-                    let reason = match with_timeout(TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
+                    let reason = match with_timeout(url, TRACE_TIMEOUT, self.search_trace(url, request, selector, decode)).await {
                         Ok(Ok(found)) => return Ok(found),
                         Ok(Err(reason)) => reason,
                         Err(error) => error.to_string(),

@@ -164,7 +164,7 @@ fn quote(body: &str, url: &Url) -> String {
 
 /// Builds an HTTP client that ignores the environment's proxy settings, so that only the replica sees the admin key.
 fn client() -> anyhow::Result<Client> {
-    Client::builder().no_proxy().build().context("an HTTP client")
+    ollin_http::direct_client().build().context("an HTTP client")
 }
 
 pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::Result<RequestBuilder> {

@@ -40,8 +40,7 @@ impl RawClusterStatus {
 
 /// Fetches the status from a public port. Returns `None` unless the replica with this `id` responds there.
 pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<RawClusterStatus> {
-    let client =
-        reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(STATUS_TIMEOUT).build().ok()?;
+    let client = ollin_http::direct_client().redirect(reqwest::redirect::Policy::none()).timeout(STATUS_TIMEOUT).build().ok()?;
     let (mut response, mut body) = (client.get(format!("http://{address}/cluster/status")).send().await.ok()?, Vec::new());
     while let Some(chunk) = response.chunk().await.ok().filter(|_| body.len() <= MAX_STATUS_BYTES)? {
         body.extend_from_slice(&chunk);

@@ -77,9 +77,7 @@ struct RemoteSignerRpcError {
 /// Builds the HTTP client that is used for all remote signers. Proxies and redirects are disabled so that requests go only to the
 /// configured URL.
 pub(crate) fn client() -> Client {
-    // Ignore the error, which means that a TLS crypto provider is already installed. Any provider works here.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder().redirect(Policy::none()).no_proxy().build().expect("a TLS provider is installed")
+    ollin_http::direct_client().redirect(Policy::none()).build().expect("a TLS provider is installed")
 }
 
 impl RemoteSigner {

@@ -64,3 +64,30 @@ async fn a_refusal_is_reported_in_the_servers_words_without_the_key() {
         host.run("sequencer status").await.assert_exit(1).assert_contains(words).assert_omits("SwordFish");
     }
 }
+
+#[tokio::test]
+async fn this_host_is_asked_directly_whatever_proxy_is_set() {
+    let (proxy, l1) = (MockServer::start(|_| (502, "")).await, MockServer::start(|_| (403, "L1 itself")).await);
+    for (variable, name) in [("http_proxy", "127.0.0.1"), ("HTTP_PROXY", "localhost"), ("all_proxy", "[::ffff:127.0.0.1]")] {
+        let host = OperatorShell::new().with(variable, &proxy.url).with("ETHEREUM_HOSTS", l1.url.replace("127.0.0.1", name));
+        host.run("sequencer status").await.assert_omits("proxy");
+        assert!(proxy.take_targets().is_empty(), "{variable}");
+    }
+    assert!(!l1.take_targets().is_empty());
+}
+
+#[tokio::test]
+async fn a_failure_behind_a_proxy_names_the_proxy_without_its_password() {
+    let proxy = MockServer::start(|_| (502, "")).await;
+    let with_login = proxy.url.replace("//", "//user:SwordFish@");
+    // Only the proxy is contacted, so the endpoint's name is never looked up.
+    for (variable, value, endpoint) in [
+        ("http_proxy", with_login.as_str(), "http://l1.invalid"),
+        ("HTTPS_PROXY", &proxy.url, "https://l1.invalid"),
+        ("ALL_PROXY", "127.0.0.1:1", "http://l1.invalid"),
+    ] {
+        let ran = OperatorShell::new().with(variable, value).with("ETHEREUM_HOSTS", endpoint).run("sequencer status").await;
+        ran.assert_exit(1).assert_contains("the proxy http://127.0.0.1:").assert_contains(variable).assert_omits("SwordFish");
+    }
+    assert_eq!(proxy.take_targets()[0], "http://l1.invalid/");
+}

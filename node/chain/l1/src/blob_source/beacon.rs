@@ -95,7 +95,7 @@ impl BeaconNode<'_> {
     async fn get(&self, path: &str, limit: usize) -> Result<Option<Vec<u8>>, HttpError> {
         let mut headers = self.endpoint.headers.clone();
         headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-        with_timeout(self.timeout, fetch(self.http, &self.endpoint.url, path, &headers, limit)).await
+        with_timeout(&self.endpoint.url, self.timeout, fetch(self.http, &self.endpoint.url, path, &headers, limit)).await
     }
 }
 
@@ -161,8 +161,7 @@ mod tests {
     }
 
     fn client() -> reqwest::Client {
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        reqwest::Client::new()
+        crate::http::http_client().unwrap()
     }
 
     fn blob() -> String {

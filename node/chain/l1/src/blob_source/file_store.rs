@@ -45,7 +45,7 @@ impl FileStore<'_> {
         let (mut found, mut forbidden) = (Vec::new(), None);
         for hash in hashes {
             let path = format!("{folder}/blobs/{hash}.data");
-            match with_timeout(self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
+            match with_timeout(self.base, self.timeout, fetch(self.http, self.base, &path, &HeaderMap::new(), FILE_LIMIT)).await {
                 // S3 responds with 403 for a missing file if the client may not list the bucket.
                 Err(error @ HttpError::Status { status: 403, .. }) => forbidden = Some(error),
                 body => found.extend(body?.as_deref().map(parse_file).transpose()?),

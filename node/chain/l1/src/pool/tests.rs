@@ -123,8 +123,7 @@ fn pool(urls: Vec<Url>) -> (EndpointPool, RootProvider) {
 }
 
 fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (EndpointPool, RootProvider) {
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let pool = EndpointPool::new(urls, reqwest::Client::new(), Duration::from_millis(300), chain_id);
+    let pool = EndpointPool::new(urls, crate::http::http_client().unwrap(), Duration::from_millis(300), chain_id);
     let provider = RootProvider::new(RpcClient::new(pool.clone(), true));
     (pool, provider)
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -108,8 +107,7 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
 
 async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
     // Redirects are followed, but never from HTTPS to HTTP.
-    let client = reqwest::Client::builder().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
-    let client = if is_loopback(url) { client.no_proxy() } else { client };
+    let client = ollin_http::client_with_proxy().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
     let mut response = client.build()?.get(url.clone()).send().await?;
     if !response.status().is_success() {
         return Err(ReadError::Status(response.status().as_u16()));
@@ -122,9 +120,4 @@ async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
         bytes.extend_from_slice(&chunk);
     }
     Ok(bytes)
-}
-
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
