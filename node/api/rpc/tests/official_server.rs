@@ -280,6 +280,41 @@ async fn a_body_is_read_by_its_content_type_and_up_to_the_limit() {
 }
 
 #[tokio::test]
+async fn a_compressed_request_is_read_within_the_limit_for_bodies() {
+    use std::io::Read;
+
+    use flate2::Compression;
+    use flate2::read::{GzEncoder, ZlibEncoder};
+
+    fn all(mut encoder: impl Read) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        encoder.read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+    let server = RpcTestServer::public_with(Limits { body_bytes: 4096, ..Limits::default() }).await;
+    let call = r#"{"jsonrpc":"2.0","id":1,"method":"node_getBlockNumber"}"#;
+    let gzip = |text: &str| all(GzEncoder::new(text.as_bytes(), Compression::fast()));
+    let send =
+        async |encoding: &str, body: &[u8]| server.send("POST /", &format!("{JSON}content-encoding: {encoding}\r\n"), body).await;
+    let plain = server.post(call).await.json();
+    for (encoding, body) in [
+        ("gzip", gzip(&format!("{call:<4096}"))),
+        ("GZIP", [gzip(&call[..9]), gzip(&call[9..])].concat()),
+        ("x-gzip", gzip(call)),
+        ("deflate", all(ZlibEncoder::new(call.as_bytes(), Compression::fast()))),
+    ] {
+        let answer = send(encoding, &body).await;
+        assert_eq!((answer.status, &answer.json()), (200, &plain), "{encoding}");
+    }
+    let too_large = send("gzip", &gzip(&format!("{call:<4097}"))).await;
+    assert_eq!(too_large.json(), error(Value::Null, -32600, "request entity too large"));
+    for corrupt in [call.as_bytes(), &gzip(call)[..20]] {
+        assert_eq!(send("gzip", corrupt).await.status, 400);
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn paths_and_methods_are_answered_as_the_official_router_does() {
     let server = RpcTestServer::public().await;
     let cases = [

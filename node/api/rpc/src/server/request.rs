@@ -2,10 +2,11 @@
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{ACCESS_CONTROL_REQUEST_METHOD, CONTENT_ENCODING, CONTENT_TYPE};
+use axum::http::header::{ACCESS_CONTROL_REQUEST_METHOD, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
 use http_body_util::BodyExt;
+use ollin_http::{ContentEncoding, DecodeError};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -126,6 +127,15 @@ pub(crate) enum BodyError {
     Unread(String),
 }
 
+impl From<DecodeError> for BodyError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            DecodeError::Corrupt(_) => Self::Malformed(error.to_string()),
+            DecodeError::Unsupported(_) | DecodeError::TooLarge => Self::Unread(error.to_string()),
+        }
+    }
+}
+
 /// Reads and parses a JSON request body. Returns `None` if the body is empty or its content type is not JSON.
 pub(crate) async fn read_body(request: Request<Body>, limits: &Limits) -> Result<Option<Value>, BodyError> {
     decode(&read_text(request, limits).await?)
@@ -149,12 +159,10 @@ async fn read_text(request: Request<Body>, limits: &Limits) -> Result<String, Bo
     if !is_json(request.headers()) {
         return Ok(String::new());
     }
-    if let Some(encoding) = request.headers().get(CONTENT_ENCODING).filter(|encoding| *encoding != "identity") {
-        let encoding = encoding.to_str().unwrap_or("?");
-        return Err(BodyError::Unread(format!("Unsupported Content-Encoding: {encoding}")));
-    }
+    let encoding = ContentEncoding::of(request.headers())?;
     let collected = timeout(limits.body_timeout, collect(request.into_body(), limits.body_bytes)).await;
     let bytes = collected.unwrap_or_else(|_| Err(BodyError::Unread("request body timed out".into())))?;
+    let bytes = encoding.decode(bytes, limits.body_bytes)?;
     // Bytes that are not UTF-8 become U+FFFD, as in JavaScript.
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -27,6 +27,8 @@ pub(super) enum SignerCall {
 pub(super) enum SignerCallError {
     #[error("the body is over 64 KiB: if it is a transaction, give the node a publisher key of its own")]
     TooLarge,
+    #[error(transparent)]
+    Encoding(#[from] ollin_http::DecodeError),
     #[error("the body is not JSON: {0}")]
     Json(#[from] serde_json::Error),
     #[error("expected one object with a method")]
@@ -49,7 +51,7 @@ impl SignerCallError {
         match self {
             Self::NotSigned(error) if client == ClientKind::Companion && error.is_unavailability() => ASK_ELSEWHERE,
             Self::Json(_) => -32700,
-            Self::TooLarge | Self::NoMethod => -32600,
+            Self::TooLarge | Self::Encoding(_) | Self::NoMethod => -32600,
             Self::Method(_) => -32601,
             Self::Parameters(_) | Self::TypedData(_) => -32602,
             Self::Transaction | Self::NotSigned(_) => -32000,

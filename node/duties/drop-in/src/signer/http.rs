@@ -14,6 +14,7 @@ use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use ollin_http::ContentEncoding;
 use serde_json::Value;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
@@ -113,9 +114,13 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
         if request.method() != Method::POST {
             return refusal(StatusCode::METHOD_NOT_ALLOWED);
         }
+        let encoding = ContentEncoding::of(request.headers());
         let mut body = request.into_body();
         let (status, answer) = match timeout(BODY_TIMEOUT, Limited::new(&mut body, MAX_BODY_BYTES).collect()).await {
-            Ok(Ok(whole)) => self.backend.answer(&caller, whole.to_bytes()).await,
+            Ok(Ok(whole)) => match encoding.and_then(|encoding| encoding.decode(whole.to_bytes().into(), MAX_BODY_BYTES)) {
+                Ok(plain) => self.backend.answer(&caller, plain.into()).await,
+                Err(error) => (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &error.into())),
+            },
             Ok(Err(_)) => {
                 // Read the rest of the oversized body first. A client that is still sending would otherwise see a connection
                 // reset instead of the error.
