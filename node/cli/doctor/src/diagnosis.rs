@@ -57,7 +57,7 @@ diagnoses! {
         Fail KeystoreInvalid: "correct that field, until `ollin keys check` passes",
         Warn KeystoreExposed: "let only the replica's user read the file",
         Warn FeesLost: "write the address of your Aztec account into feeRecipient",
-        Fail SignerSilent: "start the remote signer and load the key into it, or correct remoteSignerUrl",
+        Fail SignerSilent: "start the remote signer, load the key into it and let it accept this URL (Web3Signer: --http-host-allowlist), or correct remoteSignerUrl",
     }
     "clock" {
         Fail ClockBehind: "keep this host's clock by NTP: `timedatectl set-ntp true`",

@@ -22,13 +22,14 @@ fn an_answer_is_taken_only_for_the_signature_that_was_asked_for() {
         json!({"jsonrpc": "2.0", "id": 1, "result": other.to_string()}),
         json!({"jsonrpc": "2.0", "id": 1, "error": {"code": -32000, "message": "the key is locked"}}),
     ];
+    let url = "http://signer.example".parse().unwrap();
     let seeds = seeds.map(|answer| answer.to_string().into_bytes());
     Fuzz::new("signer-answer")
         .seeds(seeds)
         .dictionary(&["\"result\":\"0x", "\"error\":null", "1b\"", "1c\""])
         .max_input_bytes(4096)
         .run(|bytes| {
-            let Ok(answer) = read::<String>(200, bytes) else { return };
+            let Ok(answer) = read::<String>(&url, 200, bytes) else { return };
             let Ok(answered) = answer.parse::<Signature>() else { return };
             if recover(&root, &answered) == Ok(key.address()) {
                 assert_eq!(answered, signature);

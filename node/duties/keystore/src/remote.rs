@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
 use ollin_consensus::{Grant, SignerError, UnrecordedSignature};
+use ollin_http::{redact_message, server_message};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::signature::{Signature, SignatureError, eip191, recover};
 use ollin_protocol::units::SigningRoot;
@@ -22,8 +23,10 @@ use serde_json::{Value, json};
 const SIGN_RESPONSE_BYTES_MAX: usize = 4096;
 /// The maximum size of an `eth_accounts` response, enough for 20,000 accounts.
 const ACCOUNTS_BYTES_MAX: usize = 1 << 20;
-/// The timeout of an `eth_accounts` request to a remote signer.
-const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of each request that checks a remote signer's health.
+const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The JSON-RPC error code for a method that the server does not have.
+const METHOD_NOT_FOUND: i64 = -32601;
 
 /// An account whose key is held by a remote signer. The URL may contain credentials, so it is never printed.
 #[derive(Clone, PartialEq, Eq)]
@@ -48,12 +51,12 @@ pub(crate) enum RemoteError {
     Timeout,
     #[error("{reason}")]
     Transport { reason: String },
-    #[error("HTTP {status} without a JSON-RPC answer")]
-    NoJsonRpc { status: u16 },
+    #[error("HTTP {status} without a JSON-RPC answer{}{said}", if said.is_empty() { "" } else { ": " })]
+    NoJsonRpc { status: u16, said: String },
     #[error("an answer of more than {longest} bytes")]
     TooLarge { longest: usize },
-    #[error("JSON-RPC error {code}: {message}")]
-    Refused { code: i64, message: String },
+    #[error("JSON-RPC error {code} with HTTP {status}: {message}")]
+    Refused { status: u16, code: i64, message: String },
     #[error("a remote signer needs the typed data of an EIP-712 message, and only its digest is known")]
     Vote,
     #[error("the signature is not in the form that L1 takes")]
@@ -124,18 +127,32 @@ impl RemoteSigner {
     }
 }
 
-/// Requests the list of accounts that a remote signer holds. Returns `None` if the signer rejects the request or the list is too
-/// large.
+/// Requests the list of accounts that a remote signer holds. Returns `None` if the list is too large, or if the signer withholds
+/// it but takes requests to sign.
 pub(crate) async fn accounts(client: &Client, url: &Url) -> Result<Option<Vec<Address>>, RemoteError> {
-    let asked = call(client, url, "eth_accounts", json!([]), ACCOUNTS_BYTES_MAX);
-    match tokio::time::timeout(ACCOUNTS_TIMEOUT, asked).await.unwrap_or(Err(RemoteError::Timeout)) {
+    match call_without_parameters(client, url, "eth_accounts").await {
         Ok(accounts) => Ok(Some(accounts)),
-        // These errors do not mean that the signer is down. A proxy in front of it may allow only the signing methods.
-        Err(RemoteError::Refused { .. } | RemoteError::NoJsonRpc { status: 400..=499 } | RemoteError::TooLarge { .. }) => {
-            Ok(None)
+        Err(RemoteError::TooLarge { .. }) => Ok(None),
+        // A proxy in front of the signer may allow only the signing methods.
+        Err(refusal @ (RemoteError::Refused { .. } | RemoteError::NoJsonRpc { status: 400..=499, .. })) => {
+            check_signing_is_allowed(client, url, &refusal).await.map(|()| None)
         }
         Err(error) => Err(error),
     }
+}
+
+/// Checks that requests to sign reach the signer, by sending `eth_sign` without an account or a message. Nothing can be signed
+/// for it. A signer that is reached complains about the parameters, in other words than its `refusal` to list the accounts.
+async fn check_signing_is_allowed(client: &Client, url: &Url, refusal: &RemoteError) -> Result<(), RemoteError> {
+    let Err(error) = call_without_parameters::<Value>(client, url, "eth_sign").await else { return Ok(()) };
+    let is_about_parameters = matches!(error, RemoteError::NoJsonRpc { status: 400 | 422 | 500, .. })
+        || matches!(error, RemoteError::Refused { status: 200 | 400 | 422 | 500, code, .. } if code != METHOD_NOT_FOUND);
+    if is_about_parameters && error.to_string() != refusal.to_string() { Ok(()) } else { Err(error) }
+}
+
+async fn call_without_parameters<T: DeserializeOwned>(client: &Client, url: &Url, method: &str) -> Result<T, RemoteError> {
+    let asked = call(client, url, method, json!([]), ACCOUNTS_BYTES_MAX);
+    tokio::time::timeout(HEALTH_CHECK_TIMEOUT, asked).await.unwrap_or(Err(RemoteError::Timeout))
 }
 
 async fn call<T: DeserializeOwned>(
@@ -155,17 +172,20 @@ async fn call<T: DeserializeOwned>(
         }
         body.extend_from_slice(&chunk);
     }
-    read(status, &body)
+    read(url, status, &body)
 }
 
-/// Parses the body of a JSON-RPC response and returns its result. `status` is the HTTP status, used in the error.
-pub(crate) fn read<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, RemoteError> {
+/// Parses the body of a JSON-RPC response and returns its result. An error quotes the HTTP `status` and the signer's
+/// words, without the secrets in `url`.
+pub(crate) fn read<T: DeserializeOwned>(url: &Url, status: u16, body: &[u8]) -> Result<T, RemoteError> {
     match serde_json::from_slice(body) {
         Ok(RemoteSignerResponse { error: Some(RemoteSignerRpcError { code, message }), .. }) => {
-            Err(RemoteError::Refused { code, message })
+            Err(RemoteError::Refused { status, code, message: redact_message(&message, url, []) })
         }
         Ok(RemoteSignerResponse { result: Some(result), error: None }) => Ok(result),
-        Ok(RemoteSignerResponse { result: None, error: None }) | Err(_) => Err(RemoteError::NoJsonRpc { status }),
+        Ok(RemoteSignerResponse { result: None, error: None }) | Err(_) => {
+            Err(RemoteError::NoJsonRpc { status, said: redact_message(&server_message(body), url, []) })
+        }
     }
 }
 

@@ -9,13 +9,13 @@ use futures::future::join_all;
 
 use crate::keystore::Keystore;
 use crate::outlet::OutletRecord;
-use crate::remote::{self, RemoteSigner};
+use crate::remote::{self, RemoteError, RemoteSigner};
 use crate::signer::Signer;
 
 impl Keystore {
-    /// Requests the account list of every remote signer, and records the attesters whose signer is unreachable or lacks their
-    /// key. A signer that responds but declines to list its accounts counts as healthy. Also retries the outlet record if its
-    /// latest write failed.
+    /// Requests the account list of every remote signer, and records the attesters whose signer is unreachable, refuses
+    /// requests or lacks their key. A signer that declines only to list its accounts counts as healthy. Also retries the outlet
+    /// record if its latest write failed.
     pub async fn poll_signers(&self) {
         if let Some(record) = &self.outlets.record {
             record.retry_if_failed();
@@ -33,6 +33,9 @@ impl Keystore {
                 Some("the remote signer does not hold its key".to_owned())
             }
             Ok(_) => None,
+            Err(error @ (RemoteError::Refused { .. } | RemoteError::NoJsonRpc { .. })) => {
+                Some(format!("the remote signer refuses requests: {error}"))
+            }
             Err(error) => Some(format!("the remote signer does not answer: {error}")),
         };
         let mut unreachable = self.unreachable.lock();

@@ -3,8 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use axum::http::{StatusCode, Uri};
+use serde_json::json;
 
-use crate::host::OperatorShell;
+use super::replica_shell;
+use crate::host::{OperatorShell, RECIPIENT};
 
 /// A server that notes the target of each request.
 struct MockServer {
@@ -90,4 +92,30 @@ async fn a_failure_behind_a_proxy_names_the_proxy_without_its_password() {
         ran.assert_exit(1).assert_contains("the proxy http://127.0.0.1:").assert_contains(variable).assert_omits("SwordFish");
     }
     assert_eq!(proxy.take_targets()[0], "http://l1.invalid/");
+}
+
+#[tokio::test]
+async fn a_signer_that_refuses_to_sign_fails_the_doctor_with_its_words() {
+    const FORBIDDEN: (u16, &str) = (403, r#"{"message": "Host not authorized."}"#);
+    const NO_TOKEN: (u16, &str) = (200, r#"{"error": {"code": -32000, "message": "no token"}}"#);
+    const BAD_PARAMETERS: (u16, &str) = (400, r#"{"error": {"code": -32602, "message": "Invalid params"}}"#);
+    for (to_list, to_sign, words) in [
+        (FORBIDDEN, FORBIDDEN, Some("HTTP 403 without a JSON-RPC answer: Host not authorized.")),
+        ((401, "log in"), (401, "log in first"), Some("log in first")),
+        ((404, "Resource not found"), (404, "Resource not found"), Some("Resource not found")),
+        (NO_TOKEN, NO_TOKEN, Some("no token")),
+        // A proxy that passes on only the requests to sign.
+        (FORBIDDEN, BAD_PARAMETERS, None),
+    ] {
+        let signer = MockServer::start(move |body| if body.contains("eth_sign") { to_sign } else { to_list }).await;
+        let attester = json!({"address": format!("0x{:040}", 1), "remoteSignerUrl": signer.url});
+        let validator = json!({"attester": attester, "publisher": format!("0x{:064}", 1), "feeRecipient": RECIPIENT});
+        let host = replica_shell();
+        host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));
+        let ran = host.run("doctor --json").await;
+        match words {
+            Some(words) => ran.assert_contains("signer_silent").assert_contains(words),
+            None => ran.assert_contains("1 attester(s)").assert_omits("signer_silent"),
+        };
+    }
 }
