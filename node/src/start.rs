@@ -19,7 +19,7 @@ use ollin_consensus::{SigningLog, require_unused};
 use ollin_drop_in::Ports;
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed;
-use ollin_keystore::{Keystore, OutletRecord, UnboundKeystore};
+use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
 use ollin_l1::RollupId;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
@@ -88,7 +88,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
     log::check_kind(&config.cluster)?;
     let mut resources = StartupResources {
         outlets: config.outlet_record.as_deref().map(OutletRecord::open).transpose().context("OLLIN_OUTLET_RECORD")?,
-        keystore: config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), Keystore::load)?,
+        keystore: load_keystore(&config)?,
         http: HttpPorts::bind(&config, http).await?,
         ports: config.ports.clone().map(Ports::open).transpose().context("the ports for official nodes")?,
         p2p: config.p2p.as_ref().zip(p2p).map(|(config, runtime)| P2pResources::prepare(config, runtime)).transpose()?,
@@ -273,6 +273,11 @@ impl ReplicaRuntime {
         spawn(&mut self.tasks, "watch for a new start", ok(self.shutdown.clone().run_until_cancelled_owned(watch)));
         to_start_anew
     }
+}
+
+fn load_keystore(config: &NodeConfig) -> Result<UnboundKeystore, KeystoreError> {
+    let purpose = if config.signs_only { KeystorePurpose::Signing } else { KeystorePurpose::Sequencing };
+    config.keystore_path.as_deref().map_or_else(|| Ok(Keystore::without_keys()), |path| Keystore::load_for(path, purpose))
 }
 
 fn log_config_warnings(config: &NodeConfig) {

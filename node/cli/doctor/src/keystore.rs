@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::{AttesterEntry, Keystore, KeystoreError};
+use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose};
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
@@ -11,7 +11,8 @@ use crate::settings::DoctorSettings;
 /// Checks the keystore and appends the results to `lines`. Returns its attesters, or an empty list if there is no usable
 /// keystore.
 pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResult>) -> Vec<AttesterEntry> {
-    match settings.keystore.as_deref().map(Keystore::load) {
+    let purpose = if settings.signs_only { KeystorePurpose::Signing } else { KeystorePurpose::Sequencing };
+    match settings.keystore.as_deref().map(|path| Keystore::load_for(path, purpose)) {
         None if settings.witness => lines.push(CheckResult::ok("keystore", "a witness needs none")),
         None => lines.push(CheckResult::ok("keystore", "none: the keys stay on the official nodes")),
         Some(Err(KeystoreError::Invalid { faults })) => {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use ollin_keystore::{Keystore, KeystoreError, KeystoreFault};
+use ollin_keystore::{Keystore, KeystoreError, KeystoreFault, KeystorePurpose};
 use serde_json::{Value, json};
 
 use crate::error::KeysError;
@@ -17,10 +17,14 @@ pub(crate) struct CheckArgs {
     /// Keystore file, or directory of keystore files
     #[arg(env = "KEY_STORE_DIRECTORY", hide_env_values = true, default_value = "keys")]
     keystore: PathBuf,
+    /// Also require what only a replica with --sequencer needs: a key on this host that pays on L1
+    #[arg(long)]
+    sequencer: bool,
 }
 
 pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysError> {
-    let (attesters, warnings, faults) = match Keystore::load(&arguments.keystore) {
+    let purpose = if arguments.sequencer { KeystorePurpose::Sequencing } else { KeystorePurpose::Validating };
+    let (attesters, warnings, faults) = match Keystore::load_for(&arguments.keystore, purpose) {
         Ok(keystore) => (keystore.attesters().count(), keystore.warnings().to_vec(), Vec::new()),
         Err(KeystoreError::Invalid { faults }) => (0, Vec::new(), faults.into_iter().map(with_remedy).collect()),
         Err(error) => return Err(error.into()),

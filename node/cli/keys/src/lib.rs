@@ -17,8 +17,8 @@
 //! - The only secret that is ever printed is a newly generated mnemonic, once. No secret is taken from the command line.
 //! - No command needs a network.
 //!
-//! Keystores are read by `ollin-keystore`, as in a replica. A keystore that passes `ollin keys check` is therefore also accepted
-//! at startup.
+//! Keystores are read by `ollin-keystore`, as in a replica. A keystore that passes `ollin keys check --sequencer` is therefore
+//! also accepted at startup.
 
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use alloy::primitives::Address;
 use ollin_console::secret;
-use ollin_keystore::{AttesterEntry, BlsSource, Keystore, UnboundKeystore};
+use ollin_keystore::{AttesterEntry, BlsSource, Keystore, KeystorePurpose, UnboundKeystore};
 use serde_json::{Value, json};
 
 use crate::bls::BlsKey;
@@ -26,7 +26,7 @@ pub(crate) struct KeysListArgs {
 }
 
 pub(crate) fn run(arguments: &KeysListArgs, json: bool) -> Result<(), KeysError> {
-    let (keystore, mut files) = (Keystore::load(&arguments.keystore)?, NewFiles::default());
+    let (keystore, mut files) = (Keystore::load_for(&arguments.keystore, KeystorePurpose::Listing)?, NewFiles::default());
     if let Some(path) = &arguments.staker_output {
         let all = keystore.attesters().map(|entry| Ok(Registration::of(entry.address, &bls_key(&keystore, entry.address)?)));
         Registration::write_all(&all.collect::<Result<Vec<_>, KeysError>>()?, path, &arguments.keystore, &mut files)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use alloy::primitives::{Address, address};
 use ollin_keys::{KeysError, input};
-use ollin_keystore::{AttesterEntry, Keystore};
+use ollin_keystore::{AttesterEntry, Keystore, KeystorePurpose};
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_l1::staking::StakingTerms;
 use ollin_l1::{L1, L1ClientConfig};
@@ -77,7 +77,8 @@ impl ConnectionArgs {
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
         let rollup_version = rollup_version
             .map_err(|_| invalid_setting("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
-        let keystore = non_empty(&self.key_store_directory).map(|path| Keystore::load(&PathBuf::from(path)));
+        let keystore =
+            non_empty(&self.key_store_directory).map(|path| Keystore::load_for(&PathBuf::from(path), KeystorePurpose::Listing));
         let ours = keystore.transpose().map_err(KeysError::from)?.iter().flat_map(|keys| keys.attesters().cloned()).collect();
 
         let chain_id = self.chain_id(&rpc_urls).await?;

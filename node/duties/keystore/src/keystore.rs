@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 
 use crate::attester::AttesterEntry;
 use crate::fault::KeystoreError;
-use crate::file::{self, UnboundKeystore};
+use crate::file::{self, KeystorePurpose, UnboundKeystore};
 use crate::key::{Key, LocalKeyError};
 use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
 use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
@@ -130,12 +130,20 @@ impl UnboundKeystore {
 }
 
 impl Keystore {
-    /// Reads a keystore file, or a directory of them.
+    /// Reads a keystore file, or a directory of them, for a replica that builds and publishes checkpoints.
     ///
     /// # Errors
     /// [`KeystoreError`] with every fault found.
     pub fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
-        file::load(path)
+        Self::load_for(path, KeystorePurpose::Sequencing)
+    }
+
+    /// Reads a keystore file, or a directory of them, and asks only for the keys that `purpose` needs.
+    ///
+    /// # Errors
+    /// [`KeystoreError`] with every fault found.
+    pub fn load_for(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
+        file::load(path, purpose)
     }
 
     /// Returns an empty keystore for a witness, which never signs.

@@ -42,7 +42,7 @@ mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use fault::{KeystoreError, KeystoreFault};
-pub use file::{BlsSource, KeystoreWarning, UnboundKeystore};
+pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, UnboundKeystore};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

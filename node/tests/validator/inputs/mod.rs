@@ -2,6 +2,7 @@
 
 mod closed_output;
 mod endpoints;
+mod keystores;
 mod secrets;
 
 use crate::host::OperatorShell;

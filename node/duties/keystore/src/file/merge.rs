@@ -10,10 +10,11 @@ use alloy_primitives::Address;
 use ollin_protocol::field::Fr;
 use reqwest::Url;
 
-use super::account::LocatedSigner;
+use super::account::{LocatedAccount, LocatedSigner};
 use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
 use super::document::{self, FeeRecipientField, KeystoreDocument, ValidatorEntry};
+use super::purpose::KeystorePurpose;
 use crate::attester::AttesterEntry;
 use crate::fault::FieldLocation;
 use crate::json::Json;
@@ -31,7 +32,7 @@ pub(super) struct ResolvedKeys {
 
 /// The top-level defaults for validators, merged from all keystore files with schema version 2.
 struct MergedDefaults {
-    publishers: Vec<Key>,
+    publishers: Vec<Signer>,
     coinbase: Option<Address>,
     fee_recipient: Option<Fr>,
 }
@@ -57,7 +58,7 @@ pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut Load
 }
 
 /// Merges the parsed files and resolves every account to a key or a remote signer.
-pub(super) fn resolve(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagnostics) -> ResolvedKeys {
+pub(super) fn resolve(documents: Vec<KeystoreDocument>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> ResolvedKeys {
     check_versions(&documents, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
     if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
@@ -66,10 +67,10 @@ pub(super) fn resolve(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagno
     }
     let first = documents.first().map(|document| document.place.clone());
     let mut resolved = ResolvedKeys::default();
-    let (shared, validators) = merge_defaults(documents, reading);
+    let (shared, validators) = merge_defaults(documents, purpose, reading);
     let is_empty = validators.is_empty();
     for validator in validators {
-        resolved.add(validator, &shared, reading);
+        resolved.add(validator, &shared, purpose, reading);
     }
     if let Some(place) = first.filter(|_| is_empty && reading.faults.is_empty()) {
         let remedy = "a replica without attesters has no duty";
@@ -88,14 +89,17 @@ fn check_versions(documents: &[KeystoreDocument], reading: &mut LoadDiagnostics)
 
 /// Merges the files' defaults and returns them with all validators. Default publishers are concatenated. The default coinbase and
 /// fee recipient must be equal in all files that set them.
-fn merge_defaults(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagnostics) -> (MergedDefaults, Vec<ValidatorEntry>) {
+fn merge_defaults(
+    documents: Vec<KeystoreDocument>,
+    purpose: KeystorePurpose,
+    reading: &mut LoadDiagnostics,
+) -> (MergedDefaults, Vec<ValidatorEntry>) {
     let mut shared = MergedDefaults { publishers: Vec::new(), coinbase: None, fee_recipient: None };
     let mut validators = Vec::new();
     for document in documents {
         validators.extend(document.validators);
         let defaults = document.defaults;
-        let publishers = defaults.publishers.into_iter().flat_map(|account| account.resolve(reading)).collect();
-        shared.publishers.extend(publisher_keys(publishers, reading));
+        shared.publishers.extend(resolve_publishers(defaults.publishers, purpose, reading));
         if let Some((place, coinbase)) = defaults.coinbase {
             set_or_check_equal(&mut shared.coinbase, &place, coinbase, reading);
         }
@@ -106,25 +110,29 @@ fn merge_defaults(documents: Vec<KeystoreDocument>, reading: &mut LoadDiagnostic
     (shared, validators)
 }
 
-/// Returns the local keys of the accounts that pay for L1 transactions. An account at a remote signer is a fault, because remote
-/// signers are not used for transactions.
-fn publisher_keys(accounts: Vec<LocatedSigner>, reading: &mut LoadDiagnostics) -> Vec<Key> {
-    let mut keys = Vec::new();
-    for LocatedSigner { place, signer, .. } in accounts {
-        match signer {
-            Signer::Deterministic(key) => keys.push(key),
-            Signer::Varying(_) => {
-                let remedy =
-                    "remote signers are not used for transactions: name an account under `publisher` whose key is on this host";
-                reading.fault(place.fault(
-                    "has its key at a remote signer",
-                    "a key on this host for the account that pays on L1",
-                    remedy,
-                ));
-            }
+/// Opens the accounts that pay for L1 transactions, unless `purpose` has no use for them.
+fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> Vec<Signer> {
+    if purpose == KeystorePurpose::Signing {
+        return Vec::new();
+    }
+    let accounts = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
+    check_publishers(accounts, purpose, reading)
+}
+
+/// Reports the accounts that would pay for L1 transactions but are at a remote signer, which is not used for transactions.
+/// Returns all the accounts.
+fn check_publishers(accounts: Vec<LocatedSigner>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> Vec<Signer> {
+    for LocatedSigner { place, .. } in accounts.iter().filter(|account| matches!(account.signer, Signer::Varying(_))) {
+        let remedy = "remote signers are not used for transactions: name an account under `publisher` whose key is on this host";
+        if purpose == KeystorePurpose::Sequencing {
+            let expected = "a key on this host for the account that pays on L1";
+            reading.fault(place.fault("has its key at a remote signer", expected, remedy));
+        } else {
+            let message = format!("{place} cannot pay on L1, so a replica with --sequencer refuses this keystore: {remedy}");
+            reading.warn("keystore_publisher", message);
         }
     }
-    keys
+    accounts.into_iter().map(|account| account.signer).collect()
 }
 
 fn set_or_check_equal<T: Copy + PartialEq + std::fmt::Display>(
@@ -143,15 +151,19 @@ fn set_or_check_equal<T: Copy + PartialEq + std::fmt::Display>(
 }
 
 impl ResolvedKeys {
-    fn add(&mut self, validator: ValidatorEntry, shared: &MergedDefaults, reading: &mut LoadDiagnostics) {
+    fn add(
+        &mut self,
+        validator: ValidatorEntry,
+        shared: &MergedDefaults,
+        purpose: KeystorePurpose,
+        reading: &mut LoadDiagnostics,
+    ) {
         let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient } = validator;
         let attesters: Vec<_> = attesters.into_iter().flat_map(|account| account.resolve(reading)).collect();
-        let own =
-            publishers.map(|accounts| accounts.into_iter().flat_map(|account| account.resolve(reading)).collect::<Vec<_>>());
-        let payers = match own {
-            Some(own) => publisher_keys(own, reading),
-            None if !shared.publishers.is_empty() => shared.publishers.clone(),
-            None => publisher_keys(attesters.clone(), reading),
+        let payers = match publishers {
+            Some(own) => resolve_publishers(own, purpose, reading),
+            None if !shared.publishers.is_empty() || purpose == KeystorePurpose::Signing => shared.publishers.clone(),
+            None => check_publishers(attesters.clone(), purpose, reading),
         };
         let recipient = match (fee_recipient, shared.fee_recipient) {
             (FeeRecipientField::Given(recipient), _) | (FeeRecipientField::Absent, Some(recipient)) => recipient,
@@ -170,7 +182,9 @@ impl ResolvedKeys {
             if !addresses.contains(&payer.address()) {
                 addresses.push(payer.address());
             }
-            self.publishers.entry(payer.address()).or_insert_with(|| payer.clone());
+            if let Signer::Deterministic(key) = payer {
+                self.publishers.entry(key.address()).or_insert_with(|| key.clone());
+            }
         }
         let coinbase = coinbase.or(shared.coinbase);
         for attester in attesters {

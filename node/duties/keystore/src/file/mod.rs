@@ -9,6 +9,7 @@ mod fuzz;
 mod merge;
 mod mnemonic;
 mod non_keystore;
+mod purpose;
 mod v3;
 mod value;
 
@@ -28,6 +29,7 @@ use crate::signer::Signer;
 pub use bls::BlsSource;
 use diagnostics::LoadDiagnostics;
 use non_keystore::NonKeystoreFile;
+pub use purpose::KeystorePurpose;
 
 /// The warning code for a file whose permissions give other users access.
 pub(super) const FILE_MODE_WARNING: &str = "keystore_mode";
@@ -47,7 +49,7 @@ pub struct UnboundKeystore {
 /// A problem in the keystore files that does not prevent loading. It contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeystoreWarning {
-    /// The machine-readable code: `keystore_mode`, `keystore_unused` or `keystore_recipient`.
+    /// The machine-readable code: `keystore_mode`, `keystore_unused`, `keystore_publisher` or `keystore_recipient`.
     pub code: &'static str,
     pub message: String,
 }
@@ -81,7 +83,7 @@ impl UnboundKeystore {
 }
 
 /// Loads a keystore file, or every `*.json` file of a directory in name order. Subdirectories are not searched.
-pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
+pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
     let unreadable = |source| KeystoreError::Unreadable { path: path.to_owned(), source };
     let files = match fs::metadata(path).map_err(unreadable)?.is_dir() {
         true => json_files(path).map_err(unreadable)?,
@@ -95,7 +97,7 @@ pub(crate) fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
     let signer = merge::default_signer(&parsed, &mut reading);
     let documents: Vec<_> =
         parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), &mut reading)).collect();
-    let resolved = merge::resolve(documents, &mut reading);
+    let resolved = merge::resolve(documents, purpose, &mut reading);
     if !reading.faults.is_empty() {
         return Err(KeystoreError::Invalid { faults: reading.faults });
     }

@@ -20,6 +20,10 @@ const ATTESTER_1: Address = address!("70997970C51812dc3A010C7d01b50e0d17dc79C8")
 const ATTESTER_2: Address = address!("3C44CdDdB6a900fa2b585dd299e03d12FA4293BC");
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";
 
+fn load(path: &Path) -> Result<UnboundKeystore, KeystoreError> {
+    super::load(path, KeystorePurpose::Sequencing)
+}
+
 /// A temporary directory of keystore files.
 struct Folder(TempDir);
 

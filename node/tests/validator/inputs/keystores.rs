@@ -1,0 +1,50 @@
+//! Tests the commands with keystores as operators and other tools write them.
+
+use serde_json::{Value, json};
+
+use super::replica_shell;
+use crate::host::{OperatorShell, RECIPIENT};
+
+/// A private key from the publicly known development mnemonic.
+const KEY: &str = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
+const ADDRESS: &str = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8";
+/// The error with which [`start`] ends if the keystore is accepted.
+const AFTER_THE_KEYSTORE: &str = "cannot listen on 127.0.0.1";
+
+/// Returns the shell of a replica whose keystore has one validator. `fields` are added to the keystore's top level.
+async fn shell_with(validator: Value, fields: Value) -> OperatorShell {
+    let host = replica_shell();
+    let mut keystore = json!({"schemaVersion": 2, "feeRecipient": RECIPIENT, "validators": [validator]});
+    keystore.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    host.write("keys/keystore.json", keystore);
+    host.run_json("cluster certificates --out cluster --replica 1=127.0.0.1:3").await;
+    host
+}
+
+/// Runs `ollin start` with a port that is taken, so that it ends right after it has loaded the keystore.
+async fn start(host: &OperatorShell, flags: &str) -> crate::host::FinishedCommand {
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    host.with("AZTEC_PORT", taken.local_addr().unwrap().port()).run(&format!("start {flags}")).await.assert_exit(1)
+}
+
+#[tokio::test]
+async fn a_command_asks_only_for_the_keys_that_it_uses() {
+    let remote = json!({"address": ADDRESS, "remoteSignerUrl": "http://127.0.0.1:1"});
+    for (validator, fields) in [
+        (json!({"attester": remote}), json!({})),
+        (json!({"attester": KEY, "publisher": remote}), json!({})),
+        (json!({"attester": KEY}), json!({"publisher": ADDRESS, "remoteSigner": "http://127.0.0.1:1"})),
+    ] {
+        let host = shell_with(validator, fields).await;
+        start(&host, "--node").await.assert_contains(AFTER_THE_KEYSTORE);
+        host.run("doctor --node --json").await.assert_omits("keystore_invalid");
+        host.run("keys check").await.assert_exit(0).assert_contains("--sequencer refuses");
+        assert_eq!(host.run_json("keys list").await["attesters"][0]["publishers"][0], ADDRESS.to_lowercase());
+        host.run("sequencer status").await.assert_contains("no L1 endpoint answered");
+
+        start(&host, "--node --sequencer").await.assert_contains("under `publisher`");
+        host.run("keys check --sequencer").await.assert_exit(3);
+    }
+    let elsewhere = json!({"attester": KEY, "publisher": {"path": "/on/the/official/node.json", "password": "x"}});
+    start(&shell_with(elsewhere, json!({})).await, "--node").await.assert_contains(AFTER_THE_KEYSTORE);
+}
