@@ -48,3 +48,22 @@ async fn a_command_asks_only_for_the_keys_that_it_uses() {
     let elsewhere = json!({"attester": KEY, "publisher": {"path": "/on/the/official/node.json", "password": "x"}});
     start(&shell_with(elsewhere, json!({})).await, "--node").await.assert_contains(AFTER_THE_KEYSTORE);
 }
+
+#[tokio::test]
+async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
+    let (zeros, bare) = (format!("0x{:040}", 0), format!("{:040}", 0));
+    for (validator, fields, field) in [
+        (json!({"attester": KEY, "coinbase": zeros}), json!({}), "validators[0].coinbase is zero"),
+        (json!({"attester": KEY, "coinbase": bare}), json!({}), "validators[0].coinbase is zero"),
+        (json!({"attester": KEY, "coinbase": zeros}), json!({"coinbase": ADDRESS}), "validators[0].coinbase is zero"),
+        (json!({"attester": KEY}), json!({"coinbase": zeros}), "json: coinbase is zero"),
+    ] {
+        let host = shell_with(validator, fields).await;
+        host.run("keys check").await.assert_exit(3).assert_contains(field);
+        host.run("doctor").await.assert_exit(2).assert_contains(field);
+        start(&host, "--node --sequencer").await.assert_contains(field).assert_omits(AFTER_THE_KEYSTORE);
+        start(&host, "--node").await.assert_contains(field).assert_contains(AFTER_THE_KEYSTORE);
+    }
+    let overridden = shell_with(json!({"attester": KEY, "coinbase": ADDRESS}), json!({"coinbase": zeros})).await;
+    overridden.run("keys check").await.assert_exit(0);
+}

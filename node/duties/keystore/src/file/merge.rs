@@ -34,6 +34,8 @@ pub(super) struct ResolvedKeys {
 struct MergedDefaults {
     publishers: Vec<Signer>,
     coinbase: Option<Address>,
+    /// The location of the default coinbase, for messages.
+    coinbase_place: Option<FieldLocation>,
     fee_recipient: Option<Fr>,
 }
 
@@ -94,7 +96,7 @@ fn merge_defaults(
     purpose: KeystorePurpose,
     reading: &mut LoadDiagnostics,
 ) -> (MergedDefaults, Vec<ValidatorEntry>) {
-    let mut shared = MergedDefaults { publishers: Vec::new(), coinbase: None, fee_recipient: None };
+    let mut shared = MergedDefaults { publishers: Vec::new(), coinbase: None, coinbase_place: None, fee_recipient: None };
     let mut validators = Vec::new();
     for document in documents {
         validators.extend(document.validators);
@@ -102,6 +104,7 @@ fn merge_defaults(
         shared.publishers.extend(resolve_publishers(defaults.publishers, purpose, reading));
         if let Some((place, coinbase)) = defaults.coinbase {
             set_or_check_equal(&mut shared.coinbase, &place, coinbase, reading);
+            shared.coinbase_place = Some(place);
         }
         if let Some((place, recipient)) = defaults.fee_recipient {
             set_or_check_equal(&mut shared.fee_recipient, &place, recipient, reading);
@@ -133,6 +136,18 @@ fn check_publishers(accounts: Vec<LocatedSigner>, purpose: KeystorePurpose, read
         }
     }
     accounts.into_iter().map(|account| account.signer).collect()
+}
+
+/// Reports a coinbase of zeros, with which L1 reverts every checkpoint (`Rollup__InvalidCoinbase`). It is only a warning where
+/// the coinbase is not used.
+fn report_zero_coinbase(place: &FieldLocation, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) {
+    let remedy = "L1 refuses every checkpoint with a coinbase of zeros: write your own address, or leave the field out to pay the attester";
+    let fault = place.fault("is zero", "the address that receives the rewards", remedy);
+    match purpose {
+        KeystorePurpose::Sequencing | KeystorePurpose::Validating if reading.faults.contains(&fault) => {}
+        KeystorePurpose::Sequencing | KeystorePurpose::Validating => reading.fault(fault),
+        KeystorePurpose::Signing | KeystorePurpose::Listing => reading.warn("keystore_coinbase", fault.to_string()),
+    }
 }
 
 fn set_or_check_equal<T: Copy + PartialEq + std::fmt::Display>(
@@ -186,7 +201,11 @@ impl ResolvedKeys {
                 self.publishers.entry(key.address()).or_insert_with(|| key.clone());
             }
         }
+        let coinbase_place = coinbase.map(|_| place.key("coinbase")).or_else(|| shared.coinbase_place.clone());
         let coinbase = coinbase.or(shared.coinbase);
+        if let Some(place) = coinbase_place.filter(|_| coinbase == Some(Address::ZERO)) {
+            report_zero_coinbase(&place, purpose, reading);
+        }
         for attester in attesters {
             let address = attester.signer.address();
             let entry = AttesterEntry {

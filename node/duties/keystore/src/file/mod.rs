@@ -49,7 +49,8 @@ pub struct UnboundKeystore {
 /// A problem in the keystore files that does not prevent loading. It contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeystoreWarning {
-    /// The machine-readable code: `keystore_mode`, `keystore_unused`, `keystore_publisher` or `keystore_recipient`.
+    /// The machine-readable code: `keystore_mode`, `keystore_unused`, `keystore_publisher`, `keystore_coinbase` or
+    /// `keystore_recipient`.
     pub code: &'static str,
     pub message: String,
 }
