@@ -56,7 +56,7 @@ diagnoses! {
         Fail KeystoreUnreadable: "point KEY_STORE_DIRECTORY at the keystore and let the replica's user read it; `ollin keys new` makes one",
         Fail KeystoreInvalid: "correct that field, until `ollin keys check` passes; give it --sequencer if the replica runs with that flag",
         Warn KeystoreExposed: "let only the replica's user read the file",
-        Warn FeesLost: "write the address of your Aztec account into feeRecipient",
+        Note FeesLost: "nothing needs to be done; feeRecipient may also hold the address of your Aztec account",
         Fail SignerSilent: "start the remote signer, load the key into it and let it accept this URL (Web3Signer: --http-host-allowlist), or correct remoteSignerUrl",
     }
     "clock" {

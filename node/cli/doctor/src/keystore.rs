@@ -22,7 +22,7 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
         Some(Ok(keystore)) => {
             let attesters: Vec<_> = keystore.attesters().cloned().collect();
             lines.push(CheckResult::ok("keystore", format!("valid, with {} attester(s)", attesters.len())));
-            lines.extend(keystore.warnings().iter().filter_map(|warning| match warning.code {
+            lines.extend(keystore.warnings().iter().chain(keystore.notes()).filter_map(|warning| match warning.code {
                 "keystore_mode" => Some(Diagnosis::KeystoreExposed.with_message(&warning.message)),
                 "keystore_recipient" if !settings.signs_only => Some(Diagnosis::FeesLost.with_message(&warning.message)),
                 _ => None,

@@ -24,18 +24,20 @@ pub(crate) struct CheckArgs {
 
 pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysError> {
     let purpose = if arguments.sequencer { KeystorePurpose::Sequencing } else { KeystorePurpose::Validating };
-    let (attesters, warnings, faults) = match Keystore::load_for(&arguments.keystore, purpose) {
-        Ok(keystore) => (keystore.attesters().count(), keystore.warnings().to_vec(), Vec::new()),
-        Err(KeystoreError::Invalid { faults }) => (0, Vec::new(), faults.into_iter().map(with_remedy).collect()),
+    let (attesters, warnings, notes, faults) = match Keystore::load_for(&arguments.keystore, purpose) {
+        Ok(keystore) => (keystore.attesters().count(), keystore.warnings().to_vec(), keystore.notes().to_vec(), Vec::new()),
+        Err(KeystoreError::Invalid { faults }) => (0, Vec::new(), Vec::new(), faults.into_iter().map(with_remedy).collect()),
         Err(error) => return Err(error.into()),
     };
     let answer = if json {
-        let warnings: Vec<_> = warnings.iter().map(|warning| json!({"code": warning.code, "message": warning.message})).collect();
-        json!({"valid": faults.is_empty(), "faults": Vec::from_iter(faults.iter().map(as_json)), "warnings": warnings})
-            .to_string()
+        let [warnings, notes] = [warnings, notes]
+            .map(|list| Vec::from_iter(list.iter().map(|entry| json!({"code": entry.code, "message": entry.message}))));
+        let listed = Vec::from_iter(faults.iter().map(as_json));
+        json!({"valid": faults.is_empty(), "faults": listed, "warnings": warnings, "notes": notes}).to_string()
     } else {
         let mut lines: Vec<_> = faults.iter().map(|fault| format!("fault: {fault}")).collect();
         lines.extend(warnings.iter().map(|warning| format!("warning: {}", warning.message)));
+        lines.extend(notes.iter().map(|note| format!("note: {}", note.message)));
         lines.push(match faults.len() {
             0 => format!("the keystore is valid, with {attesters} attester(s)"),
             count => format!("the keystore has {count} fault(s)"),

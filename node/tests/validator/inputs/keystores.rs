@@ -67,3 +67,19 @@ async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
     let overridden = shell_with(json!({"attester": KEY, "coinbase": ADDRESS}), json!({"coinbase": zeros})).await;
     overridden.run("keys check").await.assert_exit(0);
 }
+
+#[tokio::test]
+async fn what_the_guide_recommends_gets_at_most_a_note() {
+    let (zeros, bare) = (format!("0x{:064}", 0), format!("{:064}", 0));
+    for (validator, fields) in [
+        (json!({"attester": KEY, "feeRecipient": zeros}), json!({})),
+        (json!({"attester": KEY, "feeRecipient": bare}), json!({})),
+        (json!({"attester": KEY}), json!({"feeRecipient": zeros})),
+        (json!({"attester": {"eth": KEY, "bls": RECIPIENT}}), json!({})),
+    ] {
+        let host = shell_with(validator, fields).await;
+        host.run("keys check").await.assert_exit(0).assert_contains("note: ").assert_omits("warning");
+        host.run("doctor").await.assert_omits("WARN  keystore");
+        start(&host, "--node --sequencer").await.assert_contains(AFTER_THE_KEYSTORE).assert_omits("keystore_");
+    }
+}

@@ -14,6 +14,7 @@ use crate::fault::{FieldLocation, KeystoreFault};
 pub(super) struct LoadDiagnostics {
     pub(super) faults: Vec<KeystoreFault>,
     pub(super) warnings: Vec<KeystoreWarning>,
+    pub(super) notes: Vec<KeystoreWarning>,
 }
 
 impl LoadDiagnostics {
@@ -31,6 +32,10 @@ impl LoadDiagnostics {
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
+    }
+
+    pub(super) fn note(&mut self, code: &'static str, message: String) {
+        self.notes.push(KeystoreWarning { code, message });
     }
 
     pub(super) fn warn_about_mode(&mut self, file: &Path, metadata: &Metadata) {

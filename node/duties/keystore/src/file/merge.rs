@@ -183,14 +183,16 @@ impl ResolvedKeys {
         let recipient = match (fee_recipient, shared.fee_recipient) {
             (FeeRecipientField::Given(recipient), _) | (FeeRecipientField::Absent, Some(recipient)) => recipient,
             (FeeRecipientField::Absent, None) => {
-                let remedy = "put the address of your deployed Aztec account there";
+                let remedy = "put the address of your Aztec account there, or 0x and 64 zeros";
                 reading.fault(place.key("feeRecipient").fault("is missing", "an Aztec address", remedy));
                 return;
             }
             (FeeRecipientField::Faulty, _) => return,
         };
         if recipient == Fr::ZERO {
-            reading.warn("keystore_recipient", format!("{} is zero: fees are lost", place.key("feeRecipient")));
+            let message =
+                format!("{} is zero, which loses nothing: Aztec pays the fees to the coinbase", place.key("feeRecipient"));
+            reading.note("keystore_recipient", message);
         }
         let mut addresses: Vec<Address> = Vec::new();
         for payer in &payers {

@@ -44,6 +44,7 @@ pub struct UnboundKeystore {
     pub(crate) publishers: BTreeMap<Address, Key>,
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<KeystoreWarning>,
+    notes: Vec<KeystoreWarning>,
 }
 
 /// A problem in the keystore files that does not prevent loading. It contains no secret.
@@ -73,6 +74,11 @@ impl UnboundKeystore {
 
     pub fn warnings(&self) -> &[KeystoreWarning] {
         &self.warnings
+    }
+
+    /// Returns remarks on entries that Aztec's guide recommends, such as a fee recipient of zeros. They need no action.
+    pub fn notes(&self) -> &[KeystoreWarning] {
+        &self.notes
     }
 
     /// Returns the distinct codes of the warnings that the operator needs to act on. Only the file permission warning qualifies,
@@ -110,6 +116,7 @@ pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeyst
         publishers: resolved.publishers,
         bls: resolved.bls,
         warnings: reading.warnings,
+        notes: reading.notes,
     })
 }
 

@@ -184,14 +184,15 @@ fn addresses_are_read_as_the_official_node_reads_them() {
 }
 
 #[test]
-fn a_fee_recipient_is_a_field_element_and_zero_is_warned_about() {
+fn a_fee_recipient_is_a_field_element_and_zero_gets_a_note() {
     let with = |recipient: Value| keystore(json!([{"attester": KEY_0, "feeRecipient": recipient}]));
     assert_eq!(only_fault(&keystore(json!([{"attester": KEY_0}]))).field, "validators[0].feeRecipient");
     for wrong in [json!(format!("0x{}", "f".repeat(64))), json!("0x07"), json!(7), json!(ATTESTER_0.to_string())] {
         assert_eq!(only_fault(&with(wrong)).field, "validators[0].feeRecipient");
     }
     let zero = load_one(&with(json!(format!("0x{}", "0".repeat(64)))));
-    assert_eq!(zero.warnings().iter().map(|warning| warning.code).collect::<Vec<_>>(), ["keystore_recipient"]);
+    assert_eq!(zero.warnings(), []);
+    assert_eq!(zero.notes().iter().map(|warning| warning.code).collect::<Vec<_>>(), ["keystore_recipient"]);
 }
 
 #[test]
