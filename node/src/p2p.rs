@@ -52,7 +52,8 @@ impl P2pStatusView {
             );
         }
         for other in self.0.replicas_with_our_peer_key() {
-            let remedy = "give one of them another PEER_ID_PRIVATE_KEY, or remove its file p2p-private-key, and restart it";
+            let remedy =
+                "give one of them another PEER_ID_PRIVATE_KEY, or move its file p2p-private-key to a backup, and restart it";
             warn(
                 "peer_key_shared",
                 format!(

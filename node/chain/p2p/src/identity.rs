@@ -40,7 +40,7 @@ pub enum PeerKeyError {
     #[error("a peer key is {KEY_PREFIX} followed by 64 hexadecimal digits")]
     Form,
     /// The file does not contain a valid peer key.
-    #[error("{} holds no peer key ({KEY_PREFIX} and 64 hexadecimal digits): restore it, or remove it to get a new key", .0.display())]
+    #[error("{} holds no peer key ({KEY_PREFIX} and 64 hexadecimal digits): restore it, or move it to a backup to get a new key", .0.display())]
     Content(PathBuf),
     /// The file cannot be read or written.
     #[error("the peer key's file {} cannot be used: check its folder and rights, or set PEER_ID_PRIVATE_KEY_PATH", .path.display())]

@@ -159,7 +159,8 @@ fn small_number(min: u64, max: u64) -> impl Fn(&str) -> Result<usize, ExpectedVa
 }
 
 fn key_rule() -> ExpectedValue {
-    ExpectedValue::rule("08021220 followed by 64 hexadecimal digits").remedy("unset it, and the replica makes a key of its own")
+    ExpectedValue::rule("08021220 followed by 64 hexadecimal digits")
+        .remedy("keep a copy and unset it, and the replica makes a key of its own")
 }
 
 fn records(text: &str) -> Result<Vec<NodeRecord>, ExpectedValue> {

@@ -95,11 +95,11 @@ diagnoses! {
         Note BlobsUntried: "run the doctor again when the rollup has a new checkpoint",
     }
     "registration" {
-        Fail Unregistered: "`ollin sequencer register`, or take the attester out of the keystore",
+        Fail Unregistered: "`ollin sequencer register`, or move the attester from the keystore to a backup",
         Warn Queued: "wait; if nobody moves the queue, `ollin sequencer flush`",
         Warn Slashed: "find the cause before it is ejected: `ollin duties missed`, `ollin sequencer status`",
         Fail Zombie: "claim the stake with `ollin sequencer exit`; to validate again, register new keys",
-        Warn Exiting: "`ollin sequencer finalize` from that date on, then take the attester out of the keystore",
+        Warn Exiting: "`ollin sequencer finalize` from that date on, then move the attester from the keystore to a backup",
     }
     "funds" {
         Warn FundsLow: "send it ether, and keep it above 0.1 ETH",
@@ -113,7 +113,7 @@ diagnoses! {
         Fail NotListed: "set OLLIN_REPLICA_ID and OLLIN_WITNESS as cluster.json has them for this host",
         Fail CertificateForeign: "copy the folder that was made for this OLLIN_REPLICA_ID",
         Fail CertificateInvalid: "copy ca.pem, cert.pem and key.pem again from one folder, and check this host's date",
-        Warn ClusterKeyExposed: "`chmod 600 key.pem`, and keep ca-key.pem off the replicas",
+        Warn ClusterKeyExposed: "`chmod 600 key.pem`, and move ca-key.pem to a safe place off the replicas: it may be the only copy",
     }
     "ports" {
         Fail PortTaken: "stop what listens there, or set another port; if it is this replica, it is starting or hangs: see its log",
@@ -128,7 +128,7 @@ diagnoses! {
         Fail VerifierBroken: "set BB_BINARY_PATH to a bb 4.1.2 that runs on this host; docs/install.md says where to get one",
     }
     "p2p" {
-        Fail PeerKeyUnusable: "restore the file and let the replica's user read it, or remove it: the replica then makes a new key, and gets a new peer id",
+        Fail PeerKeyUnusable: "restore the file and let the replica's user read it, or move it to a backup: the replica then makes a new key, and gets a new peer id",
         Fail P2pPortTaken: "stop what listens there, or set another P2P_PORT; if it is this replica, it is starting or hangs: see its log",
         Warn P2pNotServed: "restart the replica with these settings; if it waits for L1, fix the L1 problems above",
         Note P2pPortUntold: "check P2P_IP and P2P_BROADCAST_PORT, open and forward the port for TCP and UDP, and try it from another host",

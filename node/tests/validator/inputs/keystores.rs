@@ -83,3 +83,18 @@ async fn what_the_guide_recommends_gets_at_most_a_note() {
         start(&host, "--node --sequencer").await.assert_contains(AFTER_THE_KEYSTORE).assert_omits("keystore_");
     }
 }
+
+#[tokio::test]
+async fn no_advice_destroys_what_may_be_the_only_copy_of_a_secret() {
+    let words = "word ".repeat(12);
+    for (validator, fields, advice) in [
+        (json!({"attester": KEY}), json!({"generatedMnemonic": words}), "write the words down"),
+        (json!({"attester": KEY}), json!({"schemaVersion": null, "keystore": {"generatedMnemonic": words}}), "keep this file"),
+        (json!({"attester": KEY, "withdrawerKey": KEY}), json!({}), "backup"),
+        (json!({"attester": {"eth": KEY, "blsKey": KEY}}), json!({}), "backup"),
+        (json!({"attester": [KEY, {"eth": KEY, "bls": RECIPIENT}]}), json!({}), "backup"),
+    ] {
+        let checked = shell_with(validator, fields).await.run("keys check").await;
+        checked.assert_exit(3).assert_contains(advice).assert_omits("remove").assert_omits("word word");
+    }
+}

@@ -12,6 +12,9 @@ use super::value;
 use crate::fault::FieldLocation;
 use crate::json::Json;
 
+/// The advice for an entry that has to go. The entry may be the only copy of a secret, so the advice is never just to remove it.
+pub(super) const MOVE_TO_BACKUP: &str = "move it to a backup outside the keystore, and keep that safe, as it may hold a secret";
+
 const VALIDATOR_FIELDS: [&str; 6] = ["attester", "coinbase", "publisher", "feeRecipient", "remoteSigner", "fundingAccount"];
 const FIELDS_1: [&str; 6] = ["schemaVersion", "validators", "slasher", "remoteSigner", "prover", "fundingAccount"];
 const FIELDS_2: [&str; 9] = [
@@ -106,7 +109,15 @@ pub(super) fn reject_unknown_fields(place: &FieldLocation, json: &Json, names: &
     let Json::Object(members) = json else { return };
     for (name, _) in members.iter().filter(|(name, _)| !names.contains(&name.as_str())) {
         let near = names.iter().find(|known| known.eq_ignore_ascii_case(name));
-        let remedy = near.map_or("remove it".to_owned(), |near| format!("write {near}"));
+        let remedy = match near {
+            Some(near) => format!("write {near}"),
+            // `aztec validator-keys new --json` shows the mnemonic only in this field.
+            None if name == "generatedMnemonic" => {
+                "it may be the only copy of your mnemonic: write the words down and keep them safe before you take it out"
+                    .to_owned()
+            }
+            None => format!("correct its name, or {MOVE_TO_BACKUP}"),
+        };
         // Hide a long field name, because it may be a secret that was pasted in the wrong place.
         let shown: String = match name.len() {
             0..=24 => name.escape_debug().collect(),
@@ -124,7 +135,12 @@ fn version(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) ->
         Some(other) => format!("is {}", other.kind()),
         None => "is missing".to_owned(),
     };
-    reading.fault(place.fault(found, "1 or 2, as a number", "write \"schemaVersion\": 1"));
+    // With staker output, `aztec validator-keys new --json` prints `{keystore, staker}`.
+    let remedy = match json.member("keystore") {
+        Some(_) => "keep this file safe outside the folder, and copy the value of its field `keystore` into a new file",
+        None => "write \"schemaVersion\": 1",
+    };
+    reading.fault(place.fault(found, "1 or 2, as a number", remedy));
     None
 }
 

@@ -13,7 +13,7 @@ use reqwest::Url;
 use super::account::{LocatedAccount, LocatedSigner};
 use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
-use super::document::{self, FeeRecipientField, KeystoreDocument, ValidatorEntry};
+use super::document::{self, FeeRecipientField, KeystoreDocument, MOVE_TO_BACKUP, ValidatorEntry};
 use super::purpose::KeystorePurpose;
 use crate::attester::AttesterEntry;
 use crate::fault::FieldLocation;
@@ -65,7 +65,7 @@ pub(super) fn resolve(documents: Vec<KeystoreDocument>, purpose: KeystorePurpose
     let mut provers = documents.iter().filter(|document| document.has_prover);
     if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
         let found = format!("is set, and in {} too", first.place.path().display());
-        reading.fault(second.place.key("prover").fault(found, "at most one prover in all files", "remove one"));
+        reading.fault(second.place.key("prover").fault(found, "at most one prover in all files", MOVE_TO_BACKUP));
     }
     let first = documents.first().map(|document| document.place.clone());
     let mut resolved = ResolvedKeys::default();
@@ -226,7 +226,7 @@ impl ResolvedKeys {
         let address = entry.address;
         if let Some(known) = self.places.get(&address) {
             let found = format!("is the attester {address}, which is {known} already");
-            reading.fault(attester.place.fault(found, "each attester once in all files", "remove one"));
+            reading.fault(attester.place.fault(found, "each attester once in all files", MOVE_TO_BACKUP));
             return;
         }
         self.bls.extend(attester.bls.map(|bls| (address, bls)));

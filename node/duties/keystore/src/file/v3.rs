@@ -39,8 +39,9 @@ pub(super) fn decrypt(
     let (text, metadata) = super::read(file).map_err(unreadable)?;
     reading.warn_about_mode(file, &metadata);
     let json = Json::parse(&text).map_err(|_| fault(format!("is {name}, which is not JSON"), "a JSON V3 key file", ""))?;
-    let stated =
-        check(&json).map_err(|rule| fault(format!("is {name}"), rule, "write the key file again with a current tool"))?;
+    let stated = check(&json).map_err(|rule| {
+        fault(format!("is {name}"), rule, "keep this file, and export its key to a new one with a current tool")
+    })?;
     let copy = copy_to_memory_file(&text).map_err(unreadable)?;
     let signer = PrivateKeySigner::decrypt_keystore(format!("/proc/self/fd/{}", copy.as_raw_fd()), password).map_err(|_| {
         fault(format!("is {name}, which the password does not open"), "the password of that file", "check password")

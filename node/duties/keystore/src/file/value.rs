@@ -31,7 +31,7 @@ pub(super) fn private_key(place: &FieldLocation, text: &str) -> Result<Key, Keys
     } else if text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         "write 0x in front"
     } else if text.split_whitespace().count() >= 12 {
-        "this looks like a recovery phrase: write {\"mnemonic\": \"...\"} in place of the list"
+        "this looks like a recovery phrase: write it as {\"mnemonic\": \"...\"}, without a list around it, and keep other keys in a validator of their own"
     } else {
         "copy the key again"
     };
