@@ -44,6 +44,12 @@ impl Json {
         members.iter().find(|(key, value)| key == name && !matches!(value, Self::Null)).map(|(_, value)| value)
     }
 
+    /// Returns the first member whose name is `name` in any letter case, as ethers finds the members of a key file.
+    pub(crate) fn member_in_any_case(&self, name: &str) -> Option<&Self> {
+        let Self::Object(members) = self else { return None };
+        members.iter().find(|(key, value)| key.eq_ignore_ascii_case(name) && !matches!(value, Self::Null)).map(|(_, value)| value)
+    }
+
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),

@@ -53,15 +53,10 @@ fn a_key_file_is_decrypted_only_with_parameters_within_reason() {
     let words = ["\"n\":", "\"r\":8", "\"p\":1", "\"dklen\":32", "18446744073709551615", "1073741824"];
     Fuzz::new("key-file").seeds([seed, pbkdf2.to_string().into_bytes()]).dictionary(&words).run(|bytes| {
         let Ok(json) = Json::parse(&String::from_utf8_lossy(bytes)) else { return };
-        if v3::check(&json).is_err() {
-            return;
+        match v3::KeyFile::parse(&json).map(|file| file.derivation) {
+            Ok(v3::Derivation::Scrypt(cost)) => assert!((128 * u128::from(cost.r())) << cost.log_n() <= 1 << 30),
+            Ok(v3::Derivation::Pbkdf2(_, rounds)) => assert!(rounds.get() <= 10_000_000),
+            Err(_) => {}
         }
-        let params = json.member("crypto").or_else(|| json.member("Crypto")).and_then(|crypto| crypto.member("kdfparams"));
-        let number = |name| match params.and_then(|params| params.member(name)) {
-            Some(Json::Number(number)) => *number,
-            _ => 0,
-        };
-        assert!(128 * u128::from(number("n")) * u128::from(number("r")) <= 1 << 30 || number("c") > 0);
-        assert!(number("c") <= 10_000_000);
     });
 }

@@ -334,6 +334,17 @@ fn json_v3_files_and_directories_are_opened_with_their_password() {
 }
 
 #[test]
+fn a_key_file_opens_whatever_tool_and_keyboard_it_was_made_with() {
+    let variants: Vec<Value> = serde_json::from_str(include_str!("../../fixtures/v3-variants.json")).unwrap();
+    let keys = Folder::new(&[]);
+    for variant in variants {
+        let account = json!({"path": keys.write("key.json", &variant["file"].to_string()), "password": variant["password"]});
+        let loaded = Folder::new(&[("keystore.json", &keystore(json!([validator(account)])))]).load();
+        assert_eq!(loaded.ok().map(|loaded| loaded.attesters().next().unwrap().address), Some(ATTESTER_0), "{}", variant["what"]);
+    }
+}
+
+#[test]
 fn a_json_v3_file_is_checked_before_and_after_it_is_opened() {
     let account = |path: &str, password: &str| keystore(json!([validator(json!({"path": path, "password": password}))]));
     let keys = Folder::new(&[]);
