@@ -3,7 +3,9 @@
 //! - [`out!`], [`outln!`] and [`errln!`] print without a panic if the reader has gone. See [`output`].
 //! - [`secret`] hides keys, mnemonics and passwords in messages.
 //! - [`path`] refuses paths that are surely not meant.
+//! - [`mnemonic`] explains why a pasted mnemonic is not accepted.
 
+pub mod mnemonic;
 pub mod output;
 pub mod path;
 pub mod secret;

@@ -22,6 +22,10 @@ impl Mnemonic {
     /// Parses a mnemonic, ignoring letter case and extra whitespace. The errors are built here because the BIP-39 library's
     /// errors quote the secret words.
     pub(crate) fn parse(text: &str) -> Result<Self, KeysError> {
+        if let Some(strays) = ollin_console::mnemonic::stray_characters(text) {
+            let expected = "only the words, separated by spaces";
+            return Err(KeysError::Content { flag: FLAG, found: format!("holds {strays}"), expected });
+        }
         let expected = "12, 15, 18, 21 or 24 English words of BIP-39: compare their spelling and order with your copy";
         let fault = |found| KeysError::Content { flag: FLAG, found, expected };
         let text = Zeroizing::new(text.to_ascii_lowercase());

@@ -98,3 +98,21 @@ async fn no_advice_destroys_what_may_be_the_only_copy_of_a_secret() {
         checked.assert_exit(3).assert_contains(advice).assert_omits("remove").assert_omits("word word");
     }
 }
+
+#[tokio::test]
+async fn a_pasted_mnemonic_is_refused_for_what_stands_between_its_words() {
+    let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+    let numbered: String = words.split(' ').zip(1..).map(|(word, number)| format!("{number}. {word} ")).collect();
+    for (pasted, cause) in [
+        (format!("\"{words}\""), "holds quotes"),
+        (format!("“{words}”"), "holds quotes"),
+        (words.replace(' ', ", "), "holds commas"),
+        (numbered, "holds numbers"),
+    ] {
+        let host = shell_with(json!({"attester": {"mnemonic": pasted}}), json!({})).await;
+        host.run("keys check").await.assert_exit(3).assert_contains(cause).assert_omits("winner");
+        host.write("words", pasted);
+        let line = format!("keys new --fee-recipient {RECIPIENT} --out new --count 1 --from-mnemonic words");
+        host.refused(&line, "content").await.assert_contains(cause).assert_omits("winner");
+    }
+}

@@ -74,13 +74,27 @@ impl MnemonicAccount {
                 // Discard the library's error, because it may quote a word of the secret phrase.
                 let Ok(signer) = signer else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
-                    let remedy = "check the number and the spelling of its words";
-                    reading.fault(place.key("mnemonic").fault(found, "a BIP-39 phrase in English with a right checksum", remedy));
+                    reading.fault(place.key("mnemonic").fault(
+                        found,
+                        "a BIP-39 phrase in English with a right checksum",
+                        self.remedy(),
+                    ));
                     return Vec::new();
                 };
                 keys.push(Key::from_secret(signer.into_credential()));
             }
         }
         keys
+    }
+
+    /// Returns the advice for a phrase from which no key can be derived.
+    fn remedy(&self) -> String {
+        let has_other_spacing = self.phrase.split(' ').any(|word| word.is_empty() || word.contains(char::is_whitespace));
+        match ollin_console::mnemonic::stray_characters(&self.phrase) {
+            Some(strays) => format!("it holds {strays}: write only the words, separated by spaces"),
+            None if has_other_spacing => "separate its words by single spaces".to_owned(),
+            None if self.phrase.contains(char::is_uppercase) => "write its words in lower case".to_owned(),
+            None => "check the number and the spelling of its words".to_owned(),
+        }
     }
 }
