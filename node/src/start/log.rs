@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::{Context, bail};
 use ollin_config::NodeConfig;
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role};
+use ollin_console::path::sought_in;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -12,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 /// mistake, and a replica that the cluster relies on to sign must have them.
 pub(super) fn check_kind(cluster: &ollin_config::ClusterConfig) -> anyhow::Result<()> {
     let path = cluster.directory.join("cluster.json");
-    let file = ClusterFile::load(&path)?;
+    let file = ClusterFile::load(&path).with_context(|| format!("OLLIN_CLUSTER_DIRECTORY{}", sought_in(&path)))?;
     let Some(own) = file.replica(cluster.replica) else { return Ok(()) };
     let said = if cluster.witness { MemberKind::Witness } else { MemberKind::Full };
     if own.kind != said {

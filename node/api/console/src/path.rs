@@ -53,6 +53,15 @@ pub fn parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| check(&path).map(|()| path))
 }
 
+/// Returns a remark, to follow a message about a file that cannot be read, that names the folder in which a relative path is
+/// sought. The remark is empty for an absolute path.
+pub fn sought_in(path: &Path) -> String {
+    let folder = std::env::current_dir().ok().filter(|_| path.is_relative());
+    folder
+        .map(|folder| format!(" (a relative path is sought in the working directory, {})", folder.display()))
+        .unwrap_or_default()
+}
+
 fn check_name(name: &str) -> Result<(), PathMistake> {
     name.split(' ').enumerate().try_for_each(|(index, word)| {
         let in_parentheses = word.strip_prefix('(').and_then(|word| word.split_once(')'));

@@ -23,6 +23,7 @@ use std::process::ExitCode;
 
 use alloy_primitives::Address;
 use anyhow::{Context, anyhow};
+use ollin_console::path::sought_in;
 use ollin_console::{errln, out, outln};
 use ollin_guard::interchange::Interchange;
 use ollin_protocol::units::Slot;
@@ -154,7 +155,7 @@ async fn import(arguments: &ImportArgs) -> Result<ExitCode, CliError> {
 
 /// Reads the text of an interchange file. An empty file and the output of `pg_dump` are refused here, with advice.
 fn read_interchange(file: &Path) -> Result<String, CliError> {
-    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let text = ollin_text::read(file).with_context(|| format!("{} cannot be read{}", file.display(), sought_in(file)))?;
     let fault = if text.trim().is_empty() {
         "is empty"
     } else if text.lines().any(|line| line.starts_with("-- PostgreSQL database")) {

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ollin_console::path::sought_in;
 use ollin_console::{out, outln, output, secret};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
@@ -169,7 +170,7 @@ fn client() -> anyhow::Result<Client> {
 
 pub(crate) fn with_key(request: RequestBuilder, file: Option<&Path>) -> anyhow::Result<RequestBuilder> {
     let Some(file) = file else { return Ok(request) };
-    let key = ollin_text::read(file).with_context(|| format!("the admin key in {}", file.display()))?;
+    let key = ollin_text::read(file).with_context(|| format!("the admin key in {}{}", file.display(), sought_in(file)))?;
     Ok(request.header("x-api-key", key.trim()))
 }
 

@@ -179,7 +179,9 @@ fn database_name(text: &str) -> Result<String, ExpectedValue> {
 fn existing_file(text: &str, remedy: &str) -> Result<PathBuf, ExpectedValue> {
     let path = if ollin_console::secret::is_key(text) { PathBuf::from(text) } else { parse::path(text)? };
     match path.try_exists() {
-        Ok(false) => Err(ExpectedValue::rule("a file that exists").remedy(remedy)),
+        Ok(false) => {
+            Err(ExpectedValue::rule(format!("a file that exists{}", ollin_console::path::sought_in(&path))).remedy(remedy))
+        }
         Ok(true) | Err(_) => Ok(path),
     }
 }

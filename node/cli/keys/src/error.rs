@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use alloy::primitives::Address;
+use ollin_console::path::sought_in;
 use ollin_keystore::KeystoreError;
 
 /// An error that stopped an `ollin keys` command. No file was kept and no result was printed.
@@ -32,10 +33,10 @@ pub enum KeysError {
     Bls { attester: Address, found: String },
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
-    /// The file given with the named flag cannot be read. The error omits the path, because the operator may have typed the
+    /// The file given with the named flag cannot be read. The message omits the path, because the operator may have typed the
     /// secret itself in place of a path.
-    #[error("the file of {0} cannot be read (give the name of a file, or - for standard input)")]
-    Read(&'static str, #[source] io::Error),
+    #[error("the file of {0} cannot be read{folder} (give the name of a file, or - for standard input)", folder = sought_in(.1))]
+    Read(&'static str, PathBuf, #[source] io::Error),
     #[error("{0} cannot be written, and nothing was kept")]
     Write(PathBuf, #[source] io::Error),
     /// The mnemonic yields no valid key at this index. The probability is 2^-127 for each key.

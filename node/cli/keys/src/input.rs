@@ -55,7 +55,7 @@ pub fn private_key(flag: &'static str, path: &Path) -> Result<PrivateKeySigner, 
 /// errors.
 pub(crate) fn text(flag: &'static str, path: &Path) -> Result<Zeroizing<String>, KeysError> {
     let text = if path == Path::new("-") { read(io::stdin()) } else { File::open(path).and_then(read) };
-    text.map_err(|error| KeysError::Read(flag, error))
+    text.map_err(|error| KeysError::Read(flag, path.to_owned(), error))
 }
 
 /// Reads at most `FILE_BYTES_MAX` bytes of text into a string that is zeroed when dropped. Longer input is an error.

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use alloy::primitives::Address;
+use ollin_console::path::sought_in;
 use ollin_console::secret;
 use ollin_keystore::{AttesterEntry, BlsSource, Keystore, KeystorePurpose, UnboundKeystore};
 use serde_json::{Value, json};
@@ -47,7 +48,9 @@ fn bls_key(keystore: &UnboundKeystore, attester: Address) -> Result<BlsKey, Keys
         BlsSource::File { path, password } => {
             let fault = |what: &str| fault(&format!("is in {}, which {what}", secret::hide(&path.to_string_lossy())));
             let password = password.as_ref().ok_or_else(|| fault("has no password in the keystore"))?;
-            let text = File::open(path).and_then(input::read).map_err(|error| fault(&format!("cannot be read ({error})")))?;
+            let text = File::open(path)
+                .and_then(input::read)
+                .map_err(|error| fault(&format!("cannot be read ({error}){}", sought_in(path))))?;
             key_file::decrypt_bls(&text, password, key_file::ROUNDS_MAX).map_err(|error| fault(&error.to_string()))
         }
     }

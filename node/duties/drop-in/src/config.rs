@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ollin_console::path::sought_in;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -45,12 +46,12 @@ pub enum PortsError {
     #[error("{CERTIFICATE} and {KEY} go together: set both or neither")]
     IncompleteKeyPair,
     /// The certificate file or the key file cannot be read.
-    #[error("{setting} is {}, which is not a readable PEM file of that kind: name the file that `ollin cluster certificates` has written", path.display())]
+    #[error("{setting} is {}{}, which is not a readable PEM file of that kind: name the file that `ollin cluster certificates` has written", path.display(), sought_in(path))]
     Pem { setting: &'static str, path: PathBuf, source: pem::Error },
     /// The TLS library rejects the combination of certificate and key.
     #[error("{CERTIFICATE} and {KEY} cannot be used together: name the two files of one pair")]
     Pair(#[from] rustls::Error),
-    #[error("{SECRET_FILE} is {}, which cannot be used", path.display())]
+    #[error("{SECRET_FILE} is {}{}, which cannot be used", path.display(), sought_in(path))]
     Secrets { path: PathBuf, source: SecretsError },
     /// The address is already in use, or does not belong to this host.
     #[error("cannot listen on {address}: stop the process that listens there, or change {setting}")]

@@ -5,11 +5,13 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ollin_console::path::sought_in;
+
 /// An error from loading a keystore.
 #[derive(Debug, thiserror::Error)]
 pub enum KeystoreError {
     /// The path does not exist or cannot be read.
-    #[error("the keystore {} cannot be read: check KEY_STORE_DIRECTORY and the owner of the file", path.display())]
+    #[error("the keystore {} cannot be read{}: check KEY_STORE_DIRECTORY and the owner of the file", path.display(), sought_in(path))]
     Unreadable { path: PathBuf, source: io::Error },
     /// The directory contains no keystore files.
     #[error("{} holds no *.json file, expected at least one keystore file", path.display())]

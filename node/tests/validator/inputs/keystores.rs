@@ -116,3 +116,19 @@ async fn a_pasted_mnemonic_is_refused_for_what_stands_between_its_words() {
         host.refused(&line, "content").await.assert_contains(cause).assert_omits("winner");
     }
 }
+
+#[tokio::test]
+async fn a_relative_path_that_is_not_found_names_the_folder_that_it_was_sought_in() {
+    let host = shell_with(json!({"attester": {"path": "key.json", "password": "x"}}), json!({})).await;
+    let folder = format!("working directory, {})", host.path(".").canonicalize().unwrap().display());
+    for line in [
+        "keys check",
+        "keys list missing",
+        "status --url http://127.0.0.1:1 --api-key-file missing",
+        "start --node --cluster-directory missing",
+        &format!("keys new --fee-recipient {RECIPIENT} --count 1 --from-mnemonic missing"),
+    ] {
+        host.run(line).await.assert_contains(&folder);
+    }
+    host.run("keys check /missing").await.assert_omits("working directory");
+}

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, hex};
+use ollin_console::path::sought_in;
 use ollin_console::secret;
 use ollin_protocol::field::Fr;
 use reqwest::Url;
@@ -121,7 +122,7 @@ pub(super) fn describe_secret(text: &str) -> String {
 
 /// Describes, for an error message, a path that cannot be read. It may be a key that was written in place of the path.
 pub(super) fn describe_unreadable(path: &Path, error: &std::io::Error) -> String {
-    format!("is {}, which cannot be read ({error})", secret::hide(&path.to_string_lossy()))
+    format!("is {}, which cannot be read ({error}){}", secret::hide(&path.to_string_lossy()), sought_in(path))
 }
 
 /// Describes, for an error message, the value of a field that is not secret. A long value might be a misplaced key, so at most
