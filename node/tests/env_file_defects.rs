@@ -98,6 +98,21 @@ fn a_store_in_a_folder_of_such_a_name_stays_in_use() {
 }
 
 #[test]
+fn a_flag_of_the_official_node_is_refused_with_what_to_do() {
+    for (line, advice) in [
+        ("start --node --sync-mode snapshot", "Ollin has no such setting: leave it out"),
+        ("doctor --snapshots-urls=https://a.example", "Ollin has no such setting: leave it out"),
+        ("start --node --pxe", "a program that Ollin does not replace"),
+        ("start --proverNode.maxJobs 1", "a program that Ollin does not replace"),
+        ("start --l1-consensus-host-api-keys x", "set L1_CONSENSUS_HOST_API_KEYS"),
+        ("start --sequencer.coinbase x", "set the official variable"),
+        ("start --p2p-enabled true", "--p2p-enabled=true"),
+    ] {
+        says(&mut ollin(&Vec::from_iter(line.split(' '))), 2, advice);
+    }
+}
+
+#[test]
 fn a_variable_that_is_not_utf_8_is_ignored_unless_it_is_a_setting() {
     let latin = OsStr::from_bytes(b"/caf\xe9");
     says(ollin(&PRINT).env("OLDPWD", latin).env(latin, "1"), 0, "data_directory");

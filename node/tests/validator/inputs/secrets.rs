@@ -33,6 +33,7 @@ async fn an_argument_that_is_out_of_place_is_named_by_its_position_unless_it_is_
         ("keys new SwordFish", "argument 3"),
         ("keys new --count=SwordFish", "argument 3"),
         ("keys check --password:SwordFish", "argument 3"),
+        ("cluster create --family SwordFish", "argument 4"),
         ("SwordFish", "argument 1"),
         ("keys new --password=SwordFish", "'--password'"),
         ("keys new --count many", "'many'"),
