@@ -85,7 +85,7 @@ pub struct NodeConfig {
     pub votes: ollin_votes::VotesConfig,
     /// This replica's identity in the cluster and its Raft settings.
     pub cluster: ClusterConfig,
-    /// The IP address at which other hosts reach this host (`P2P_IP`). It is read even if p2p is off.
+    /// The IP address at which other hosts reach this host (`P2P_IP`). If p2p is off, an invalid value is ignored.
     pub external_ip: Option<std::net::IpAddr>,
     /// The p2p network settings. `None` if this replica does not use p2p.
     pub p2p: Option<P2pConfig>,
@@ -164,9 +164,8 @@ impl NodeConfig {
                 "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
             );
         }
-        let external_ip = reader.optional("p2p.ip", parse::external_ip);
-        let p2p =
-            P2pConfig::read(&mut reader, &mut notes, (data_directory.as_deref(), external_ip), modules.sequencer && !is_witness);
+        let external_ip = reader.if_valid("p2p.ip", parse::external_ip);
+        let p2p = P2pConfig::read(&mut reader, &mut notes, data_directory.as_deref(), modules.sequencer && !is_witness);
         let network = network::review(&layers, &mut reader, modules);
         let archive_cache_mib: Option<u64> = reader.required("archive.cache_mib", parse::number(8, 1 << 20));
         let copy_kib: Option<u64> = reader.required("archive.copy_kib_per_second", parse::number(1, 1 << 30));

@@ -33,10 +33,9 @@ impl P2pConfig {
     pub(crate) fn read(
         reader: &mut SettingsReader<'_>,
         notes: &mut Vec<String>,
-        (data_directory, ip): (Option<&Path>, Option<IpAddr>),
+        data_directory: Option<&Path>,
         builds: bool,
     ) -> Option<Self> {
-        let port = reader.required("p2p.port", parse::port);
         // Check this first, so that a replica without p2p starts even if the remaining p2p settings are invalid.
         let is_enabled = reader.required("p2p.enabled", parse::switch)?;
         if !is_enabled || !builds {
@@ -44,6 +43,8 @@ impl P2pConfig {
             return None;
         }
         refuse_validators_only(reader);
+        let port = reader.required("p2p.port", parse::port);
+        let ip = reader.optional("p2p.ip", parse::external_ip);
         let external_ip = ip.and_then(|ip| ipv4(ip).inspect_err(|expected| reader.refuse("p2p.ip", expected.clone())).ok());
         let listen_ip = reader.required("p2p.listen_address", |text| ipv4(parse::ip(text)?));
         let external_port = reader.optional("p2p.broadcast_port", parse::port).or(port);

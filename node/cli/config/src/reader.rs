@@ -43,6 +43,11 @@ impl<'a> SettingsReader<'a> {
         }
     }
 
+    /// Parses a setting that the replica can do without. An invalid value is returned as `None`, and is not recorded as an error.
+    pub(crate) fn if_valid<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, ExpectedValue>) -> Option<T> {
+        parse(&self.layers.get(key)?.text).ok()
+    }
+
     /// Checks whether a setting has a value, valid or not. A default counts as a value.
     pub(crate) fn is_set(&self, key: &str) -> bool {
         self.layers.get(key).is_some()

@@ -209,6 +209,7 @@ fn all_faults_are_reported_at_once_with_key_value_and_rule() {
     let found = faults(&with(&[
         ("AZTEC_PORT", "70000"),
         ("ETHEREUM_HOSTS", "[your L1 execution endpoint, or a comma separated list if you have multiple]"),
+        ("P2P_ENABLED", "true"),
         ("P2P_IP", "[your external IP address]"),
         ("OLLIN_ELECTION_TIMEOUT_MS", "80"),
         ("REGISTRY_CONTRACT_ADDRESS", "0x5FbDB2315678afecb367f032d93F642f64180aa4"),
@@ -483,6 +484,15 @@ fn a_blocks_allocation_keeps_its_decimals() {
     assert_eq!([percent(&[]), percent(&[(NAME, "1.55")]), percent(&[(NAME, "2")])], [120, 155, 200]);
     for wrong in ["0", "0.9", "1.001", "1,2"] {
         assert!(only_fault(&[(NAME, wrong)]).contains("expected a factor from 1 to 100"), "{wrong}");
+    }
+}
+
+#[test]
+fn no_p2p_setting_stops_a_replica_that_has_p2p_off() {
+    for setting in [("P2P_IP", "0.0.0.0"), ("P2P_IP", "::"), ("P2P_IP", "node.example"), ("P2P_PORT", "tcp://10.96.0.7:40400")] {
+        let config = NodeConfig::load(&request(), &with(&[setting])).unwrap();
+        assert!(config.notes.iter().any(|note| note.contains(setting.0) && note.contains("p2p is off")), "{setting:?}");
+        assert!(only_fault(&[("P2P_ENABLED", "true"), setting]).contains(setting.0));
     }
 }
 

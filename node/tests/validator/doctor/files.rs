@@ -12,7 +12,7 @@ use super::fixture::DoctorFixture;
 use crate::cluster::UNUSED;
 
 pub(super) async fn settings_and_disk(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
-    let unfilled = host.with("P2P_IP", "[your external IP address]");
+    let unfilled = host.with("P2P_ENABLED", true).with("P2P_IP", "[your external IP address]");
     patient.expect_diagnoses(&unfilled, &[Diagnosis::Setting]).await.assert_exit(2).assert_contains("P2P_IP");
     unfilled.run("doctor").await.assert_contains("FAIL  settings").assert_contains("-> correct it").assert_omits("\u{1b}");
     patient.expect_diagnoses(&host.with("DATA_DIRECTORY", "admin.key/data"), &[Diagnosis::DiskUnwritable]).await;
