@@ -1,7 +1,5 @@
 //! Derives the signing log's configuration from the node's settings, and detects when the log stops.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
 use anyhow::{Context, bail};
 use ollin_config::NodeConfig;
 use ollin_consensus::{ClusterFile, ConsensusConfig, MemberKind, Role};
@@ -25,19 +23,7 @@ pub(super) fn check_kind(cluster: &ollin_config::ClusterConfig) -> anyhow::Resul
 
 pub(super) fn consensus_config(config: &NodeConfig) -> anyhow::Result<ConsensusConfig> {
     let cluster = &config.cluster;
-    let listen = match cluster.listen {
-        Some(listen) => listen,
-        None => {
-            let path = cluster.directory.join("cluster.json");
-            let file = ClusterFile::load(&path)?;
-            let own = file.replica(cluster.replica);
-            let own =
-                own.with_context(|| format!("OLLIN_REPLICA_ID is {}, expected an id in {}", cluster.replica, path.display()))?;
-            let port = own.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-            let port = port.with_context(|| format!("{} in {}: no port", own.address, path.display()))?;
-            SocketAddr::from((Ipv4Addr::UNSPECIFIED, port))
-        }
-    };
+    let listen = cluster.listen_address()?;
     let data_directory = config.data_directory.join("consensus");
     let mut consensus = ConsensusConfig::new(data_directory, cluster.directory.clone(), cluster.replica, listen);
     consensus.set_timers(cluster.timers);

@@ -16,6 +16,7 @@
 //!
 //! All errors are reported at once, and nothing that an operator sets is silently ignored.
 
+mod cluster_listen;
 mod companion;
 mod fault;
 mod layer;
@@ -100,7 +101,7 @@ pub struct NodeConfig {
     pub rules: ollin_consensus::SupportedRules,
     /// Warnings about the configuration, such as variables that are set but unused. They are logged once at startup.
     pub notes: Vec<String>,
-    /// What the network has contributed to the settings.
+    /// The summary of the network's defaults, and the warnings about them.
     pub network: NetworkSettings,
     printed: String,
 }

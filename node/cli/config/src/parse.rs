@@ -141,7 +141,9 @@ pub(crate) fn port(text: &str) -> Result<u16, ExpectedValue> {
     text.parse().ok().filter(|port| *port != 0).ok_or_else(|| ExpectedValue::rule("a port from 1 to 65535"))
 }
 
+/// Parses an IP address. It may be in brackets, as an IPv6 address is in a URL.
 pub(crate) fn ip(text: &str) -> Result<IpAddr, ExpectedValue> {
+    let text = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     text.parse().map_err(|_| ExpectedValue::rule("an IPv4 or IPv6 address"))
 }
 
@@ -160,7 +162,7 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, ExpectedValue> {
     address
         .ok()
         .filter(|address| address.port() != 0)
-        .ok_or_else(|| ExpectedValue::rule("an address and port such as 0.0.0.0:7000"))
+        .ok_or_else(|| ExpectedValue::rule("an address and port such as 0.0.0.0:7000 or [::]:7000"))
 }
 
 /// Parses an L1 address. A mixed-case address must have a valid EIP-55 checksum.

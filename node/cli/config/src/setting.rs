@@ -291,7 +291,11 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text("cluster.witness", "OLLIN_WITNESS", "Vote and hold no keys; its cluster.json must say so too").switch().default("false"),
     text("cluster.directory", "OLLIN_CLUSTER_DIRECTORY", "Holds cluster.json, ca.pem, cert.pem and key.pem")
         .flag("cluster-directory"),
-    text("cluster.listen", "OLLIN_CLUSTER_LISTEN", "Where other replicas connect; default 0.0.0.0 and the port in cluster.json"),
+    text(
+        "cluster.listen",
+        "OLLIN_CLUSTER_LISTEN",
+        "Where other replicas connect; default: all interfaces, the port in cluster.json",
+    ),
     text(
         "cluster.timer_profile",
         "OLLIN_TIMER_PROFILE",

@@ -33,8 +33,7 @@ pub(crate) async fn examine(
     cluster: &ClusterDirectoryContents,
     status: Option<&RawClusterStatus>,
 ) -> Vec<CheckResult> {
-    let port = cluster.own.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    let Some(listen) = settings.cluster_listen.or(port.map(|port: u16| (Ipv4Addr::UNSPECIFIED, port).into())) else {
+    let Some(listen) = settings.cluster_listen else {
         return vec![Diagnosis::ClusterFiles.with_message(format!("{} in cluster.json has no port", cluster.own.address))];
     };
     // Skip replicas that are no longer members, because `cluster.json` still lists them.
@@ -53,7 +52,7 @@ pub(crate) async fn examine(
     }
     if !lines.is_empty() {
         let running = lines.iter().filter(|line| line.verdict == Severity::Ok).count();
-        lines.push(check_inbound(listen.port(), &cluster.own, running).await);
+        lines.push(check_inbound(listen, &cluster.own, running).await);
     }
     if let Some(ip) = settings.external_ip {
         let address = SocketAddr::new(ip, settings.public.port());
@@ -85,7 +84,9 @@ pub(crate) fn local(mut address: SocketAddr) -> SocketAddr {
 /// Checks that nothing listens at `address`, by trying to connect. Binding could take the port away from a replica that is just
 /// starting.
 async fn check_port_is_free(address: SocketAddr) -> CheckResult {
-    match connect(local(address)).await {
+    // A listener on `[::]` also needs the port for IPv4.
+    let ipv4 = (address.ip() == Ipv6Addr::UNSPECIFIED).then(|| SocketAddr::from((Ipv4Addr::LOCALHOST, address.port())));
+    match connect(Vec::from_iter(ipv4.into_iter().chain([local(address)])).as_slice()).await {
         Ok(_) => Diagnosis::PortTaken.with_message(format!("something listens at {address}, and this replica does not answer")),
         Err(_) => CheckResult::ok("ports", format!("nothing else listens at {address}")),
     }
@@ -121,7 +122,8 @@ async fn verify_certificate(stream: TcpStream, other: &ReplicaAddress, cluster: 
 ///
 /// Any such connection is assumed to come from a member, because members keep their connections open and other clients are
 /// disconnected within seconds. The source address cannot identify the member behind NAT.
-async fn check_inbound(port: u16, own: &ReplicaAddress, others_running: usize) -> CheckResult {
+async fn check_inbound(listen: SocketAddr, own: &ReplicaAddress, others_running: usize) -> CheckResult {
+    let port = listen.port();
     for _ in 0..INBOUND_POLLS {
         match connections_to(port) {
             Ok(0) if others_running > 0 => tokio::time::sleep(INBOUND_POLL_INTERVAL).await,
@@ -132,8 +134,15 @@ async fn check_inbound(port: u16, own: &ReplicaAddress, others_running: usize) -
             Ok(count) => return CheckResult::ok("ports", format!("port {port} is reached: {count} connection(s) have come in")),
         }
     }
-    Diagnosis::NoInbound
-        .with_message(format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address))
+    let message = format!("{others_running} other replica(s) run, and none gets through {} to port {port}", own.address);
+    Diagnosis::NoInbound.with_message(match own.address.parse::<SocketAddr>() {
+        Ok(own) if own.is_ipv6() != listen.is_ipv6() && listen.ip() != Ipv6Addr::UNSPECIFIED => {
+            format!(
+                "{message}: this replica listens on {listen}, which is another IP version; set OLLIN_CLUSTER_LISTEN=[::]:{port}"
+            )
+        }
+        Ok(_) | Err(_) => message,
+    })
 }
 
 fn connections_to(port: u16) -> io::Result<usize> {

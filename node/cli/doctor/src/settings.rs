@@ -35,7 +35,7 @@ pub struct DoctorSettings {
     pub rollup: Option<RollupSettings>,
     /// The directory that holds `cluster.json` and the certificates.
     pub cluster_directory: PathBuf,
-    /// The listen address for connections from other replicas. `None` means the port in this replica's entry in `cluster.json`.
+    /// The listen address for connections from other replicas. `None` if it should come from `cluster.json`, and cannot.
     pub cluster_listen: Option<SocketAddr>,
     pub public: SocketAddr,
     pub admin: SocketAddr,
