@@ -8,6 +8,7 @@ mod cluster;
 #[allow(dead_code, reason = "the validator tests use the rest")]
 #[path = "../validator/host.rs"]
 mod host;
+mod node_urls;
 mod nothing_to_import;
 mod server;
 

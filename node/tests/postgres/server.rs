@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -17,7 +17,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct PostgresTestServer {
     child: Child,
     port: u16,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Drop for PostgresTestServer {
@@ -44,13 +44,29 @@ impl PostgresTestServer {
         command.arg("-D").arg(&data).args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"]);
         command.args(["-c", "unix_socket_directories=", "-c", "fsync=off"]);
         let child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        let server = Self { child, port, _directory: directory };
+        let server = Self { child, port, directory };
         let deadline = Instant::now() + START_TIMEOUT;
         while !server.psql("postgres", "SELECT 1").0 {
             assert!(Instant::now() < deadline, "PostgreSQL is not ready");
             std::thread::sleep(Duration::from_millis(50));
         }
         server
+    }
+
+    /// Writes files into the server's data directory, and waits until the server has applied them and the new `setting`.
+    pub(crate) fn reconfigure(&self, files: &[(&str, &str)], (setting, value): (&str, &str)) {
+        for (name, text) in files {
+            let path = self.directory.path().join("data").join(name);
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+            own(&path);
+        }
+        self.execute("postgres", &format!("ALTER SYSTEM SET {setting} = '{value}'"));
+        self.execute("postgres", "SELECT pg_reload_conf()");
+        let deadline = Instant::now() + START_TIMEOUT;
+        while self.psql("postgres", &format!("SHOW {setting}")).1 != value {
+            assert!(Instant::now() < deadline, "PostgreSQL does not set {setting}");
+        }
     }
 
     pub(crate) fn url(&self, role: &str) -> String {

@@ -81,8 +81,8 @@ pub struct ImportArgs {
     #[arg(required_unless_present = "from_postgres", conflicts_with = "from_postgres")]
     pub(crate) file: Option<PathBuf>,
     /// Import from the official HA signers' PostgreSQL table validator_duties instead of a file. One transaction revokes their
-    /// write privileges and reads the table. Connect as the table's owner or as a superuser. The URL may contain sslmode and
-    /// sslrootcert
+    /// write privileges and reads the table. Connect as the table's owner or as a superuser. The URL and the PG* variables
+    /// mean the same as for the official nodes
     #[arg(long, value_name = "URL", requires = "l1_chain_id", hide_env_values = true, env = "OLLIN_FROM_POSTGRES")]
     pub(crate) from_postgres: Option<String>,
     /// L1 chain id of the rollup whose duties --from-postgres imports. The table does not record it
