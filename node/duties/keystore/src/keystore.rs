@@ -18,6 +18,7 @@ use ollin_protocol::units::{ReplicaId, SigningRoot};
 use parking_lot::Mutex;
 
 use crate::attester::AttesterEntry;
+use crate::failed_signatures::FailedSignatures;
 use crate::fault::KeystoreError;
 use crate::file::{self, KeystorePurpose, UnboundKeystore};
 use crate::key::{Key, LocalKeyError};
@@ -43,6 +44,7 @@ pub struct Keystore {
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
     /// latest reason.
     pub(crate) unreachable: Mutex<BTreeMap<Address, (u32, String)>>,
+    pub(crate) failed: FailedSignatures,
     pub(crate) outlets: OutletWriter,
 }
 
@@ -124,6 +126,7 @@ impl UnboundKeystore {
             publishers: self.publishers,
             client: OnceLock::new(),
             unreachable: Mutex::default(),
+            failed: FailedSignatures::default(),
             outlets,
         }
     }
@@ -246,6 +249,7 @@ impl Keystore {
     /// Local keys sign in parallel on all cores, and requests to remote signers run concurrently. The calling thread is blocked
     /// during local signing, which takes about 0.1 ms of one core for each signature.
     pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<SignedDuty, SignError>> {
+        let duties: Vec<Duty> = grants.iter().map(|grant| *grant.duty()).collect();
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
             match self.signer(grant.duty().attester) {
@@ -260,6 +264,9 @@ impl Keystore {
             .map(|(place, grant, remote)| async move { (place, self.sign_remotely(remote, &grant, None, deadline).await) });
         answers.extend(join_all(asked).await);
         answers.sort_unstable_by_key(|(place, _)| *place);
+        for (duty, (_, answer)) in duties.into_iter().zip(&answers) {
+            self.failed.note(duty, answer.as_ref().err());
+        }
         answers.into_iter().map(|(_, answer)| answer).collect()
     }
 

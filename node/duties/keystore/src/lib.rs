@@ -26,6 +26,7 @@
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
 mod attester;
+mod failed_signatures;
 mod fault;
 mod file;
 #[cfg(test)]
