@@ -18,7 +18,7 @@ use ollin_config::NodeConfig;
 use ollin_consensus::{SigningLog, require_unused};
 use ollin_drop_in::Ports;
 use ollin_duty_monitor::audit_file::AuditFiles;
-use ollin_duty_monitor::missed;
+use ollin_duty_monitor::missed::DutyFeeds;
 use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
 use ollin_l1::RollupId;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin;
 use crate::p2p::P2pStatusView;
-use crate::status::{self, StatusFeed};
+use crate::status::{self, CertificateExpiry, StatusFeed};
 use engines::Engines;
 use http::HttpPorts;
 use official::OfficialPortsHandle;
@@ -178,15 +178,15 @@ impl ReplicaRuntime {
         let StartupResources { outlets, keystore, ports, http, p2p, verifier } = resources;
         let keystore_warnings = keystore.actionable_warnings();
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
-        let leading = self.spawn_leader_policy(chain.clone(), reports);
-        let (missed, building) = match &chain {
-            Some(chain) => self.engines().spawn_duty_tasks(chain, &leading, p2p.as_ref(), verifier)?,
-            None => (missed::empty_feed(self.log.replica()), None),
+        let leading = self.spawn_leader_policy(chain.clone(), reports.clone());
+        let activity = ports.as_ref().map(Ports::activity);
+        let (DutyFeeds { missed, streak }, building) = match &chain {
+            Some(chain) => self.engines().spawn_duty_tasks(chain, (&leading, activity.clone()), p2p.as_ref(), verifier)?,
+            None => (DutyFeeds::empty(self.log.replica()), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let votes = building.as_ref().map(|building| building.votes.clone());
         let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
-        let activity = ports.as_ref().map(Ports::activity);
         let serving = ports
             .zip(chain.as_ref())
             .zip(reached)
@@ -207,6 +207,9 @@ impl ReplicaRuntime {
             started_without_l1: config.l1.is_some() && chain.is_none(),
             keystore_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
+            certificates: CertificateExpiry::read_all(config),
+            streak,
+            reports,
             peering: gossip.clone().map(P2pStatusView),
             wants_p2p: p2p.is_some(),
             leadership: leading.view(),

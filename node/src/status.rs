@@ -1,6 +1,9 @@
 //! Gathers this replica's view of the cluster into the status that the HTTP ports serve.
 
 mod catch_up;
+mod certificates;
+mod failover;
+mod gauges;
 mod members;
 mod official;
 mod rollup;
@@ -8,7 +11,7 @@ mod warnings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_archive_copy::CopyStatus;
@@ -16,8 +19,9 @@ use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
+use ollin_duty_monitor::streak::StreakFeed;
 use ollin_l1::L1Block;
-use ollin_leader_policy::{ChainHandles, LeaderHistory, Stragglers};
+use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
@@ -32,6 +36,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::p2p::P2pStatusView;
 use crate::transactions::Transactions;
+pub(crate) use certificates::CertificateExpiry;
+use failover::FailoverWarnings;
+use gauges::StatusGauges;
 
 /// The interval at which the status is gathered.
 const GATHER_INTERVAL: Duration = Duration::from_millis(250);
@@ -63,6 +70,9 @@ pub(crate) struct StatusSources {
     /// are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
     pub(crate) cluster_file: PathBuf,
+    pub(crate) certificates: Vec<CertificateExpiry>,
+    pub(crate) streak: StreakFeed,
+    pub(crate) reports: HealthReports,
     /// The view of the p2p network. `None` unless this replica has joined the network.
     pub(crate) peering: Option<P2pStatusView>,
     /// True if the settings enable p2p, even if the network has not started yet.
@@ -70,11 +80,12 @@ pub(crate) struct StatusSources {
     pub(crate) leadership: watch::Receiver<LeadershipSection>,
 }
 
-/// The channels from which the HTTP servers read the latest tips, status and readiness.
+/// The channels from which the HTTP servers read the latest tips, status, readiness and metrics.
 pub(crate) struct Feeds {
     pub(crate) l2_tips: watch::Receiver<L2Tips>,
     pub(crate) cluster: watch::Receiver<ClusterStatus>,
     pub(crate) ready: watch::Receiver<bool>,
+    pub(crate) gauges: StatusGauges,
 }
 
 /// A new status task, with the channels on which it publishes.
@@ -95,6 +106,7 @@ pub(crate) struct StatusFeed {
     released: BTreeMap<Slot, Vec<DutyName>>,
     leadership: LeaderHistory,
     stragglers: Stragglers,
+    failover: FailoverWarnings,
     listed: watch::Sender<Option<ClusterFile>>,
     rollup_warnings: watch::Sender<Vec<StatusWarning>>,
 }
@@ -105,6 +117,11 @@ impl StatusFeed {
         let (l2_tips, l2_tips_view) = watch::channel(L2Tips::default());
         let (cluster, cluster_view) = watch::channel(ClusterStatus::default());
         let (ready, ready_view) = watch::channel(false);
+        let gauges = StatusGauges {
+            status: cluster_view.clone(),
+            streak: sources.streak.clone(),
+            certificates: sources.certificates.clone(),
+        };
         let mut feed = Self {
             sources,
             started_ms: now_ms(),
@@ -116,11 +133,12 @@ impl StatusFeed {
             released: BTreeMap::new(),
             leadership: LeaderHistory::default(),
             stragglers: Stragglers::default(),
+            failover: FailoverWarnings::default(),
             listed: watch::Sender::default(),
             rollup_warnings: watch::Sender::default(),
         };
         feed.gather();
-        StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view } }
+        StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
     }
 
     /// Gathers the status periodically until `shutdown`.
@@ -170,6 +188,9 @@ impl StatusFeed {
         self.leadership.note(now_ms(), led, view.leader, view.term.get());
         let mut status = self.status(&view, role, archiver);
         catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
+        status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
+        let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
+        status.warnings.extend(failover);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
         status.warnings.extend(self.rollup_warnings.borrow().iter().cloned());
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));

@@ -11,7 +11,8 @@ use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
 use ollin_config::NodeConfig;
 use ollin_consensus::SigningLog;
 use ollin_doppelganger::EvidenceScan;
-use ollin_duty_monitor::missed::{self, MissedFeed};
+use ollin_drop_in::PortActivity;
+use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
 use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
@@ -95,12 +96,18 @@ impl Engines<'_> {
     pub(super) fn spawn_duty_tasks(
         &mut self,
         chain: &ChainHandles,
-        leading: &LeaderPolicyHandle,
+        (leading, official_nodes): (&LeaderPolicyHandle, Option<PortActivity>),
         p2p: Option<&P2pResources>,
         verifier: Option<Verifier>,
-    ) -> anyhow::Result<(MissedFeed, Option<BlockBuildingHandles>)> {
+    ) -> anyhow::Result<(DutyFeeds, Option<BlockBuildingHandles>)> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
-        let sources = missed::RecorderSources { log: log.clone(), chain: chain.clone(), leadership: leading.view() };
+        let sources = missed::RecorderSources {
+            log: log.clone(),
+            chain: chain.clone(),
+            leadership: leading.view(),
+            official_nodes,
+            builds_if_empty: config.sequencer.build_checkpoint_if_empty || config.sequencer.min_txs_per_block == 0,
+        };
         let (recorder, reports, missed) = missed::MissedDutyRecorder::open(sources, &config.data_directory)?;
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
         spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.rollup.clone()).run(shutdown.clone())));

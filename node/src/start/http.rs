@@ -76,7 +76,7 @@ impl HttpPorts {
             ready: feeds.ready,
             metrics: Arc::new(move || {
                 process.collect();
-                metrics.render()
+                metrics.render() + &feeds.gauges.render()
             }),
             limits: config.rpc.limits,
         }

@@ -7,7 +7,7 @@ pub(crate) const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ClusterHealth {
+pub enum ClusterHealth {
     /// The cluster has an active leader, and nothing needs attention.
     Healthy,
     /// Something needs the operator's attention, although the quorum is not known to be lost.
@@ -19,7 +19,7 @@ pub(crate) enum ClusterHealth {
 impl ClusterHealth {
     /// Derives the cluster's health from one replica's status. A leader's status states which members are reachable. In any other
     /// replica's status, a member counts as unreachable if its last health report is too old.
-    pub(crate) fn from_status(status: &ClusterStatus) -> Self {
+    pub fn from_status(status: &ClusterStatus) -> Self {
         // Skip these two warnings, because the checks below report the same conditions as the first reason.
         let warnings = status.warnings.iter().filter(|warning| !["not_created", "no_leader"].contains(&warning.code.as_str()));
         let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
@@ -66,7 +66,7 @@ impl ClusterHealth {
     }
 
     /// Returns the exit code of `ollin status`: 0 for healthy, 1 for degraded, 2 for no quorum.
-    pub(crate) fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> u8 {
         match self {
             Self::Healthy => 0,
             Self::Degraded(_) => 1,

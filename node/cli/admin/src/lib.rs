@@ -30,6 +30,7 @@ use std::process::ExitCode;
 
 use cli::ClusterCommand;
 pub use cli::OperatorCommand;
+pub use health::ClusterHealth;
 
 impl OperatorCommand {
     /// Runs the command, prints its result and returns its exit code.

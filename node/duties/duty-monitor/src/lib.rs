@@ -9,9 +9,11 @@
 //!    checkpoint from the archiver.
 //! 3. It determines which of our duties were missed, and picks a reason for each.
 //! 4. It appends the result to a file and publishes it on a [`missed::MissedFeed`].
+//! 5. [`streak`] counts the slots in a row with a missed duty, from which the status warns.
 //!
 //! Separately, [`list`] builds the list of bound duties, and [`audit_file`] copies the log's audit records to files.
 
 pub mod audit_file;
 pub mod list;
 pub mod missed;
+pub mod streak;

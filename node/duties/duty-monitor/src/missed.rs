@@ -13,6 +13,7 @@ mod evaluation;
 mod file;
 mod observation;
 mod official;
+mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -23,23 +24,27 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, SlotLookup};
 use ollin_clock::{current_slot, slot_to_build};
-use ollin_consensus::{DutyKind, SetupPhase, SigningLog};
+use ollin_consensus::{Duty, DutyKind, SetupPhase, SigningLog};
+use ollin_drop_in::PortActivity;
 use ollin_l1::{L1, L1Error};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_publisher::PublishReport;
-use ollin_schema::view::{FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
+use ollin_schema::view::{DutyName, FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
 use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use evaluation::{FinishedSlot, json_name, missed_native_duties};
+use crate::streak::{ReviewSender, SecondOpinion, SlotReview, SlotTally, StreakFeed, StreakTracker};
+pub(crate) use evaluation::json_name;
+use evaluation::{FinishedSlot, missed_native_duties};
 pub use file::read_missed;
 use file::{MissedDutyFile, merge_by_reason};
 use observation::{ClusterObservation, ObservationLog};
+use review::{EmptySlotRules, review};
 
 /// The interval at which the recorder of missed duties samples the replica's state and looks for finished slots.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -53,13 +58,25 @@ const RECENT_SLOTS: u64 = 32;
 const SETTLING_L1_SLOTS: u64 = 2;
 /// The maximum age of the L1 head, in L1 slots. With an older head, L1 counts as not responding.
 const STALE_L1_SLOTS: u64 = 4;
+/// The time after its last request for which an official node counts as running. A node without duties still sends a cleanup
+/// statement every 144 s by default, and this allows for one that is lost.
+const OFFICIAL_NODE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A watch channel with the missed duties recorded so far.
 pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
 
-/// Returns an empty feed, for a replica that has no duties.
-pub fn empty_feed(replica: ReplicaId) -> MissedFeed {
-    watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1
+/// The channels on which the recorder of missed duties publishes its results.
+pub struct DutyFeeds {
+    pub missed: MissedFeed,
+    pub streak: StreakFeed,
+}
+
+impl DutyFeeds {
+    /// Returns feeds that stay empty, for a replica that has no duties.
+    pub fn empty(replica: ReplicaId) -> Self {
+        let missed = watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1;
+        Self { missed, streak: watch::channel(None).1 }
+    }
 }
 
 /// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
@@ -76,6 +93,10 @@ pub struct RecorderSources {
     pub chain: ChainHandles,
     /// The leadership status, which includes this replica's fitness to lead.
     pub leadership: watch::Receiver<LeadershipSection>,
+    /// The recent requests of official nodes, or `None` if this replica has no port for them.
+    pub official_nodes: Option<PortActivity>,
+    /// True if the settings make the sequencer propose a checkpoint even without transactions.
+    pub builds_if_empty: bool,
 }
 
 /// A task that detects and records missed duties on one replica.
@@ -93,21 +114,29 @@ pub struct MissedDutyRecorder {
     compared: Option<ollin_protocol::field::Fr>,
     /// The next slot to check for missed duties, or `None` until the cluster is open.
     next: Option<Slot>,
+    /// The slot that was being built when this process started. Only later slots count as missed in a row, so that a restart ends
+    /// the warning.
+    started_in: Option<Slot>,
+    reviews: ReviewSender,
+    /// The task that counts the slots missed in a row. It is `None` once the recorder runs.
+    tracker: Option<StreakTracker>,
 }
 
 impl MissedDutyRecorder {
-    /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feed
+    /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feeds
     /// of its results.
     ///
     /// # Errors
     /// If the file cannot be read or written.
-    pub fn open(sources: RecorderSources, data_directory: &Path) -> anyhow::Result<(Self, MissReporters, MissedFeed)> {
+    pub fn open(sources: RecorderSources, data_directory: &Path) -> anyhow::Result<(Self, MissReporters, DutyFeeds)> {
         let book = MissedDutyFile::open(data_directory)?;
         let next = book.until().and_then(Slot::next);
         let (to_sequencer, sequencer) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let (to_validator, validator) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let (to_publisher, publisher) = mpsc::channel(REPORT_QUEUE_CAPACITY);
-        let (feed, view) = watch::channel(Arc::new(book.view(sources.log.replica())));
+        let (feed, missed) = watch::channel(Arc::new(book.view(sources.log.replica())));
+        let (tracker, reviews, streak) = StreakTracker::new(&sources.log);
+        let started_in = slot_to_build(&sources.chain.rollup.schedule());
         let recorder = Self {
             sources,
             file: book,
@@ -119,8 +148,12 @@ impl MissedDutyRecorder {
             landed: BTreeMap::new(),
             compared: None,
             next,
+            started_in,
+            reviews,
+            tracker: Some(tracker),
         };
-        Ok((recorder, MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher }, view))
+        let reporters = MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher };
+        Ok((recorder, reporters, DutyFeeds { missed, streak }))
     }
 
     /// Records missed duties until `shutdown` is cancelled.
@@ -128,6 +161,15 @@ impl MissedDutyRecorder {
     /// # Errors
     /// If the file cannot be written.
     pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        let Some(tracker) = self.tracker.take() else { return Ok(()) };
+        // Run both concurrently, so that waiting for another replica's tally does not interrupt the sampling.
+        tokio::select! {
+            () = tracker.run() => Ok(()),
+            recorded = self.record_until(shutdown) => recorded,
+        }
+    }
+
+    async fn record_until(&mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
@@ -166,8 +208,9 @@ impl MissedDutyRecorder {
         let slots = [current_slot(&schedule), slot_to_build(&schedule)];
         let slots: BTreeSet<Slot> = slots.into_iter().flatten().collect();
         if self.next.is_none() && look.open {
-            // Skip the slots that began before the cluster was open. The cluster was not responsible for them.
-            self.next = slots.last().and_then(|slot| slot.next());
+            // Skip the slots that began before the cluster was open, and those up to the floor that it was created with. The
+            // cluster was not responsible for them.
+            self.next = slots.last().and_then(|slot| view.floor.map_or(*slot, |floor| floor.max(*slot)).next());
         }
         for slot in slots {
             self.seen.observe(slot, &look);
@@ -218,21 +261,58 @@ impl MissedDutyRecorder {
     /// `slots` is either one such slot or a range of older slots.
     async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
         let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
-        let mut official = Vec::new();
+        let (mut official, mut last_facts) = (Vec::new(), None);
         for slot in
             (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| view.family.is_some() && view.watermark < Some(*slot))
         {
-            official.extend(self.evaluate_drop_in(slot).await?);
+            let (facts, missed) = self.evaluate_drop_in(slot).await?;
+            official.extend(missed);
+            last_facts = Some(facts);
         }
         let native = match chain.l1.filter(|_| chain.archiver.is_some()) {
-            Some(l1) if first >= alone_from => self.evaluate_slot(&l1, first).await?,
+            Some(l1) if first >= alone_from => {
+                let facts = self.read_native_slot(&l1, first).await?;
+                let missed = missed_native_duties(&facts);
+                last_facts = Some(facts);
+                missed
+            }
             Some(l1) => self.evaluate_old_slots(&l1, slots).await?,
             None => Vec::new(),
         };
-        Ok([native, merge_by_reason(official)].concat())
+        let missed = [native, merge_by_reason(official)].concat();
+        if let Some(facts) = last_facts.filter(|_| first >= alone_from) {
+            self.review_slot(&facts, &missed).await;
+        }
+        Ok(missed)
     }
 
-    async fn evaluate_drop_in(&self, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+    /// Submits a recent slot to the count of duties missed in a row.
+    async fn review_slot(&self, facts: &FinishedSlot, missed: &[MissedDuty]) {
+        let nodes = self.sources.official_nodes.as_ref().map(|activity| activity.snapshot().nodes).unwrap_or_default();
+        let hears_official_node = nodes.iter().any(|node| node.ago < OFFICIAL_NODE_TIMEOUT);
+        let mut review =
+            review(facts, missed, EmptySlotRules { builds_if_empty: self.sources.builds_if_empty, hears_official_node });
+        if review.tally.reason().is_some() && self.is_hatch_open(facts.slot).await {
+            (review.tally, review.second_opinion) = (SlotTally::default(), SecondOpinion::Nobody);
+        }
+        self.count(review);
+    }
+
+    fn count(&self, review: SlotReview) {
+        if Some(review.slot) > self.started_in {
+            self.reviews.send(review);
+        }
+    }
+
+    /// Checks whether the rollup's escape hatch is open in `slot`, in which case the committee owes nothing. The hatch counts as
+    /// closed if L1 cannot tell.
+    async fn is_hatch_open(&self, slot: Slot) -> bool {
+        let ChainHandles { l1, head, .. } = &self.sources.chain;
+        let Some((l1, head)) = l1.as_ref().zip(head.latest()) else { return false };
+        l1.escape_hatch_open(head.hash, l1.schedule().epoch_of(slot)).await.unwrap_or(false)
+    }
+
+    async fn evaluate_drop_in(&self, slot: Slot) -> Result<(FinishedSlot, Vec<MissedDuty>), L1Error> {
         let RecorderSources { log, chain: ChainHandles { rollup: basics, head, .. }, .. } = &self.sources;
         let (proposer, committee) = match basics.proposer_and_committee(slot).await {
             Err(error) if error.is_revert_or_missing_contract() => {
@@ -245,27 +325,32 @@ impl MissedDutyRecorder {
         let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
         missed.extend(official::unrequested(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
         let unattested = official::unrequested(&facts, DutyKind::Attestation, &facts.committee);
+        // A proposal that was not signed is recorded already, and needs no second record for not reaching L1.
+        let unsigned_kinds = [DutyName::BlockProposal, DutyName::CheckpointProposal, DutyName::AttestationsAndSigners];
+        let unpublished =
+            official::unpublished(&facts).filter(|_| !missed.iter().any(|duty| unsigned_kinds.contains(&duty.kind)));
         // A slot without a checkpoint may have had nothing to attest. Query L1 for the checkpoint only if an attestation is
-        // missing.
-        if let Some(head) = head.latest().filter(|_| !unattested.is_empty()) {
+        // missing, or if the checkpoint is ours.
+        if let Some(head) = head.latest().filter(|_| !unattested.is_empty() || unpublished.is_some()) {
             match basics.has_grown_in(slot, &head).await {
                 Ok(true) => missed.extend(unattested),
-                Ok(false) => {}
+                Ok(false) => missed.extend(unpublished),
                 Err(error @ L1Error::Unreachable(_)) => return Err(error),
-                Err(error) => tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint to attest to"),
+                Err(error) => tracing::warn!(%slot, %error, "cannot read from L1 whether the slot had a checkpoint"),
             }
         }
-        Ok(missed)
+        Ok((facts, missed))
     }
 
-    async fn evaluate_slot(&mut self, l1: &L1, slot: Slot) -> Result<Vec<MissedDuty>, L1Error> {
+    /// Collects the facts of a recent slot. If its checkpoint is ours and on L1, the slot is watched for reorgs from now on.
+    async fn read_native_slot(&mut self, l1: &L1, slot: Slot) -> Result<FinishedSlot, L1Error> {
         let facts = self.facts(slot, l1.proposer(slot).await?, l1.committee(slot).await?);
         if facts.signers.is_some()
             && let Some(duty) = facts.lost_to_reorg()
         {
             self.landed.insert(slot, duty);
         }
-        Ok(missed_native_duties(&facts))
+        Ok(facts)
     }
 
     /// Returns the duties missed in a range of old slots within one epoch.
@@ -291,6 +376,11 @@ impl MissedDutyRecorder {
         let RecorderSources { log, chain: ChainHandles { keystore, archiver, peers, .. }, .. } = &self.sources;
         let view = log.view();
         let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(SlotLookup::Nothing);
+        let seen = self.seen.of(slot);
+        // An earlier leader's failure proves nothing, because its successor may have signed the attestation.
+        let members = committee.iter().filter(|_| seen.leaders.last() == Some(&log.replica()));
+        let failure = |attester| keystore.signing_failure(&Duty { slot, kind: DutyKind::Attestation, attester });
+        let unsigned = members.filter_map(|member| Some((*member, failure(*member)?))).collect();
         FinishedSlot {
             slot,
             replica: log.replica(),
@@ -301,11 +391,12 @@ impl MissedDutyRecorder {
             floor: view.floor,
             closed: log.closed(),
             bound: log.duties_in_slot(slot).into_iter().collect(),
+            unsigned,
             is_pruned: in_slot == SlotLookup::Pruned,
             is_forgotten: view.watermark >= Some(slot),
             signers: signers(in_slot),
             has_p2p: peers.is_some(),
-            seen: self.seen.of(slot),
+            seen,
         }
     }
 
@@ -319,8 +410,14 @@ impl MissedDutyRecorder {
         self.compared = tip;
         let is_gone = |slot: &Slot| archiver.checkpoint_in(*slot).is_ok_and(|in_slot| in_slot == SlotLookup::Nothing);
         let gone: Vec<Slot> = self.landed.keys().copied().filter(is_gone).collect();
+        let latest = gone.last().copied();
         for slot in gone {
             if let Some(duty) = self.landed.remove(&slot) {
+                // One reorg counts as one miss, however many checkpoints it has removed.
+                if Some(slot) == latest {
+                    let tally = SlotTally::missed_proposal(duty.reason);
+                    self.count(SlotReview { slot, tally, second_opinion: SecondOpinion::Nobody });
+                }
                 self.record(slot..=slot, vec![duty])?;
             }
         }
@@ -334,7 +431,7 @@ impl MissedDutyRecorder {
     fn record(&mut self, slots: RangeInclusive<Slot>, missed: Vec<MissedDuty>) -> anyhow::Result<()> {
         for duty in &missed {
             let MissedDuty { slot, kind, attesters, count, reason, detail, .. } = duty;
-            if *reason == MissReason::LedElsewhere {
+            if [MissReason::LedElsewhere, MissReason::NothingToBuild].contains(reason) {
                 tracing::debug!(%slot, kind = json_name(kind), reason = json_name(reason), detail, "duty missed");
             } else {
                 tracing::warn!(%slot, kind = json_name(kind), attesters = attesters.len(), reason = json_name(reason), detail, "duty missed");

@@ -36,6 +36,8 @@ pub struct HealthReports {
 struct LatestReports {
     readings: HealthReport,
     others: BTreeMap<ReplicaId, (HealthReport, Instant)>,
+    /// The time at which another member last sent its report as a request, over a connection that it had opened to this replica.
+    last_request: Option<Instant>,
 }
 
 /// Another member of the cluster, as seen by this replica.
@@ -57,7 +59,7 @@ impl HealthReports {
     /// Creates an empty set of reports. This replica reports itself as unable to lead until `set_readings` is called.
     pub fn new(log: SigningLog) -> Self {
         let readings = HealthReport { rules: log.view().supported, ..HealthReport::default() };
-        Self { log, known: Arc::new(Mutex::new(LatestReports { readings, others: BTreeMap::new() })) }
+        Self { log, known: Arc::new(Mutex::new(LatestReports { readings, others: BTreeMap::new(), last_request: None })) }
     }
 
     /// Exchanges reports with every other member twice a second. This never returns.
@@ -111,6 +113,14 @@ impl HealthReports {
         members.iter().filter(|member| member.id != self.log.replica()).map(peer).collect()
     }
 
+    /// Checks whether other members respond to this replica while none of their own requests arrives. Members of every release
+    /// send a request twice a second, so this means that they cannot connect to this replica.
+    pub fn is_unreached(&self) -> bool {
+        let is_recent = |at: Instant| runtime::elapsed(at) < MemberView::SILENCE_TIMEOUT;
+        let known = self.known.lock();
+        known.others.values().any(|(_, at)| is_recent(*at)) && !known.last_request.is_some_and(is_recent)
+    }
+
     async fn exchange_with(&self, link: &ServiceLink, to: ReplicaId) {
         let own = self.own();
         let question = encode(&own, own.peers.is_some());
@@ -123,6 +133,7 @@ impl HealthReports {
 
     async fn serve(&self, mut questions: mpsc::Receiver<ServiceRequest>) {
         while let Some(ServiceRequest { from, bytes, reply }) = questions.recv().await {
+            self.known.lock().last_request = Some(runtime::now());
             // Ignore reports from a member that we cannot connect to. It could not be handed leadership, however healthy it is.
             if self.log.leadership().members().iter().any(|member| member.id == from && member.is_responsive()) {
                 self.store_report(from, &bytes, None);

@@ -24,6 +24,8 @@ pub(super) struct FinishedSlot {
     pub(super) closed: Option<Slot>,
     /// The duties that the signing log has bound in this slot.
     pub(super) bound: BTreeSet<Duty>,
+    /// The attesters whose attestation this replica claimed as the slot's last leader and failed to sign, each with the error.
+    pub(super) unsigned: BTreeMap<Address, String>,
     /// The signers of the slot's checkpoint on L1, or `None` if L1 has no checkpoint for the slot.
     pub(super) signers: Option<Vec<Address>>,
     /// True if the archiver no longer has L1's history for this slot, so it is unknown whether the slot has a checkpoint and who
@@ -39,7 +41,7 @@ pub(super) struct FinishedSlot {
 /// Returns the duties that our native attesters missed in the slot.
 ///
 /// If the slot has no checkpoint, only its proposer missed a duty, because there was nothing to attest. Otherwise a committee
-/// member missed its attestation if it is neither on L1 nor bound in the log.
+/// member missed its attestation if it is not on L1, and was either never bound in the log or could not be signed.
 pub(super) fn missed_native_duties(facts: &FinishedSlot) -> Vec<MissedDuty> {
     let ours = |attester: &Address| facts.is_ours(attester);
     match (&facts.signers, facts.proposer.filter(ours)) {
@@ -57,10 +59,8 @@ pub(super) fn missed_native_duties(facts: &FinishedSlot) -> Vec<MissedDuty> {
         (Some(_), Some(_)) if facts.is_forgotten => Vec::new(),
         (Some(signers), proposer) => {
             let attestation = |attester: &Address| Duty { slot: facts.slot, kind: DutyKind::Attestation, attester: *attester };
-            let missing = facts
-                .committee
-                .iter()
-                .filter(|member| ours(member) && !signers.contains(member) && !facts.bound.contains(&attestation(member)));
+            let is_signed = |member: &Address| facts.bound.contains(&attestation(member)) && !facts.unsigned.contains_key(member);
+            let missing = facts.committee.iter().filter(|member| ours(member) && !signers.contains(member) && !is_signed(member));
             let mut by_reason: BTreeMap<(MissReason, String), Vec<Address>> = BTreeMap::new();
             for member in missing {
                 by_reason.entry(facts.why_not_attested(member, proposer.is_some())).or_default().push(*member);
@@ -72,7 +72,7 @@ pub(super) fn missed_native_duties(facts: &FinishedSlot) -> Vec<MissedDuty> {
 }
 
 /// Returns the name of a reason or of a kind of duty as it appears in JSON, metrics and text output.
-pub(super) fn json_name(value: impl serde::Serialize) -> String {
+pub(crate) fn json_name(value: impl serde::Serialize) -> String {
     serde_json::to_value(value).ok().and_then(|word| word.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
@@ -86,7 +86,7 @@ impl FinishedSlot {
 
     /// Checks whether Ollin itself is expected to sign for `attester`. This is true if it is bound as native, or if its key is in
     /// the keystore but it was never bound.
-    fn is_ours(&self, attester: &Address) -> bool {
+    pub(super) fn is_ours(&self, attester: &Address) -> bool {
         self.is_bound_as(attester, Usage::Native)
             || (!self.attester_states.contains_key(attester) && self.keys.contains(attester))
     }
@@ -98,6 +98,11 @@ impl FinishedSlot {
             .is_some_and(|state| state.usage == usage && state.released.is_none_or(|last_slot| self.slot <= last_slot))
     }
 
+    /// Checks whether the log has bound a block or a checkpoint in the slot.
+    pub(super) fn has_bound_proposal(&self) -> bool {
+        self.bound.iter().any(|duty| matches!(duty.kind, DutyKind::BlockProposal { .. } | DutyKind::CheckpointProposal))
+    }
+
     pub(super) fn missed(&self, kind: DutyName, attesters: Vec<Address>, reason: MissReason, detail: String) -> MissedDuty {
         let count = u64::try_from(attesters.len()).unwrap_or(u64::MAX);
         MissedDuty { slot: self.slot, until: self.slot, count, kind, attesters, reason, detail }
@@ -106,6 +111,9 @@ impl FinishedSlot {
     fn why_not_attested(&self, attester: &Address, ours_proposed: bool) -> (MissReason, String) {
         if let Some(reason) = self.not_permitted(attester, DutyKind::Attestation) {
             return reason;
+        }
+        if let Some(error) = self.unsigned.get(attester) {
+            return (MissReason::SignerFailed, error.clone());
         }
         if ours_proposed {
             return self.reported_or_observed_reason();
@@ -189,7 +197,10 @@ impl FinishedSlot {
     }
 
     fn reported_or_observed_reason(&self) -> (MissReason, String) {
-        if let Some(known) = self.seen.reported_cause.clone().or_else(|| self.observed_reason()) {
+        // A wait for transactions explains nothing if a block was claimed after it.
+        let is_outdated = |reason| reason == MissReason::NothingToBuild && self.has_bound_proposal();
+        let reported = self.seen.reported_cause.clone().filter(|(reason, _)| !is_outdated(*reason));
+        if let Some(known) = reported.or_else(|| self.observed_reason()) {
             return known;
         }
         let claimed = self.bound.iter().any(|duty| duty.kind == DutyKind::AttestationsAndSigners);
@@ -226,6 +237,7 @@ pub(super) mod tests {
             floor: Some(Slot::new(5)),
             closed: None,
             bound: BTreeSet::new(),
+            unsigned: BTreeMap::new(),
             signers: None,
             is_pruned: false,
             is_forgotten: false,

@@ -1,10 +1,10 @@
-//! Finds the duties that official nodes missed in a slot. Either no node requested the duty, or a node requested it and never
-//! reported a signature. This module does no IO.
+//! Finds the duties that official nodes missed in a slot. No node requested the duty, or a node requested it and never
+//! reported a signature, or a signed checkpoint did not reach L1. This module does no IO.
 
 use alloy_primitives::Address;
 use ollin_consensus::DutyRecord;
 use ollin_guard::{Duty, DutyKind, Usage};
-use ollin_schema::view::{MissReason, MissedDuty};
+use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
 use super::evaluation::FinishedSlot;
 use crate::list::duty_name;
@@ -30,6 +30,26 @@ pub(super) fn unsigned(facts: &FinishedSlot, record: impl Fn(&Duty) -> Option<Du
         Some(facts.missed(duty_name(duty.kind).0, vec![duty.attester], MissReason::NotSigned, detail))
     };
     facts.bound.iter().filter(|duty| facts.is_bound_as(&duty.attester, Usage::DropIn)).filter_map(missed).collect()
+}
+
+/// Returns the record to write if L1 has no checkpoint for the slot, or `None` unless a drop-in attester is the slot's proposer
+/// and has claimed its checkpoint.
+pub(super) fn unpublished(facts: &FinishedSlot) -> Option<MissedDuty> {
+    let attester = facts.proposer.filter(|proposer| facts.is_bound_as(proposer, Usage::DropIn))?;
+    let is_bound = |kind| facts.bound.contains(&Duty { slot: facts.slot, kind, attester });
+    let (reason, detail) = if is_bound(DutyKind::AttestationsAndSigners) {
+        (
+            MissReason::NotMined,
+            "its bundle was signed, and is not on L1: see the official nodes' logs and their publishers' funds",
+        )
+    } else {
+        (
+            MissReason::TooFewAttestations,
+            "its checkpoint was signed, and no official node asked to sign its attestations: see their logs",
+        )
+    };
+    is_bound(DutyKind::CheckpointProposal)
+        .then(|| facts.missed(DutyName::CheckpointProposal, vec![attester], reason, detail.to_owned()))
 }
 
 /// Returns the reason why no official node's request is in the log. The nodes are not blamed if this replica was down or the

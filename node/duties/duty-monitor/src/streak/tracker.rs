@@ -1,0 +1,138 @@
+//! The task that exchanges the tallies of finished slots with the other replicas, and keeps the count of slots missed in a row.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use ollin_consensus::{ServiceLink, SigningLog};
+use ollin_link::{Audience, Service, ServiceRequest};
+use ollin_protocol::units::{ReplicaId, Slot};
+use tokio::sync::{mpsc, watch};
+
+use super::tally::Opinions;
+use super::{DutyCount, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed};
+
+/// The service by which a replica asks another for its tally of a slot. The request is a `Slot`. The response is an optional
+/// [`SlotTally`], which is `None` if the replica has not reviewed that slot.
+const TALLY_SERVICE: Service = Service { number: 7, version: 1, audience: Audience::Members, queue: 16 };
+/// The time for which another replica is asked for its tally. It may review the slot later than this replica, because its clock
+/// or its L1 endpoint is behind.
+const TALLY_TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
+/// The number of recent slots whose tallies are kept for other replicas, and the number of reviews that may wait to be counted.
+const KEPT_SLOTS: usize = 64;
+
+/// The task that counts the slots in a row with a missed duty.
+pub(crate) struct StreakTracker {
+    replica: ReplicaId,
+    link: ServiceLink,
+    requests: mpsc::Receiver<ServiceRequest>,
+    reviews: mpsc::Receiver<SlotReview>,
+    tallies: watch::Receiver<BTreeMap<Slot, SlotTally>>,
+    streak: watch::Sender<Option<MissStreak>>,
+}
+
+/// The handle with which the recorder of missed duties submits its reviews.
+pub(crate) struct ReviewSender {
+    reviews: mpsc::Sender<SlotReview>,
+    tallies: watch::Sender<BTreeMap<Slot, SlotTally>>,
+}
+
+impl StreakTracker {
+    pub(crate) fn new(log: &SigningLog) -> (Self, ReviewSender, StreakFeed) {
+        let (link, requests) = log.link(TALLY_SERVICE);
+        let (send_reviews, reviews) = mpsc::channel(KEPT_SLOTS);
+        let (send_tallies, tallies) = watch::channel(BTreeMap::new());
+        let (streak, feed) = watch::channel(None);
+        let tracker = Self { replica: log.replica(), link, requests, reviews, tallies, streak };
+        (tracker, ReviewSender { reviews: send_reviews, tallies: send_tallies }, feed)
+    }
+
+    /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
+    pub(crate) async fn run(self) {
+        let Self { replica, link, mut requests, mut reviews, tallies, streak } = self;
+        let serve = async {
+            while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
+                if let Some(slot) = TALLY_SERVICE.decode::<Slot>(&bytes) {
+                    let tally = tallies.borrow().get(&slot).copied();
+                    drop(reply.send(TALLY_SERVICE.encode(&tally)));
+                }
+            }
+        };
+        let count = async {
+            // Create the series at once. Prometheus cannot see the first increase of a counter that it has never seen at zero.
+            add_to_metrics(&SlotTally::default());
+            while let Some(review) = reviews.recv().await {
+                let (tally, recorded_by) = review.conclude(replica, &gather_opinions(&link, replica, &review).await);
+                add_to_metrics(&tally);
+                streak.send_modify(|streak| *streak = MissStreak::after(*streak, review.slot, &tally, recorded_by));
+            }
+        };
+        join(serve, count).await;
+    }
+}
+
+impl ReviewSender {
+    /// Makes the review's tally available to the other replicas at once, and queues the review to be counted.
+    pub(crate) fn send(&self, review: SlotReview) {
+        self.tallies.send_modify(|tallies| {
+            tallies.entry(review.slot).or_insert(review.tally);
+            if tallies.len() > KEPT_SLOTS {
+                tallies.pop_first();
+            }
+        });
+        if let Err(error) = self.reviews.try_send(review) {
+            tracing::debug!(%error, "a slot is left out of the count of duties missed in a row");
+        }
+    }
+}
+
+async fn gather_opinions(link: &ServiceLink, own: ReplicaId, review: &SlotReview) -> Opinions {
+    let asked = match &review.second_opinion {
+        SecondOpinion::Nobody => Vec::new(),
+        SecondOpinion::Leaders { latest_first, .. } => latest_first.iter().copied().filter(|leader| *leader != own).collect(),
+        SecondOpinion::Everybody => link.replicas(),
+    };
+    let ask = |replica| async move {
+        (replica, tokio::time::timeout(TALLY_TIMEOUT, request_tally(link, replica, review.slot)).await.ok().flatten())
+    };
+    join_all(asked.into_iter().map(ask)).await.into_iter().collect()
+}
+
+/// Asks `replica` until it has a tally of `slot`. Returns `None` at once if the replica is down or lacks the service.
+async fn request_tally(link: &ServiceLink, replica: ReplicaId, slot: Slot) -> Option<SlotTally> {
+    loop {
+        let response = link.ask(replica, &TALLY_SERVICE.encode(&slot), TALLY_TIMEOUT).await.ok()?;
+        if let Some(tally) = TALLY_SERVICE.decode::<Option<SlotTally>>(&response)? {
+            return Some(tally);
+        }
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}
+
+fn add_to_metrics(tally: &SlotTally) {
+    for (kind, DutyCount { done, missed, .. }) in [("proposal", tally.proposals), ("attestation", tally.attestations)] {
+        metrics::counter!("ollin_duties_total", "kind" => kind, "result" => "done").increment(done);
+        metrics::counter!("ollin_duties_total", "kind" => kind, "result" => "missed").increment(missed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_fuzz::Fuzz;
+    use ollin_schema::view::MissReason;
+
+    use super::*;
+
+    #[test]
+    fn a_tally_keeps_its_bytes_and_any_response_can_be_counted() {
+        let response = TALLY_SERVICE.encode(&Some(SlotTally::missed_proposal(MissReason::InvalidProposal)));
+        assert_eq!(response, [1, 1, 0, 1, 1, 31, 0, 0, 0][..]);
+        Fuzz::new("slot-tally").seeds([Vec::from(response)]).run(|bytes| {
+            let Some(Some(tally)) = TALLY_SERVICE.decode::<Option<SlotTally>>(bytes) else { return };
+            let streak = MissStreak::after(None, Slot::new(1), &tally, ReplicaId::new(1));
+            assert_eq!(streak.is_some(), tally.reason().is_some());
+            assert_eq!(streak.and_then(|streak| streak.warning()), None);
+        });
+    }
+}

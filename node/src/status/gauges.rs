@@ -1,0 +1,107 @@
+//! Renders the metrics that are derived from the status.
+//!
+//! They are computed anew for each scrape. The process-wide recorder cannot remove a series, so it would keep reporting a warning
+//! that has ended, or the lag of a follower after this replica has stopped leading.
+
+use metrics::gauge;
+use metrics_exporter_prometheus::PrometheusBuilder;
+use ollin_admin::ClusterHealth;
+use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
+use ollin_schema::view::ClusterStatus;
+use tokio::sync::watch;
+
+use super::certificates::CertificateExpiry;
+
+const WEI_PER_ETHER: f64 = 1e18;
+
+/// The sources of the metrics that are derived from the status.
+pub(crate) struct StatusGauges {
+    pub(super) status: watch::Receiver<ClusterStatus>,
+    pub(super) streak: StreakFeed,
+    pub(super) certificates: Vec<CertificateExpiry>,
+}
+
+impl StatusGauges {
+    /// Returns the current values in Prometheus's text format.
+    pub(crate) fn render(&self) -> String {
+        let (status, streak) = (self.status.borrow().clone(), *self.streak.borrow());
+        let recorder = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&recorder, || {
+            set_health(&status, streak);
+            set_lag(&status);
+            for publisher in &status.publishers {
+                let ether = publisher.balance_wei as f64 / WEI_PER_ETHER;
+                gauge!("ollin_publisher_balance_ether", "publisher" => publisher.address.to_string()).set(ether);
+            }
+            for CertificateExpiry { name, not_after } in &self.certificates {
+                gauge!("ollin_certificate_expiry_timestamp_seconds", "certificate" => *name).set(*not_after as f64);
+            }
+        });
+        recorder.handle().render()
+    }
+}
+
+fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
+    let health = ClusterHealth::from_status(status);
+    gauge!("ollin_health").set(health.exit_code());
+    let has_quorum = !matches!(health, ClusterHealth::NoQuorum(_)) && status.leader.is_some() && status.halted.is_none();
+    gauge!("ollin_quorum").set(u8::from(has_quorum));
+    for warning in &status.warnings {
+        gauge!("ollin_warning", "code" => warning.code.clone()).set(1);
+    }
+    let (slots, reason) = streak.map_or((0, "none".to_owned()), |streak| (streak.slots, streak.reason_code()));
+    gauge!("ollin_duties_missed_in_a_row", "reason" => reason).set(slots as f64);
+}
+
+fn set_lag(status: &ClusterStatus) {
+    // A leader that has never reached a member counts it as lacking the whole log, so only reachable members are shown.
+    for member in status.members.iter().filter(|member| member.reachable == Some(true)) {
+        if let Some(lag) = member.lag {
+            gauge!("ollin_member_lag_entries", "member" => member.id.to_string()).set(lag as f64);
+        }
+    }
+    if let Some((head, age_s)) = status.l1.head.zip(status.l1.clock_skew_s) {
+        gauge!("ollin_l1_head_block").set(head.get() as f64);
+        gauge!("ollin_l1_head_age_seconds").set(age_s as f64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use ollin_schema::view::{PublisherBalance, StatusWarning};
+
+    use super::super::failover::tests::healthy;
+    use super::*;
+
+    #[test]
+    fn the_gauges_follow_the_status_and_a_series_ends_with_its_cause() {
+        let mut troubled = healthy();
+        troubled.warnings.push(StatusWarning { code: "drained".to_owned(), message: String::new() });
+        troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
+        (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
+        let (send, status) = watch::channel(troubled);
+        let certificates = vec![CertificateExpiry { name: "replica", not_after: 1_893_456_000 }];
+        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates };
+        let assert_shows = |present: &[&str], absent: &str| {
+            let text = gauges.render();
+            assert!(present.iter().all(|wanted| text.lines().any(|line| line == *wanted)) && !text.contains(absent), "{text}");
+        };
+        let present = [
+            "ollin_health 1",
+            "ollin_quorum 1",
+            r#"ollin_warning{code="drained"} 1"#,
+            r#"ollin_member_lag_entries{member="2"} 7"#,
+            r#"ollin_publisher_balance_ether{publisher="0x0000000000000000000000000000000000000000"} 0.25"#,
+            r#"ollin_certificate_expiry_timestamp_seconds{certificate="replica"} 1893456000"#,
+            r#"ollin_duties_missed_in_a_row{reason="none"} 0"#,
+        ];
+        assert_shows(&present, r#"member="3""#);
+        send.send_replace(healthy());
+        assert_shows(&["ollin_health 0", "ollin_quorum 1"], "ollin_warning");
+        send.send_replace(ClusterStatus { leader: None, members: Vec::new(), ..healthy() });
+        assert_shows(&["ollin_health 2", "ollin_quorum 0"], "ollin_member_lag_entries");
+        send.send_replace(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() });
+        assert_shows(&["ollin_health 1", "ollin_quorum 0"], "ollin_warning");
+    }
+}
