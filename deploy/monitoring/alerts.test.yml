@@ -1,0 +1,209 @@
+# Tests of the alert rules: promtool test rules alerts.test.yml
+#
+# A series is written as `VALUExCOUNT`, which is the value followed by COUNT repetitions, or as `START+STEPxCOUNT`.
+rule_files: [alerts.yml]
+evaluation_interval: 15s
+
+tests:
+  - name: a failover pages nobody, and the dead replica is reported later
+    interval: 15s
+    input_series:
+      - {series: 'up{job="ollin", instance="one"}', values: 1x3 0x60}
+      - {series: 'up{job="ollin", instance="two"}', values: 1x64}
+      - {series: 'ollin_quorum{job="ollin", instance="one"}', values: 1x3 stale}
+      - {series: 'ollin_quorum{job="ollin", instance="two"}', values: 1x3 0 1x59}
+      - {series: 'ollin_health{job="ollin", instance="two"}', values: 0x3 2 1x59}
+      - {series: 'ollin_ports_open{job="ollin", instance="two"}', values: 1x3 0 1x59}
+      - {series: 'ollin_duties_missed_in_a_row{job="ollin", instance="two", reason="failover"}', values: _x5 1x4 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[15m]))
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="OllinReplicaDown"}', value: 1}]
+    alert_rule_test:
+      - {alertname: OllinReplicaDown, eval_time: 5m}
+      - alertname: OllinReplicaDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ollin, instance: one}
+            exp_annotations: {summary: one does not respond., runbook: docs/trouble.md#a-replica-is-down}
+
+  - name: each cluster is judged by itself, also if all of its replicas are down or of an earlier release
+    interval: 15s
+    input_series:
+      - {series: 'up{job="ollin", cluster="lone", instance="a"}', values: 1x8}
+      - {series: 'ollin_quorum{job="ollin", cluster="lone", instance="a"}', values: 1 0x7}
+      - {series: 'up{job="ollin", cluster="dead", instance="b"}', values: 0x8}
+      - {series: 'up{job="ollin", cluster="well", instance="c"}', values: 1x8}
+      - {series: 'ollin_quorum{job="ollin", cluster="well", instance="c"}', values: 1x8}
+      - {series: 'up{job="ollin", cluster="earlier", instance="d"}', values: 1x8}
+      - {series: 'ollin_role_active{job="ollin", cluster="earlier", instance="d"}', values: 1x8}
+    alert_rule_test:
+      - alertname: OllinNoQuorum
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: lone}
+            exp_annotations: &no_quorum
+              summary: No replica reports a leader with a quorum, so nothing is signed.
+              runbook: docs/trouble.md#no-quorum
+          - exp_labels: {severity: critical, cluster: dead}
+            exp_annotations: *no_quorum
+
+  - name: three slots in a row page once for all replicas, until a duty succeeds
+    interval: 1m
+    input_series:
+      - {series: 'ollin_duties_missed_in_a_row{instance="one", reason="signer_failed"}', values: 1 2 3 stale}
+      - {series: 'ollin_duties_missed_in_a_row{instance="two", reason="signer_failed"}', values: 1 2 3 stale}
+    alert_rule_test:
+      - {alertname: OllinDutiesMissedInARow, eval_time: 1m}
+      - alertname: OllinDutiesMissedInARow
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, reason: signer_failed}
+            exp_annotations:
+              summary: Duties were missed in 3 slots in a row, last with the reason signer_failed.
+              runbook: docs/trouble.md#missed-duties
+      - {alertname: OllinDutiesMissedInARow, eval_time: 3m}
+
+  - name: lost proposals are noticed between good attestations, but a single one is not
+    interval: 1m
+    input_series:
+      - {series: 'ollin_duties_total{cluster="a", kind="proposal", result="done"}', values: 0x60}
+      - {series: 'ollin_duties_total{cluster="a", kind="proposal", result="missed"}', values: 0x9 1x19 2x30}
+      - {series: 'ollin_duties_total{cluster="a", kind="attestation", result="done"}', values: 0+1x60}
+      - {series: 'ollin_duties_total{cluster="a", kind="attestation", result="missed"}', values: 0x9 3x50}
+      - {series: 'ollin_duties_total{cluster="b", kind="proposal", result="done"}', values: 0x60}
+      - {series: 'ollin_duties_total{cluster="b", kind="proposal", result="missed"}', values: 0x9 1x50}
+    alert_rule_test:
+      - alertname: OllinFewDutiesDone
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, kind: proposal}
+            exp_annotations:
+              summary: More than a tenth of the proposals of the last six hours were missed.
+              runbook: docs/trouble.md#missed-duties
+
+  - name: every lasting warning and every other cause of bad health has exactly one alert
+    interval: 1m
+    input_series:
+      - {series: 'ollin_warning{instance="one", code="frozen"}', values: 1x11}
+      - {series: 'ollin_warning{instance="two", code="no_successor"}', values: 1x11}
+      - {series: 'ollin_warning{instance="two", code="drained"}', values: 1x3 stale}
+      - {series: 'ollin_health{instance="one"}', values: 1x11}
+      - {series: 'ollin_health{instance="two"}', values: 1x11}
+      - {series: 'ollin_health{instance="three"}', values: 1x11}
+    alert_rule_test:
+      - alertname: OllinAttesterFrozen
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: An attester's key has signed outside the cluster.
+              runbook: docs/trouble.md#a-key-signs-elsewhere
+      - alertname: OllinWarning
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: two, code: no_successor}
+            exp_annotations: {summary: two shows the warning no_successor., runbook: docs/trouble.md#warnings}
+      - alertname: OllinUnhealthy
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: three}
+            exp_annotations:
+              summary: three is not healthy. `ollin status` gives the reason.
+              runbook: docs/trouble.md#a-replica-is-down
+
+  - name: official nodes need one open replica
+    interval: 1m
+    input_series:
+      - {series: 'ollin_ports_open{instance="one"}', values: 0x5}
+      - {series: 'ollin_ports_open{instance="two"}', values: 1x2 0x2}
+      - {series: 'ollin_companion_unanswered_total{instance="node-1", port="database"}', values: 0x3 1x1}
+    alert_rule_test:
+      - {alertname: OllinPortsClosed, eval_time: 2m}
+      - {alertname: OllinCompanionUnanswered, eval_time: 2m}
+      - alertname: OllinPortsClosed
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: No replica serves the official nodes., runbook: docs/trouble.md#warnings}
+      - alertname: OllinCompanionUnanswered
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node-1}
+            exp_annotations:
+              summary: The companion node-1 got no response from any replica for a request of its node.
+              runbook: docs/trouble.md#no-quorum
+
+  - name: lag counts only if it lasts
+    interval: 1m
+    input_series:
+      - {series: 'ollin_member_lag_entries{instance="one", member="2"}', values: 500x2 0x3}
+      - {series: 'ollin_member_lag_entries{instance="one", member="3"}', values: 100x6}
+      - {series: 'ollin_l1_head_age_seconds{instance="one"}', values: 11x6}
+      - {series: 'ollin_l1_head_age_seconds{instance="two"}', values: 90+60x6}
+      - {series: 'ollin_l1_head_block{instance="one"}', values: 101+5x6}
+      - {series: 'ollin_archiver_l1_block{instance="one"}', values: 100+5x6}
+      - {series: 'ollin_l1_head_block{instance="three"}', values: 110+5x6}
+      - {series: 'ollin_archiver_l1_block{instance="three"}', values: 100x6}
+    alert_rule_test:
+      - alertname: OllinFollowerLags
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: "3"}
+            exp_annotations: {summary: Replica 3 lacks 100 entries of the signing log., runbook: docs/trouble.md#a-replica-lags}
+      - alertname: OllinL1Lags
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: two}
+            exp_annotations: {summary: two is behind L1., runbook: docs/trouble.md#a-replica-lags}
+          - exp_labels: {severity: warning, instance: three}
+            exp_annotations: {summary: three is behind L1., runbook: docs/trouble.md#a-replica-lags}
+
+  - name: an occasional unprotected slot is tolerated
+    interval: 1m
+    input_series:
+      - {series: 'ollin_slots_unprotected_total{instance="one"}', values: 1x19 2x19 5x20}
+    alert_rule_test:
+      - {alertname: OllinSlotsUnprotected, eval_time: 39m}
+      - alertname: OllinSlotsUnprotected
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: In several recent slots, no follower could have finished the leader's checkpoint.
+              runbook: docs/trouble.md#unprotected-slots
+
+  - name: one poor publisher is a warning, and the last one pages
+    interval: 1m
+    input_series:
+      - {series: 'ollin_publisher_balance_ether{instance="one", publisher="0xa"}', values: 0.005x20}
+      - {series: 'ollin_publisher_balance_ether{instance="one", publisher="0xb"}', values: 1x9 0x10}
+    alert_rule_test:
+      - alertname: OllinPublisherLow
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: warning, publisher: "0xa"}
+            exp_annotations: {summary: Publisher 0xa has 0.005 ether., runbook: docs/trouble.md#a-publisher-runs-out-of-ether}
+      - {alertname: OllinPublishersEmpty, eval_time: 9m}
+      - alertname: OllinPublishersEmpty
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
+              runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+
+  # The test's clock starts at 0, and this certificate expires after 30 days and two minutes.
+  - name: a certificate is reported 30 days ahead
+    interval: 1m
+    input_series:
+      - {series: 'ollin_certificate_expiry_timestamp_seconds{instance="one", certificate="ports"}', values: 2592120x3}
+    alert_rule_test:
+      - {alertname: OllinCertificateExpires, eval_time: 1m}
+      - alertname: OllinCertificateExpires
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: one, certificate: ports}
+            exp_annotations:
+              summary: The ports certificate of one expires within 30 days.
+              runbook: docs/trouble.md#a-certificate-expires

@@ -1,0 +1,129 @@
+# Prometheus alert rules for Ollin. docs/operate.md#monitor explains how to use them.
+#
+# The rules expect the replicas in the scrape job `ollin`. To watch several clusters, give each cluster's targets a label `cluster`.
+# An alert is `critical` if duties are being lost or soon will be, and a `warning` if it can wait for working hours.
+groups:
+  - name: ollin
+    rules:
+      # A failover ends long before this alert fires. `ollin_role_active` covers replicas of releases without `ollin_quorum`.
+      - alert: OllinNoQuorum
+        expr: count by (cluster) (up{job="ollin"}) unless on (cluster) (ollin_quorum == 1 or ollin_role_active == 1)
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No replica reports a leader with a quorum, so nothing is signed.
+          runbook: docs/trouble.md#no-quorum
+
+      - alert: OllinDutiesMissedInARow
+        expr: max by (cluster, reason) (ollin_duties_missed_in_a_row) >= 3
+        labels: {severity: critical}
+        annotations:
+          summary: Duties were missed in {{ $value }} slots in a row, last with the reason {{ $labels.reason }}.
+          runbook: docs/trouble.md#missed-duties
+
+      # Proposals are rare. If only they fail, the attestations between them keep the alert above from firing.
+      - alert: OllinFewDutiesDone
+        expr: |
+          max by (cluster, kind) (increase(ollin_duties_total{result="missed"}[6h])) > 1.5
+          and
+          max by (cluster, kind) (increase(ollin_duties_total{result="done"}[6h]))
+            < 9 * max by (cluster, kind) (increase(ollin_duties_total{result="missed"}[6h]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than a tenth of the {{ $labels.kind }}s of the last six hours were missed.
+          runbook: docs/trouble.md#missed-duties
+
+      - alert: OllinAttesterFrozen
+        expr: max by (cluster) (ollin_warning{code="frozen"})
+        labels: {severity: critical}
+        annotations:
+          summary: An attester's key has signed outside the cluster.
+          runbook: docs/trouble.md#a-key-signs-elsewhere
+
+      - alert: OllinPortsClosed
+        expr: max by (cluster) (ollin_ports_open) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No replica serves the official nodes.
+          runbook: docs/trouble.md#warnings
+
+      - alert: OllinReplicaDown
+        expr: up{job="ollin"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond."
+          runbook: docs/trouble.md#a-replica-is-down
+
+      # The codes that are left out have alerts of their own.
+      - alert: OllinWarning
+        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|publisher_balance"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} shows the warning {{ $labels.code }}."
+          runbook: docs/trouble.md#warnings
+
+      # This covers the causes that have no warning, such as a halted replica.
+      - alert: OllinUnhealthy
+        expr: ollin_health > 0 unless on (instance) ollin_warning unless on (cluster) up{job="ollin"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not healthy. `ollin status` gives the reason."
+          runbook: docs/trouble.md#a-replica-is-down
+
+      - alert: OllinFollowerLags
+        expr: max by (cluster, member) (ollin_member_lag_entries) > 64
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.member }} lacks {{ $value }} entries of the signing log.
+          runbook: docs/trouble.md#a-replica-lags
+
+      - alert: OllinL1Lags
+        expr: ollin_l1_head_age_seconds > 60 or ollin_l1_head_block - ollin_archiver_l1_block > 4
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind L1."
+          runbook: docs/trouble.md#a-replica-lags
+
+      - alert: OllinSlotsUnprotected
+        expr: sum by (cluster) (increase(ollin_slots_unprotected_total[6h])) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: In several recent slots, no follower could have finished the leader's checkpoint.
+          runbook: docs/trouble.md#unprotected-slots
+
+      - alert: OllinPublisherLow
+        expr: min by (cluster, publisher) (ollin_publisher_balance_ether) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Publisher {{ $labels.publisher }} has {{ $value | printf "%.3f" }} ether.
+          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+
+      - alert: OllinPublishersEmpty
+        expr: max by (cluster) (ollin_publisher_balance_ether) < 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: No publisher has 0.01 ether, so the next checkpoint may not be paid for.
+          runbook: docs/trouble.md#a-publisher-runs-out-of-ether
+
+      - alert: OllinCertificateExpires
+        expr: ollin_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 30 days.
+          runbook: docs/trouble.md#a-certificate-expires
+
+      - alert: OllinCompanionUnanswered
+        expr: sum by (cluster, instance) (increase(ollin_companion_unanswered_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The companion {{ $labels.instance }} got no response from any replica for a request of its node.
+          runbook: docs/trouble.md#no-quorum
