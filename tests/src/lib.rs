@@ -40,6 +40,7 @@ pub mod official;
 pub mod peering;
 pub mod port;
 pub mod postgres;
+pub mod prometheus;
 pub mod proxy;
 pub mod replica;
 pub mod report;

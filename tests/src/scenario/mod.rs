@@ -15,6 +15,7 @@ mod fee_spike;
 mod first_sync;
 mod follow;
 mod foreign_signer;
+mod health;
 mod hostile_checkpoints;
 mod hostile_wallets;
 mod input_changed;
@@ -28,6 +29,7 @@ mod members;
 mod memory;
 mod metrics;
 mod missed;
+mod monitoring;
 mod networks;
 mod official_history;
 mod official_keys;
@@ -210,6 +212,12 @@ pub enum ScenarioName {
     Networks,
     /// Slots of 72 s and a committee of 48, across an epoch's end, with transactions, a signal, two kills and an official peer.
     Real,
+    /// Missed duties, followers that cannot lead and a replica that nobody reaches must show in the cluster's health.
+    Health,
+    /// The duties that official nodes miss must show in the cluster's health.
+    OfficialHealth,
+    /// A real Prometheus scrapes the cluster, evaluates the alert rules and answers the dashboard's queries.
+    Monitoring,
     /// The proven and finalized tips advance while a prover runs.
     Tips,
     /// An official node and wallet build a chain. Our replicas sync it, with kills along the way, and then continue it.
@@ -257,6 +265,7 @@ impl ScenarioName {
         match self {
             Self::Committee
             | Self::KeyMigration
+            | Self::Health
             | Self::OfficialNodes
             | Self::Peer
             | Self::Contracts
@@ -264,6 +273,7 @@ impl ScenarioName {
             | Self::Proofs => (RollupProfile::Committee, Prover::Off),
             Self::DropInMigration | Self::HostileWallets => (RollupProfile::Demo, Prover::Off),
             Self::FirstSync => (RollupProfile::Demo, Prover::Off),
+            Self::OfficialHealth => (RollupProfile::Demo, Prover::Off),
             Self::Prune => (RollupProfile::Prune, Prover::Off),
             Self::Votes => (RollupProfile::Votes, Prover::Off),
             Self::Networks => (RollupProfile::Committee, Prover::Off),
@@ -273,6 +283,7 @@ impl ScenarioName {
             | Self::Memory
             | Self::StatusPage
             | Self::Status
+            | Self::Monitoring
             | Self::Failover
             | Self::RandomKills
             | Self::Pause
@@ -328,6 +339,7 @@ impl ScenarioName {
             self,
             Self::Networks
                 | Self::Real
+                | Self::Health
                 | Self::Peer
                 | Self::Contracts
                 | Self::HostileCheckpoints
@@ -381,7 +393,7 @@ impl ScenarioName {
                 | Self::Votes
                 | Self::OldChain
                 | Self::FirstSync
-        )
+        ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring)
     }
 
     /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
@@ -407,6 +419,7 @@ impl ScenarioName {
         Some(match self {
             Self::Ports => |site, _| Box::pin(ports::run_scenario(site)),
             Self::OfficialSigner => |site, request| Box::pin(official_signer::run_scenario(site, request.form)),
+            Self::OfficialHealth => |site, _| Box::pin(health::run_official(site)),
             Self::PortFaults => |site, _| Box::pin(port_faults::run_scenario(site)),
             Self::OfficialNodes => |site, request| Box::pin(official_nodes::run_scenario(site, request.form)),
             Self::OfficialMove => |site, _| Box::pin(official_move::run_scenario(site)),
@@ -427,6 +440,8 @@ impl ScenarioName {
             Self::Memory => memory::run_scenario(world).await,
             Self::StatusPage => status_page::run_scenario(world).await,
             Self::Status => status::run_scenario(world).await,
+            Self::Health => health::run_native(world).await,
+            Self::Monitoring => monitoring::run_scenario(world).await,
             Self::Failover => failover::run_scenario(world, request.seed, request.form.pick(1, 2)).await,
             Self::RandomKills => random_kills::run_scenario(world, request.seed, request.form.pick(2, 10)).await,
             Self::Pause => pause::run_scenario(world).await,
@@ -479,6 +494,7 @@ impl ScenarioName {
             Self::Tips => tips::run_scenario(world).await,
             Self::Ports
             | Self::OfficialSigner
+            | Self::OfficialHealth
             | Self::PortFaults
             | Self::OfficialNodes
             | Self::OfficialMove

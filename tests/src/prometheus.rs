@@ -1,0 +1,76 @@
+//! A real Prometheus server that scrapes a test cluster with the configuration and the alert rules of `deploy/monitoring`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use reqwest::Url;
+use serde_json::Value;
+
+use crate::child::{Child, ProcessSpec};
+use crate::network::which;
+use crate::port;
+use crate::rpc::Rpc;
+use crate::wait::until;
+use crate::world::World;
+
+/// The folder with the example configuration, the alert rules and the dashboard.
+pub const MONITORING_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
+/// The time allowed for Prometheus to start.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A Prometheus server on a loopback port. It is killed when this handle is dropped.
+#[derive(Debug)]
+pub struct Prometheus {
+    api: Rpc,
+    _process: Child,
+}
+
+impl Prometheus {
+    /// Starts Prometheus with the example configuration. Only the targets and the intervals differ: it scrapes the replicas of
+    /// `world` and evaluates the rules every second.
+    ///
+    /// # Errors
+    /// When Prometheus is not installed (Debian: `prometheus`) or does not become ready.
+    pub async fn start(world: &World) -> Result<Self> {
+        let (source, directory) = (Path::new(MONITORING_DIRECTORY), world.directory().join("prometheus"));
+        std::fs::create_dir_all(&directory)?;
+        std::fs::copy(source.join("alerts.yml"), directory.join("alerts.yml"))?;
+        let mut config = std::fs::read_to_string(source.join("prometheus.yml"))?.replace("15s", "1s");
+        for (name, replica) in ["one", "two", "three"].into_iter().zip(world.replicas()) {
+            config = config.replace(&format!("{name}.example:8080"), replica.public().url().trim_start_matches("http://"));
+        }
+        ensure!(!config.contains(".example"), "the example configuration has a target that is not a test replica:\n{config}");
+        std::fs::write(directory.join("prometheus.yml"), config)?;
+        let address = format!("127.0.0.1:{}", port::free(1)?[0]);
+        let arguments = [
+            format!("--config.file={}", directory.join("prometheus.yml").display()),
+            format!("--storage.tsdb.path={}", directory.join("data").display()),
+            format!("--web.listen-address={address}"),
+        ];
+        let process = Child::start(ProcessSpec {
+            name: "Prometheus".into(),
+            program: which("prometheus")?,
+            arguments: arguments.map(Into::into).into(),
+            environment: [].into(),
+            log: directory.join("log"),
+        })?;
+        let api = Rpc::new(format!("http://{address}"))?.with_long_timeout();
+        until("Prometheus", START_TIMEOUT, || async { api.text("/-/ready").await.ok() })
+            .await
+            .with_context(|| process.tail(5))?;
+        Ok(Self { api, _process: process })
+    }
+
+    /// Evaluates a PromQL expression now, and returns the labels of each series in the result.
+    ///
+    /// # Errors
+    /// When Prometheus refuses the expression.
+    pub async fn query(&self, expression: &str) -> Result<Vec<Value>> {
+        let mut url = Url::parse(self.api.url())?;
+        url.query_pairs_mut().append_pair("query", expression);
+        let response: Value = self.api.get(&format!("/api/v1/query?{}", url.query().unwrap_or_default())).await?;
+        let series = response["data"]["result"].as_array().with_context(|| format!("{expression}: {response}"))?;
+        Ok(series.iter().map(|one| one["metric"].clone()).collect())
+    }
+}
