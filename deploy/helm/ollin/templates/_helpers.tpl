@@ -1,0 +1,60 @@
+{{- define "ollin.selector" -}}
+app.kubernetes.io/name: ollin
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "ollin.labels" -}}
+{{ include "ollin.selector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* Gives "true" if the replicas have a keystore, and nothing otherwise. */}}
+{{- define "ollin.hasKeystore" -}}
+{{- if or (eq .Values.use "sequencer") .Values.signing.holdsKeys }}true{{ end }}
+{{- end }}
+
+{{/*
+Gives the environment variables that must agree with the pod's ports and volumes. An empty value unsets the image's default.
+The admin port has no TLS, so no Service exposes it.
+*/}}
+{{- define "ollin.fixedSettings" -}}
+DATA_DIRECTORY: /var/lib/data
+OLLIN_CLUSTER_DIRECTORY: /var/lib/cluster
+KEY_STORE_DIRECTORY: {{ if include "ollin.hasKeystore" . }}/var/lib/keystore{{ else }}""{{ end }}
+AZTEC_PORT: "8080"
+AZTEC_ADMIN_PORT: "8880"
+{{- if eq .Values.use "sequencer" }}
+P2P_ENABLED: {{ .Values.p2p.enabled | quote }}
+P2P_PORT: {{ .Values.p2p.port | quote }}
+{{- else }}
+OLLIN_PORTS_LISTEN_ADDRESS: 0.0.0.0
+OLLIN_PORTS_SECRET_FILE: /var/lib/nodes/secrets
+OLLIN_PORTS_CERTIFICATE: /var/lib/cluster/ports-cert.pem
+OLLIN_PORTS_KEY: /var/lib/cluster/ports-key.pem
+OLLIN_DATABASE_PORT: "5432"
+OLLIN_SIGNER_PORT: {{ if .Values.signing.holdsKeys }}"9000"{{ else }}""{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Gives the container's environment: the replica's number, the fixed settings, and the operator's settings. */}}
+{{- define "ollin.environment" -}}
+{{- $fixed := include "ollin.fixedSettings" . | fromYaml -}}
+- name: OLLIN_REPLICA_ID
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+{{- range $name, $value := $fixed }}
+- {name: {{ $name }}, value: {{ $value | quote }}}
+{{- end }}
+{{- range $name, $value := .Values.settings }}
+{{- if or (hasKey $fixed $name) (eq $name "OLLIN_REPLICA_ID") }}
+{{- fail (printf "settings.%s is set by the chart: remove it, and see values.yaml for what can be changed" $name) }}
+{{- end }}
+{{- /* YAML reads an unquoted address as a number, and keeps only the first digits of a large number. */}}
+{{- if and (kindIs "float64" $value) (ge $value 1e15) }}
+{{- fail (printf "settings.%s was read as the number %v: put its value in quotes" $name $value) }}
+{{- end }}
+{{- /* toJson writes 11155111 without an exponent. Kubernetes would replace $(NAME) unless the dollar sign is doubled. */}}
+- {name: {{ $name | quote }}, value: {{ ternary $value (toJson $value) (kindIs "string" $value) | replace "$" "$$" | quote }}}
+{{- end }}
+{{- end }}
