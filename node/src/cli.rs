@@ -68,6 +68,17 @@ pub(crate) enum OllinCommand {
     Sequencer(ollin_stake::SequencerArgs),
     /// Diagnose problems that keep this replica from its duties; reads the same settings as `start`
     Doctor(crate::doctor::DoctorArgs),
+    /// Print the script that completes Ollin's commands and flags in a shell
+    Completions {
+        /// The shell for which the script is written
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command
+    ManPages {
+        /// The folder for the pages, such as /usr/local/share/man/man1
+        #[arg(value_parser = ollin_console::path::parser())]
+        directory: PathBuf,
+    },
 }
 
 /// The arguments of `ollin start`.

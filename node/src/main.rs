@@ -24,6 +24,7 @@ mod admin;
 mod cli;
 mod companion;
 mod doctor;
+mod documentation;
 mod p2p;
 mod start;
 mod status;
@@ -90,6 +91,8 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 arguments.json,
             ));
         }
+        OllinCommand::Completions { shell } => documentation::print_completions(shell),
+        OllinCommand::ManPages { directory } => documentation::write_man_pages(&directory)?,
         OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)

@@ -6,6 +6,7 @@ mod cluster;
 mod doctor;
 mod guide;
 mod host;
+mod init;
 mod inputs;
 mod keys;
 mod relay;

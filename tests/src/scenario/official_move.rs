@@ -67,7 +67,7 @@ impl ManualRunner<'_> {
         self.set("REGISTRY_CONTRACT_ADDRESS", facts.registry);
         // Run only the code block that creates the files. The section's other blocks name the machines and use Docker, and
         // `tests/manual official` tests them.
-        let [_, files, _, _] = section.blocks("sh")?;
+        let [_, files, _] = section.blocks("sh")?;
         self.run_shell(&files.replace(":7000", &format!(":{replica_port}"))).await?;
         std::fs::copy(directory.join("admin-key"), directory.join("admin.key"))?;
         for id in 1..=3 {
@@ -82,10 +82,10 @@ impl ManualRunner<'_> {
             let settings = variables(&std::fs::read_to_string(format!("{folder}/.env"))?, &own);
             // Take only the `OLLIN_` settings from the page. The harness keeps its own admin key, and has already set the L1
             // settings. The port substitution above could corrupt those, because their numbers may contain one of the page's
-            // ports.
+            // ports. Only Compose reads `OLLIN_CLUSTER_PORT`.
             settings
                 .into_iter()
-                .filter(|(name, _)| name.starts_with("OLLIN_"))
+                .filter(|(name, _)| name.starts_with("OLLIN_") && name != "OLLIN_CLUSTER_PORT")
                 .for_each(|(name, value)| replica.set_env(&name, value));
             replica.set_env("OLLIN_CLUSTER_DIRECTORY", format!("{folder}/cluster"));
             replica.set_env("OLLIN_CLUSTER_LISTEN", format!("{}:{replica_port}", access.hosts[0]));

@@ -59,6 +59,8 @@ pub struct ClusterStatusArgs {
 /// The subcommands of `ollin cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
+    /// Write a ready folder for each host of a new cluster, and for each official node
+    Init(ollin_init::InitArgs),
     /// Generate the certificates and the cluster.json for new replicas
     Certificates(CertificatesArgs),
     /// Create the cluster. Run this once, against the admin port of one running replica

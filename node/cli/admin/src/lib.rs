@@ -20,6 +20,7 @@ mod discard;
 mod duties;
 mod health;
 mod http;
+mod init;
 mod leadership;
 mod members;
 mod recover;
@@ -44,6 +45,7 @@ impl OperatorCommand {
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
             Self::Archive(command) => archive::run(command),
+            Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),
             Self::Cluster(ClusterCommand::Create(arguments)) => http::create_cluster(arguments).await,
             Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,

@@ -1,0 +1,172 @@
+//! The command line of `ollin cluster init`.
+
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+
+use alloy_primitives::Address;
+use anyhow::{Result, ensure};
+use clap::{Args, ValueEnum};
+use rustls::pki_types::ServerName;
+use url::Url;
+
+/// The port on which replicas reach each other, unless a host names another one.
+pub(crate) const DEFAULT_CLUSTER_PORT: u16 = 7000;
+/// The smallest cluster that survives the loss of a host.
+const MIN_HOSTS: usize = 3;
+const DEFAULT_NODES: [&str; 2] = ["node-1", "node-2"];
+
+/// The arguments of `ollin cluster init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// The purpose of the cluster
+    #[arg(long = "use", value_name = "USE")]
+    pub(crate) usage: ClusterUse,
+    /// The hosts' DNS names or IP addresses, at least three. Add :PORT if the replicas cannot use port 7000
+    #[arg(long, value_name = "HOST,...", required = true, value_delimiter = ',', value_parser = Host::parse)]
+    pub(crate) hosts: Vec<Host>,
+    /// A keystore file, or a folder of them. With --use signing, leave it out to keep the keys on the official nodes
+    #[arg(long, value_name = "PATH", required_if_eq("usage", "sequencer"))]
+    pub(crate) keystore: Option<PathBuf>,
+    /// The L1 execution endpoints, as the hosts reach them
+    #[arg(long, value_name = "URL,...", required = true, value_delimiter = ',')]
+    pub(crate) l1_rpc_urls: Vec<Url>,
+    /// The chain id of L1. By default, the endpoints are asked for it
+    #[arg(long, value_name = "ID")]
+    pub(crate) l1_chain_id: Option<u64>,
+    /// The Aztec network
+    #[arg(long, default_value = "local")]
+    pub(crate) network: String,
+    /// The address of Aztec's registry contract on L1
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) registry_contract_address: Option<Address>,
+    /// The names of the official nodes, with --use signing [default: node-1,node-2]
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = parse_node_name)]
+    nodes: Vec<String>,
+    /// An extra host name or IP address by which official nodes reach the replicas without a companion. Repeatable
+    #[arg(long = "port-name", value_name = "NAME", value_parser = parse_host_name)]
+    pub(crate) port_names: Vec<String>,
+    /// Another setting for all replicas, such as OLLIN_TIMER_PROFILE=multi-region. Repeatable
+    #[arg(long = "set", value_name = "VARIABLE=VALUE", value_parser = parse_setting)]
+    pub(crate) settings: Vec<(String, String)>,
+    /// Write the files for systemd instead of those for Compose
+    #[arg(long)]
+    pub(crate) systemd: bool,
+    /// The folder in which the hosts' folders are written
+    #[arg(long, value_name = "DIRECTORY", default_value = ".", value_parser = ollin_console::path::parser())]
+    pub(crate) out: PathBuf,
+    /// Print the result, or the error, as one JSON object
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ClusterUse {
+    /// Ollin's own sequencer builds and publishes the blocks
+    Sequencer,
+    /// Official nodes build the blocks, and the replicas are their signing log
+    Signing,
+}
+
+/// The address at which the other replicas reach a replica.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Host {
+    /// A DNS name or an IP address. An IPv6 address is in brackets.
+    pub(crate) name: String,
+    pub(crate) port: u16,
+}
+
+impl InitArgs {
+    /// Returns the names of the official nodes. A sequencer has none.
+    pub(crate) fn node_names(&self) -> Vec<&str> {
+        match self.usage {
+            ClusterUse::Sequencer => Vec::new(),
+            ClusterUse::Signing if self.nodes.is_empty() => DEFAULT_NODES.to_vec(),
+            ClusterUse::Signing => self.nodes.iter().map(String::as_str).collect(),
+        }
+    }
+
+    /// Checks the rules that concern several arguments or several items of a list.
+    pub(crate) fn check(&self) -> Result<()> {
+        let count = self.hosts.len();
+        ensure!(count >= MIN_HOSTS, "--hosts lists only {count}: name at least {MIN_HOSTS}, so that one of them may fail");
+        if let Some(host) = first_repeated(self.hosts.iter().map(|host| host.name.as_str())) {
+            anyhow::bail!("--hosts lists {host} twice: give each replica a host of its own");
+        }
+        if let Some(node) = first_repeated(self.node_names()) {
+            anyhow::bail!("--nodes lists {node} twice: give each official node a name of its own");
+        }
+        if let Some(variable) = first_repeated(self.settings.iter().map(|(variable, _)| variable.as_str())) {
+            anyhow::bail!("--set names {variable} twice: give it once");
+        }
+        ensure!(
+            self.usage == ClusterUse::Signing || (self.nodes.is_empty() && self.port_names.is_empty()),
+            "--nodes and --port-name are for official nodes: leave them out, or give --use signing"
+        );
+        Ok(())
+    }
+}
+
+impl Host {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let text = text.trim().to_ascii_lowercase();
+        let has_no_port = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();
+        let (name, port) = match text.rsplit_once(':').filter(|_| !has_no_port) {
+            Some((name, port)) => (name, port.parse().ok().filter(|port| *port > 0)),
+            None => (text.as_str(), Some(DEFAULT_CLUSTER_PORT)),
+        };
+        let port = port.ok_or("expected HOST or HOST:PORT, with a port from 1 to 65535")?;
+        let name = parse_host_name(name.trim_matches(['[', ']']))?;
+        Ok(Self { name: if name.contains(':') { format!("[{name}]") } else { name }, port })
+    }
+}
+
+fn first_repeated<'a>(items: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let mut seen = BTreeSet::new();
+    items.into_iter().find(|item| !seen.insert(*item))
+}
+
+fn parse_host_name(text: &str) -> Result<String, &'static str> {
+    ServerName::try_from(text).map(|_| text.to_owned()).map_err(|_| "expected a DNS name or an IP address")
+}
+
+/// Parses a node's name, which is both its user at the replicas and the name of its folder.
+fn parse_node_name(text: &str) -> Result<String, &'static str> {
+    let is_plain = text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text.len() <= 32
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if !is_plain {
+        return Err("expected a name of at most 32 letters, digits, `-` and `_`");
+    }
+    if text == "certificates" || text.starts_with("host-") {
+        return Err("this name is taken by another folder, expected a name such as node-1");
+    }
+    Ok(text.to_owned())
+}
+
+fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
+    let is_variable = |name: &str| !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
+    let (variable, value) = text.split_once('=').filter(|(name, _)| is_variable(name)).ok_or("expected VARIABLE=VALUE")?;
+    Ok((variable.to_owned(), value.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_may_be_a_name_or_an_address_of_either_version_with_or_without_a_port() {
+        for (text, name, port) in [
+            ("One.example", "one.example", 7000),
+            ("10.0.0.1:7001", "10.0.0.1", 7001),
+            ("fd00::1", "[fd00::1]", 7000),
+            ("[fd00::1]", "[fd00::1]", 7000),
+            ("[fd00::1]:7001", "[fd00::1]", 7001),
+        ] {
+            assert_eq!(Host::parse(text), Ok(Host { name: name.to_owned(), port }));
+        }
+        for text in ["", "one:", "one:0", "one:70000", "http://one", "root@one", "one two", "one;reboot", "1=one:7000"] {
+            assert!(Host::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Writes the files of a new cluster. Only the user who runs the command can read them.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use ollin_consensus::MemberKind;
+use ollin_consensus::certificates::{self, NewReplica};
+use ollin_drop_in::{CompanionConfig, database_name};
+use ollin_protocol::units::ReplicaId;
+use sha2::{Digest, Sha256};
+
+use crate::arguments::{ClusterUse, InitArgs};
+use crate::checks::keystore_files;
+use crate::settings::{self, DATABASE_PORT, SIGNER_PORT, SharedValues, Variables};
+
+pub(crate) const COMPOSE_FILE: &str = include_str!("../../../../deploy/compose.operator.yml");
+const COMPOSE_SIGNING: &str = include_str!("../../../../deploy/compose.signing.yml");
+const COMPOSE_COMPANION: &str = include_str!("../../../../deploy/compose.companion.yml");
+const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose");
+/// The script that runs `ollin` from the image.
+const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
+const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd");
+const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
+
+const FILE_MODE: u32 = 0o600;
+/// The mode of scripts and folders.
+const EXECUTABLE_MODE: u32 = 0o700;
+
+pub(crate) struct WrittenCluster {
+    pub(crate) id: String,
+    pub(crate) first_host_settings: Variables,
+}
+
+/// An official node with the secret by which it logs in.
+struct Node<'a> {
+    name: &'a str,
+    secret: String,
+}
+
+/// Writes `admin.key`, `certificates`, a folder `host-N` for each host, and a folder for each official node into `root`.
+pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<WrittenCluster> {
+    let (authority, hosts) = (root.join("certificates"), (1..).zip(&arguments.hosts));
+    let replicas = hosts.clone().map(|(id, host)| NewReplica {
+        replica: ReplicaId::new(id),
+        address: format!("{}:{}", host.name, host.port),
+        kind: MemberKind::Full,
+    });
+    let cluster = certificates::create(&authority, &replicas.collect::<Vec<_>>())?;
+    for replica in &cluster.replicas {
+        certificates::for_ports(&authority, replica, &arguments.port_names)?;
+    }
+    let admin_key = random_secret();
+    write_file(&root.join("admin.key"), FILE_MODE, &admin_key)?;
+    let shared = SharedValues { chain_id, admin_key_hash: hex::encode(Sha256::digest(&admin_key)) };
+    let nodes: Vec<_> = arguments.node_names().into_iter().map(|name| Node { name, secret: random_secret() }).collect();
+
+    let mut first_host_settings = None;
+    for (id, host) in hosts {
+        let (folder, variables) = (root.join(format!("host-{id}")), settings::of_host(arguments, &shared, id, host)?);
+        write_file(&folder.join(".env"), FILE_MODE, settings::format(&variables)?)?;
+        write_file(&folder.join("admin.key"), FILE_MODE, &admin_key)?;
+        for certificate in fs::read_dir(authority.join(format!("replica-{id}")))? {
+            copy_into(&certificate?.path(), &folder.join("cluster"))?;
+        }
+        write_host_files(&folder, arguments, &nodes)?;
+        first_host_settings.get_or_insert(variables);
+    }
+    for node in &nodes {
+        let folder = root.join(node.name);
+        copy_into(&authority.join("ca.pem"), &folder.join("companion"))?;
+        write_node_files(&folder, arguments, node, &database_name(&cluster.cluster_id))?;
+    }
+    Ok(WrittenCluster { id: cluster.cluster_id, first_host_settings: first_host_settings.context("there is no host")? })
+}
+
+/// Writes the files that are the same for all hosts.
+fn write_host_files(folder: &Path, arguments: &InitArgs, nodes: &[Node<'_>]) -> Result<()> {
+    for file in arguments.keystore.as_deref().map(keystore_files).transpose()?.unwrap_or_default() {
+        // A replica reads only the files in its folder of keys whose names end in `.json`.
+        let name = file.with_extension("json");
+        let copy = folder.join("keys").join(name.file_name().context("the keystore has no file name")?);
+        write_file(&copy, FILE_MODE, fs::read(&file)?)?;
+    }
+    if arguments.systemd {
+        write_file(&folder.join("start"), EXECUTABLE_MODE, SYSTEMD_START)?;
+    } else {
+        write_file(&folder.join("start"), EXECUTABLE_MODE, COMPOSE_START)?;
+        write_file(&folder.join("ollin"), EXECUTABLE_MODE, OLLIN_SCRIPT)?;
+        write_file(&folder.join("docker-compose.yml"), FILE_MODE, COMPOSE_FILE)?;
+    }
+    if arguments.usage == ClusterUse::Signing {
+        let (name, text) =
+            if arguments.systemd { ("signing.conf", SYSTEMD_SIGNING) } else { ("docker-compose.override.yml", COMPOSE_SIGNING) };
+        write_file(&folder.join(name), FILE_MODE, text)?;
+        write_file(&folder.join("cluster/secrets"), FILE_MODE, nodes.iter().map(Node::secret_line).collect::<String>())?;
+    }
+    Ok(())
+}
+
+/// Writes the files of a node's companion, and the node's own settings.
+fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, database: &str) -> Result<()> {
+    let hosts = arguments.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>().join(",");
+    let has_signer = arguments.keystore.is_some();
+    let signer_port = if has_signer { format!("OLLIN_REPLICA_SIGNER_PORT={SIGNER_PORT}\n") } else { String::new() };
+    let companion_settings = format!(
+        "OLLIN_REPLICA_HOSTS={hosts}\nOLLIN_REPLICA_DATABASE_PORT={DATABASE_PORT}\n{signer_port}OLLIN_DATABASE_NAME={database}\n\
+         OLLIN_PORTS_AUTHORITY=ca.pem\nOLLIN_PORTS_SECRET_FILE=secret\n"
+    );
+    write_file(&folder.join("companion/companion.env"), FILE_MODE, companion_settings)?;
+    write_file(&folder.join("companion/secret"), FILE_MODE, node.secret_line())?;
+    if !arguments.systemd {
+        write_file(&folder.join("docker-compose.override.yml"), FILE_MODE, COMPOSE_COMPANION)?;
+    }
+
+    let (Node { name, secret }, companion) = (node, if arguments.systemd { "127.0.0.1" } else { "ollin-companion" });
+    let mut lines = vec![
+        "# Give the node these settings only after the import from its old database. See docs/official-nodes.md.".to_owned(),
+        "VALIDATOR_HA_SIGNING_ENABLED=true".to_owned(),
+        format!("VALIDATOR_HA_NODE_ID={name}"),
+        format!(
+            "VALIDATOR_HA_DATABASE_URL=postgresql://{name}:{secret}@{companion}:{}/{database}",
+            CompanionConfig::DEFAULT_DATABASE_PORT
+        ),
+    ];
+    if has_signer {
+        let port = CompanionConfig::DEFAULT_SIGNER_PORT;
+        lines.push(format!("# In the node's keystore, write \"remoteSigner\": \"http://{companion}:{port}/{secret}\"."));
+    }
+    write_file(&folder.join("node.env"), FILE_MODE, lines.join("\n") + "\n")
+}
+
+impl Node<'_> {
+    /// Returns the node's line in a secret file.
+    fn secret_line(&self) -> String {
+        format!("{} {}\n", self.name, self.secret)
+    }
+}
+
+fn random_secret() -> String {
+    hex::encode(rand::random::<[u8; 32]>())
+}
+
+fn copy_into(file: &Path, folder: &Path) -> Result<()> {
+    write_file(&folder.join(file.file_name().context("the file has no name")?), FILE_MODE, fs::read(file)?)
+}
+
+/// Creates a file that does not exist yet, with the folders above it.
+fn write_file(path: &Path, mode: u32, contents: impl AsRef<[u8]>) -> Result<()> {
+    let write = || {
+        DirBuilder::new().recursive(true).mode(EXECUTABLE_MODE).create(path.parent().unwrap_or(path))?;
+        let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+        file.write_all(contents.as_ref()).and_then(|()| file.sync_all())
+    };
+    write().with_context(|| format!("{} cannot be written", path.display()))
+}

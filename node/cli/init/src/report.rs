@@ -1,0 +1,78 @@
+//! The result of `ollin cluster init`, with the commands that the operator runs next.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::arguments::{ClusterUse, InitArgs};
+
+#[derive(Debug, Serialize)]
+pub struct InitReport {
+    cluster_id: String,
+    hosts: Vec<HostFolder>,
+    /// The folders for the official nodes.
+    nodes: Vec<PathBuf>,
+    ca_key: PathBuf,
+    warnings: Vec<String>,
+    #[serde(skip)]
+    usage: ClusterUse,
+    #[serde(skip)]
+    is_for_systemd: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct HostFolder {
+    replica: u64,
+    host: String,
+    directory: PathBuf,
+}
+
+impl InitReport {
+    pub(crate) fn new(arguments: &InitArgs, cluster_id: String, warnings: Vec<String>) -> Self {
+        let out = &arguments.out;
+        let hosts = (1..).zip(&arguments.hosts).map(|(replica, host)| HostFolder {
+            replica,
+            host: host.name.clone(),
+            directory: out.join(format!("host-{replica}")),
+        });
+        Self {
+            cluster_id,
+            hosts: hosts.collect(),
+            nodes: arguments.node_names().iter().map(|name| out.join(name)).collect(),
+            ca_key: out.join("certificates/ca-key.pem"),
+            warnings,
+            usage: arguments.usage,
+            is_for_systemd: arguments.systemd,
+        }
+    }
+}
+
+impl fmt::Display for InitReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "The files of cluster {} are written.", self.cluster_id)?;
+        for warning in &self.warnings {
+            writeln!(f, "warning: {warning}")?;
+        }
+        writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
+        let program = if self.is_for_systemd { "Install Ollin" } else { "Load Ollin's image into Docker" };
+        writeln!(f, "\n{program} on each host. Then copy the folders, and start the replicas:\n")?;
+        let remote = if self.usage == ClusterUse::Sequencer { "aztec-sequencer" } else { "ollin" };
+        for HostFolder { host, directory, .. } in &self.hosts {
+            let (folder, host) = (directory.display().to_string().replace('\'', r"'\''"), host.trim_matches(['[', ']']));
+            // `mkdir` fails if the host has a folder of that name, which may belong to another replica.
+            writeln!(f, "  tar -C '{folder}' -c . | ssh root@{host} 'mkdir {remote} && tar -C {remote} -xo && {remote}/start'")?;
+        }
+        if self.usage == ClusterUse::Sequencer {
+            writeln!(f, "\nMake sure that nobody else signs with the keys. Then run this on one host, in ~/{remote}:\n")?;
+            return write!(f, "  ollin cluster create --api-key-file admin.key");
+        }
+        let nodes: Vec<_> = self.nodes.iter().map(|folder| folder.display().to_string()).collect();
+        write!(
+            f,
+            "\nThen import the nodes' database, as docs/official-nodes.md#move-from-postgresql describes. Only after that, give \
+             each official node the files in its folder: {}",
+            nodes.join(", ")
+        )
+    }
+}

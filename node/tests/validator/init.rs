@@ -1,0 +1,88 @@
+//! Tests `ollin cluster init` without an L1. `tests/manual` and `tests/package` start the folders that it writes.
+
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::host::{OperatorShell, RECIPIENT};
+
+/// The flags of a cluster whose L1 endpoint is a closed port.
+const CLUSTER: &str = "cluster init --l1-rpc-urls http://127.0.0.1:1/key-1234567890 --l1-chain-id 31337 \
+                       --registry-contract-address 0x1111111111111111111111111111111111111111";
+const HOSTS: &str = "--hosts one.example,10.0.0.2:7001,fd00::3";
+const SEQUENCER: &str = "--use sequencer --keystore keystore.json --set BLOB_FILE_STORE_URLS=http://127.0.0.1:1";
+
+fn shell_with_keystore() -> OperatorShell {
+    let shell = OperatorShell::new();
+    let validator = json!({ "attester": format!("0x{}", "12".repeat(32)), "feeRecipient": RECIPIENT });
+    shell.write("keystore.json", json!({ "schemaVersion": 1, "validators": [validator] }));
+    shell
+}
+
+#[tokio::test]
+async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing() {
+    let (shell, line) = (shell_with_keystore(), format!("{CLUSTER} {HOSTS} {SEQUENCER}"));
+    let printed = shell.run(&line).await.assert_exit(0);
+    printed.assert_contains("does not answer this machine").assert_contains("ssh root@fd00::3 ").assert_omits("key-1234567890");
+    let admin_key = shell.read("admin.key");
+    let settings = shell.read("host-2/.env");
+    let hash = format!("AZTEC_ADMIN_API_KEY_HASH={}", hex::encode(Sha256::digest(&admin_key)));
+    for expected in ["OLLIN_REPLICA_ID=2", "OLLIN_CLUSTER_PORT=7001", &hash] {
+        assert!(settings.lines().any(|line| line == expected), "{expected} is not in {settings}");
+    }
+    assert_eq!(shell.read("host-3/cluster/key.pem"), shell.read("certificates/replica-3/key.pem"));
+    assert_eq!(shell.read("host-3/keys/keystore.json"), shell.read("keystore.json"));
+    assert!(!shell.path("host-1/cluster/ca-key.pem").exists());
+    for secret in ["admin.key", "host-1", "host-1/.env", "host-1/keys/keystore.json"] {
+        assert_eq!(shell.path(secret).metadata().unwrap().permissions().mode() & 0o077, 0, "{secret}");
+    }
+
+    shell.refused(&line, "init").await.assert_contains("exists already");
+    assert_eq!(shell.read("admin.key"), admin_key);
+}
+
+#[tokio::test]
+async fn each_official_node_gets_a_secret_that_the_replicas_know() {
+    let shell = OperatorShell::new();
+    let report = shell.run_json(&format!("{CLUSTER} {HOSTS} --use signing --nodes left,right --systemd")).await;
+    let database = format!("ollin-{:.8}", report["cluster_id"].as_str().unwrap());
+    let secrets = shell.read("left/companion/secret") + &shell.read("right/companion/secret");
+    assert_eq!(shell.read("host-1/cluster/secrets"), secrets);
+    let secret = secrets.split_whitespace().last().unwrap();
+    assert!(shell.read("right/node.env").contains(&format!("postgresql://right:{secret}@127.0.0.1:15432/{database}\n")));
+    assert!(!shell.read("left/node.env").contains(secret));
+    // Without a keystore, the keys stay on the nodes.
+    assert!(!(shell.read("host-1/.env") + &shell.read("left/companion/companion.env")).contains("SIGNER_PORT"));
+    assert!(shell.read("host-1/.env").contains("OLLIN_PORTS_KEY=/etc/ollin/cluster/ports-key.pem\n"));
+}
+
+#[tokio::test]
+async fn a_mistake_is_refused_with_its_cause_and_leaves_no_files() {
+    let shell = shell_with_keystore();
+    for (flags, cause) in [
+        (format!("--hosts one,two {SEQUENCER}"), "at least 3"),
+        (format!("--hosts one,two,One:7001 {SEQUENCER}"), "lists one twice"),
+        (format!("{HOSTS} {SEQUENCER} --nodes left"), "--use signing"),
+        (format!("{HOSTS} {SEQUENCER} --set OLLIN_TIMERS=long"), "not a setting"),
+        (format!("{HOSTS} {SEQUENCER} --set OLLIN_REPLICA_ID=1"), "this command decides"),
+        (format!("{HOSTS} {SEQUENCER} --set OLLIN_LISTEN_ADDRESS=10.0.0.2"), "cannot fit all hosts"),
+        (format!("{HOSTS} {SEQUENCER} --set OLLIN_TIMER_PROFILE=long"), "multi-region"),
+        (format!("{HOSTS} {SEQUENCER} --set LOG_LEVEL=info\nOLLIN_WITNESS=true"), "read differently"),
+        (format!("{HOSTS} --use sequencer --keystore absent.json"), "absent.json"),
+        (format!("{HOSTS} --use signing --network mainnet"), "L1_CHAIN_ID"),
+    ] {
+        shell.refused(&format!("{CLUSTER} {flags}"), "init").await.assert_contains(cause);
+        assert_eq!(std::fs::read_dir(shell.path(".")).unwrap().count(), 1, "{flags}");
+    }
+}
+
+#[tokio::test]
+async fn completions_and_man_pages_cover_the_subcommands() {
+    let shell = OperatorShell::new();
+    for name in ["bash", "zsh", "fish"] {
+        shell.run(&format!("completions {name}")).await.assert_exit(0).assert_contains("api-key-file");
+    }
+    shell.run("man-pages man").await.assert_exit(0);
+    assert!(shell.read("man/ollin-cluster-init.1").contains("keystore"));
+}
