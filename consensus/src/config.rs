@@ -28,6 +28,8 @@ pub struct ConsensusConfig {
     pub campaigns: bool,
     /// The interval between the leader's heartbeats. The default is that of [`RaftTimers::ONE_REGION`].
     pub heartbeat: Duration,
+    /// The time for which the leader waits for the response to a heartbeat, or `None` to wait for one heartbeat interval.
+    pub heartbeat_timeout: Option<Duration>,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
@@ -44,6 +46,9 @@ pub struct ConsensusConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftTimers {
     pub heartbeat: Duration,
+    /// The time for which the leader waits for the response to a heartbeat, or `None` to wait for one heartbeat interval. A later
+    /// response does not renew the leader's lease.
+    pub heartbeat_timeout: Option<Duration>,
     /// The minimum time that a follower waits before it starts an election. The wait begins when the leader's lease ends, which
     /// is the period after each heartbeat in which followers refuse to vote for another replica.
     pub election_timeout_min: Duration,
@@ -53,6 +58,11 @@ pub struct RaftTimers {
 }
 
 impl RaftTimers {
+    /// The timers for hosts that do other work too. The lease outlasts a stall of 500 ms, and an election starts at most 1.44 s
+    /// after the leader falls silent. Heartbeats are as frequent as with [`Self::ONE_REGION`], so that followers which still have
+    /// those timers start no election.
+    pub const SHARED_HOSTS: Self =
+        Self { heartbeat_timeout: Some(Duration::from_millis(180)), ..Self::from_millis(30, 250, 700) };
     /// The timers for replicas that are up to 20 ms apart. An election starts about 310 ms after the leader fails, which is the
     /// sum of the lease, the election timeout and the rest of a heartbeat interval.
     pub const ONE_REGION: Self = Self::from_millis(30, 100, 160);
@@ -68,6 +78,7 @@ impl RaftTimers {
     const fn from_millis(heartbeat: u64, min: u64, max: u64) -> Self {
         Self {
             heartbeat: Duration::from_millis(heartbeat),
+            heartbeat_timeout: None,
             election_timeout_min: Duration::from_millis(min),
             election_timeout_max: Duration::from_millis(max),
         }
@@ -99,6 +110,7 @@ impl ConsensusConfig {
             anchor_directory: None,
             campaigns: true,
             heartbeat: timers.heartbeat,
+            heartbeat_timeout: timers.heartbeat_timeout,
             election_timeout_min: timers.election_timeout_min,
             election_timeout_max: timers.election_timeout_max,
             rules: SupportedRules::RELEASED,
@@ -107,9 +119,9 @@ impl ConsensusConfig {
     }
 
     pub const fn set_timers(&mut self, timers: RaftTimers) {
-        let RaftTimers { heartbeat, election_timeout_min, election_timeout_max } = timers;
-        (self.heartbeat, self.election_timeout_min, self.election_timeout_max) =
-            (heartbeat, election_timeout_min, election_timeout_max);
+        let RaftTimers { heartbeat, heartbeat_timeout, election_timeout_min, election_timeout_max } = timers;
+        (self.heartbeat, self.heartbeat_timeout) = (heartbeat, heartbeat_timeout);
+        (self.election_timeout_min, self.election_timeout_max) = (election_timeout_min, election_timeout_max);
     }
 
     /// Validates the settings and returns every error found.

@@ -47,7 +47,7 @@ pub struct CompanionDrillPlan {
     #[arg(long, default_value_t = 20)]
     rolling_restarts: usize,
     /// The timer profile of the replicas (`OLLIN_TIMER_PROFILE`).
-    #[arg(long, default_value = "one-region", value_parser = ["one-region", "multi-region"])]
+    #[arg(long, default_value = "one-region", value_parser = ["shared-hosts", "one-region", "multi-region"])]
     timers: String,
 }
 
@@ -143,7 +143,11 @@ fn judge(
         format!("with companions: {with} {:?}", with.errors),
         with.duties() > 0 && with.lost() == 0 && with.node_exits == 0,
     );
-    let limit = Duration::from_millis(if plan.timers == "one-region" { 500 } else { 4000 });
+    let limit = Duration::from_millis(match plan.timers.as_str() {
+        "one-region" => 500,
+        "shared-hosts" => 1500,
+        _ => 4000,
+    });
     let prompt = rounds.iter().filter(|round| with.slowest_between(round.began, round.ended) <= limit).count();
     outcome.figure(
         format!("faults that delay no duty by more than {} ms", limit.as_millis()),

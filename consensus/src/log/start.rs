@@ -27,7 +27,7 @@ use super::role_loop::RoleLoop;
 use super::{Inner, OpenError, SigningLog};
 use crate::config::ConsensusConfig;
 use crate::leadership::{
-    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled,
+    LeaderExitDetector, Leadership, LeadershipHandles, Watchdog, hand_over_as_witness, hand_over_when_stalled, send_heartbeats,
 };
 use crate::log::writer::CommandWriter;
 use crate::membership::{Member, MemberKind, founders};
@@ -272,7 +272,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         admitted: may_start_anew,
         stop: stop.clone(),
     };
-    let tasks = vec![
+    let mut tasks = vec![
         runtime::spawn(applicant.run()),
         runtime::spawn(serving),
         runtime::spawn(role_loop.run()),
@@ -283,6 +283,9 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         runtime::spawn(hand_over_when_stalled(Arc::clone(&leadership), stop.clone())),
         runtime::spawn(hand_over_as_witness(Arc::clone(&leadership), kind, stop.clone())),
     ];
+    if config.heartbeat_timeout.is_some() {
+        tasks.push(runtime::spawn(send_heartbeats(Arc::clone(&leadership), config.heartbeat, stop.clone())));
+    }
     let writer = CommandWriter {
         raft: raft.clone(),
         state: Arc::clone(&state),
@@ -326,7 +329,8 @@ fn raft_config(config: &ConsensusConfig) -> Result<Config, OpenError> {
     let milliseconds = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let raft = Config {
         cluster_name: "ollin".to_owned(),
-        heartbeat_interval: milliseconds(config.heartbeat),
+        // openraft uses this value as the timeout of a heartbeat too. If the two differ, `send_heartbeats` keeps the interval.
+        heartbeat_interval: milliseconds(config.heartbeat_timeout.unwrap_or(config.heartbeat)),
         election_timeout_min: milliseconds(config.election_timeout_min),
         election_timeout_max: milliseconds(config.election_timeout_max),
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,

@@ -253,7 +253,7 @@ impl DropInCluster {
     /// Makes the replicas use the named timer profile instead of the tests' own Raft timers, from their next start on.
     pub fn use_timer_profile(&mut self, profile: &str) {
         for replica in &mut self.replicas {
-            ["OLLIN_HEARTBEAT_INTERVAL_MS", "OLLIN_ELECTION_TIMEOUT_MS"].into_iter().for_each(|name| replica.unset_env(name));
+            replica.use_default_timers();
             replica.set_env("OLLIN_TIMER_PROFILE", profile);
         }
     }

@@ -6,6 +6,7 @@ mod fit_again;
 mod hung_disk;
 mod leader_loses_l1;
 mod sigterm;
+mod stalls;
 mod timers;
 mod transfer;
 
@@ -26,6 +27,7 @@ pub(super) use fit_again::run_scenario as play_cured;
 pub(super) use hung_disk::run_scenario as play_hung_disk;
 pub(super) use leader_loses_l1::run_scenario as play_unfit;
 pub(super) use sigterm::run_scenario as play_sigterm;
+pub(super) use stalls::run_scenario as play_stalls;
 pub(super) use timers::run_scenario as play_timers;
 pub(super) use transfer::run_scenario as play_transfer;
 

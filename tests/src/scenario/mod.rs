@@ -216,6 +216,8 @@ pub enum ScenarioName {
     Health,
     /// The duties that official nodes miss must show in the cluster's health.
     OfficialHealth,
+    /// With the default timers, stalls of 500 ms cause no election and no pause, and a dead leader is replaced in time.
+    Stalls,
     /// A real Prometheus scrapes the cluster, evaluates the alert rules and answers the dashboard's queries.
     Monitoring,
     /// The proven and finalized tips advance while a prover runs.
@@ -298,6 +300,7 @@ impl ScenarioName {
             | Self::FitAgain
             | Self::HungDisk
             | Self::Timers
+            | Self::Stalls
             | Self::Rolling
             | Self::Blocks
             | Self::AddressChange
@@ -340,6 +343,7 @@ impl ScenarioName {
             Self::Networks
                 | Self::Real
                 | Self::Health
+                | Self::Stalls
                 | Self::Peer
                 | Self::Contracts
                 | Self::HostileCheckpoints
@@ -393,7 +397,7 @@ impl ScenarioName {
                 | Self::Votes
                 | Self::OldChain
                 | Self::FirstSync
-        ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring)
+        ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring | Self::Stalls)
     }
 
     /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
@@ -456,6 +460,7 @@ impl ScenarioName {
             Self::FitAgain => leadership::play_cured(world).await,
             Self::HungDisk => leadership::play_hung_disk(world).await,
             Self::Timers => leadership::play_timers(world).await,
+            Self::Stalls => leadership::play_stalls(world, request.form.pick(3, 10)).await,
             Self::AddressChange => address_change::run_scenario(world).await,
             Self::ColdRestart => cold_restart::run_scenario(world).await,
             Self::ForeignSigner => foreign_signer::run_scenario(world).await,

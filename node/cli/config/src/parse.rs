@@ -121,9 +121,9 @@ pub(crate) fn factor(text: &str) -> Result<u64, ExpectedValue> {
     percent.ok_or_else(|| ExpectedValue::rule("a factor from 1 to 100 with up to two decimals, such as 1.2"))
 }
 
-/// Parses the name of a timer profile, which is `one-region` or `multi-region`.
+/// Parses the name of a timer profile, which is `shared-hosts`, `one-region` or `multi-region`.
 pub(crate) fn timer_profile(text: &str) -> Result<TimerProfile, ExpectedValue> {
-    TimerProfile::named(text).ok_or_else(|| ExpectedValue::rule("one-region or multi-region"))
+    TimerProfile::named(text).ok_or_else(|| ExpectedValue::rule("shared-hosts, one-region or multi-region"))
 }
 
 /// Returns a parser for a duration in whole milliseconds, from `min` to `max`.

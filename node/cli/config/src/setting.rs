@@ -299,9 +299,9 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "cluster.timer_profile",
         "OLLIN_TIMER_PROFILE",
-        "Raft's timers: `one-region` (to 20 ms apart) or `multi-region` (to 160 ms)",
+        "Raft's timers: `shared-hosts` (to 100 ms apart), `one-region` (to 20 ms, idle hosts) or `multi-region` (to 160 ms)",
     )
-    .default("one-region"),
+    .default("shared-hosts"),
     text(
         "cluster.heartbeat_interval_ms",
         "OLLIN_HEARTBEAT_INTERVAL_MS",

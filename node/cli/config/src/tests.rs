@@ -121,7 +121,7 @@ fn the_guides_environment_works_as_it_is() {
     assert_eq!(l1.registry, REGISTRY.parse::<Address>().unwrap());
     assert_eq!(l1.rollup_version, None);
     assert_eq!(config.cluster.replica, ReplicaId::new(2));
-    assert_eq!((config.cluster.profile, config.cluster.timers), (TimerProfile::OneRegion, TimerProfile::OneRegion.timers()));
+    assert_eq!((config.cluster.profile, config.cluster.timers), (TimerProfile::SharedHosts, TimerProfile::SharedHosts.timers()));
     assert_eq!(config.cluster.hand_over_timeout, Duration::from_secs(10));
     assert!(config.sequencer.build_checkpoint_if_empty);
     assert_eq!(config.sequencer.l1_publishing_time, Duration::from_secs(1), "1 s on the development chain");
@@ -346,10 +346,15 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
 fn timers_come_from_a_profile_and_may_be_set_in_its_place() {
     let timers = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().cluster.timers;
     assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "multi-region")]), TimerProfile::MultiRegion.timers());
+    assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "one-region")]), TimerProfile::OneRegion.timers());
+    assert_eq!(timers(&[("OLLIN_ELECTION_TIMEOUT_MS", "100")]).heartbeat_timeout, None, "an election would start before it");
+    assert_eq!(timers(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "200"), ("OLLIN_ELECTION_TIMEOUT_MS", "600")]).heartbeat_timeout, None);
     let set = timers(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "100"), ("OLLIN_ELECTION_TIMEOUT_MS", "400")]);
     let [heartbeat, min, max] = [100, 400, 800].map(Duration::from_millis);
     assert_eq!((set.heartbeat, set.election_timeout_min, set.election_timeout_max), (heartbeat, min, max));
-    assert!(only_fault(&[("OLLIN_TIMER_PROFILE", "fast")]).contains("is fast, expected one-region or multi-region"));
+    assert!(
+        only_fault(&[("OLLIN_TIMER_PROFILE", "fast")]).contains("is fast, expected shared-hosts, one-region or multi-region")
+    );
     let faulty = only_fault(&[("OLLIN_HEARTBEAT_INTERVAL_MS", "100")]);
     assert!(faulty.contains("cluster.election_timeout_ms is not set, expected at least 300 (3 heartbeats)"), "{faulty}");
 }

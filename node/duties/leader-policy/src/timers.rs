@@ -6,15 +6,16 @@ use std::time::Duration;
 use ollin_consensus::RaftTimers;
 use ollin_protocol::units::ReplicaId;
 
-/// The minimum ratio of Raft's heartbeat interval to the round-trip time, in tenths, so 15 means 1.5. A heartbeat's response must
-/// arrive within one interval, and the margin allows for jitter.
-const HEARTBEATS_TENTHS_PER_TRIP: u32 = 15;
+/// The minimum ratio of a heartbeat's timeout to the round-trip time, in tenths, so 15 means 1.5. The margin allows for jitter.
+const TIMEOUT_TENTHS_PER_TRIP: u32 = 15;
 
 /// A preset of Raft timers for one kind of deployment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimerProfile {
-    /// The replicas are in one region, up to 20 ms apart.
+    /// The replicas are up to 100 ms apart, and their hosts may stall for up to 500 ms.
     #[default]
+    SharedHosts,
+    /// The replicas are in one region, up to 20 ms apart, on hosts of their own.
     OneRegion,
     /// The replicas are in several regions, up to 160 ms apart.
     MultiRegion,
@@ -24,6 +25,7 @@ impl TimerProfile {
     /// Returns the profile's name as used in the configuration.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::SharedHosts => "shared-hosts",
             Self::OneRegion => "one-region",
             Self::MultiRegion => "multi-region",
         }
@@ -31,11 +33,12 @@ impl TimerProfile {
 
     /// Looks up a profile by its name in the configuration.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::OneRegion, Self::MultiRegion].into_iter().find(|profile| profile.name() == name)
+        [Self::SharedHosts, Self::OneRegion, Self::MultiRegion].into_iter().find(|profile| profile.name() == name)
     }
 
     pub const fn timers(self) -> RaftTimers {
         match self {
+            Self::SharedHosts => RaftTimers::SHARED_HOSTS,
             Self::OneRegion => RaftTimers::ONE_REGION,
             Self::MultiRegion => RaftTimers::MULTI_REGION,
         }
@@ -53,11 +56,11 @@ pub(crate) struct MeasuredLatency {
 /// An error reporting that a Raft timer is too short for the measured latency.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TimerConflict {
-    /// A round trip takes too long for the heartbeat interval.
+    /// A round trip takes too long for the timeout of a heartbeat.
     #[error(
-        "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for heartbeats every {heartbeat_ms} ms"
+        "the round trip to replica {replica} takes {took_ms} ms, expected at most {most_ms} ms for a heartbeat timeout of {timeout_ms} ms"
     )]
-    RoundTrip { replica: ReplicaId, took_ms: u64, most_ms: u64, heartbeat_ms: u64 },
+    RoundTrip { replica: ReplicaId, took_ms: u64, most_ms: u64, timeout_ms: u64 },
     /// An election would take longer than the election timeout.
     #[error(
         "an election takes two round trips and two syncs, {took_ms} ms ({round_trip_ms} ms and {sync_ms} ms each), expected at most \
@@ -88,10 +91,11 @@ impl MeasuredLatency {
     /// Returns every conflict between `timers` and the measurements. A value that could not be measured causes no conflict.
     pub(crate) fn conflicts(&self, timers: &RaftTimers) -> Vec<TimerConflict> {
         let mut misfits = Vec::new();
-        let most = timers.heartbeat * 10 / HEARTBEATS_TENTHS_PER_TRIP;
+        let timeout = timers.heartbeat_timeout.unwrap_or(timers.heartbeat);
+        let most = timeout * 10 / TIMEOUT_TENTHS_PER_TRIP;
         for (replica, took) in self.round_trips.iter().filter(|(_, took)| *took > most) {
-            let (took_ms, most_ms, heartbeat_ms) = (millis(*took), millis(most), millis(timers.heartbeat));
-            misfits.push(TimerConflict::RoundTrip { replica: *replica, took_ms, most_ms, heartbeat_ms });
+            let (took_ms, most_ms, timeout_ms) = (millis(*took), millis(most), millis(timeout));
+            misfits.push(TimerConflict::RoundTrip { replica: *replica, took_ms, most_ms, timeout_ms });
         }
         let round_trip = self.round_trips.iter().map(|(_, took)| *took).max().unwrap_or_default();
         let sync = self.sync.unwrap_or_default();
@@ -137,11 +141,14 @@ mod tests {
         let (one, multi) = (TimerProfile::OneRegion.timers(), TimerProfile::MultiRegion.timers());
         assert_eq!(measured(10, 20).conflicts(&one), vec![]);
         assert_eq!(measured(30, 160).conflicts(&multi), vec![]);
-        let to_3 = |took_ms| TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, heartbeat_ms: 30 };
+        let to_3 = |took_ms| TimerConflict::RoundTrip { replica: ReplicaId::new(3), took_ms, most_ms: 20, timeout_ms: 30 };
         assert_eq!(measured(10, 21).conflicts(&one), vec![to_3(21)]);
         let election = TimerConflict::Election { took_ms: 122, round_trip_ms: 1, sync_ms: 60, most_ms: 100 };
         assert_eq!(measured(60, 1).conflicts(&one), vec![election]);
         assert_eq!(measured(10, 161).conflicts(&multi).len(), 1);
+        let shared = TimerProfile::SharedHosts.timers();
+        assert_eq!(measured(25, 100).conflicts(&shared), vec![]);
+        assert_eq!(measured(1, 121).conflicts(&shared).len(), 1);
     }
 
     #[test]
@@ -175,7 +182,7 @@ mod tests {
         let misfits = measured(1, 70).conflicts(&TimerProfile::OneRegion.timers());
         assert_eq!(
             misfits[0].to_string(),
-            "the round trip to replica 3 takes 70 ms, expected at most 20 ms for heartbeats every 30 ms"
+            "the round trip to replica 3 takes 70 ms, expected at most 20 ms for a heartbeat timeout of 30 ms"
         );
     }
 

@@ -58,7 +58,7 @@ impl FitnessName {
 /// Raft's timer settings, and the measured latencies that they are checked against.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimersSection {
-    /// The name of the timer profile, `one-region` or `multi-region`.
+    /// The name of the timer profile, `shared-hosts`, `one-region` or `multi-region`.
     pub profile: String,
     /// The interval between the leader's heartbeats, in milliseconds.
     pub heartbeat_ms: u64,
