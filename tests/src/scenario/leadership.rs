@@ -9,6 +9,7 @@ mod sigterm;
 mod stalls;
 mod timers;
 mod transfer;
+mod unfit_followers;
 
 use std::time::Duration;
 

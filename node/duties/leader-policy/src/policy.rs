@@ -19,9 +19,10 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use crate::chain_handles::ChainHandles;
+use crate::cluster_fitness::{ClusterFitness, reasons};
 use crate::fitness::{
     Assessment, ClusterBaseline, DebounceDelays, DebouncedClass, FitnessClass, HandOverDecision, HandOverHistory, HandOverInputs,
-    HandOverRules, HealthReport, LeaveIntent, StayReason, SuccessorCandidate, decide, should_skip_election,
+    HandOverRules, HealthReport, LeaveIntent, StayReason, decide, should_skip_election,
 };
 use crate::handle::{LeaderPolicyHandle, PolicyMessage};
 use crate::health_collector::HealthCollector;
@@ -98,15 +99,6 @@ pub struct LeaderPolicy {
     /// the loop has started.
     remote_requests: Option<(LeaderPolicyHandle, mpsc::Receiver<ServiceRequest>)>,
     view: watch::Sender<LeadershipSection>,
-}
-
-/// The current fitness classes of this replica and all other members.
-struct ClusterFitness {
-    own: (FitnessClass, Assessment),
-    /// True if this replica is healthy enough to finish the work that it has started. Being drained or stopping does not count
-    /// against this.
-    works: bool,
-    others: Vec<(MemberHealth, FitnessClass, Option<Assessment>)>,
 }
 
 impl LeaderPolicy {
@@ -187,53 +179,29 @@ impl LeaderPolicy {
     /// after the previous hand-over. A successor that the operator names must still be able to lead.
     fn transfer(&mut self, to: Option<ReplicaId>, reply: oneshot::Sender<LeaderChangeResponse>) {
         let classes = self.classes();
-        let refused = match to {
-            _ if self.parts.log.leadership().time_since_leader_contact().is_some() => {
-                Some(refuse("not_leader", "this replica does not lead any more: ask again".to_owned()))
+        let leadership = self.parts.log.leadership();
+        let successor = match to {
+            _ if leadership.time_since_leader_contact().is_some() => {
+                Err(refuse("not_leader", "this replica does not lead any more: ask again".to_owned()))
             }
             Some(to) if to == self.parts.log.replica() => {
                 let message = format!("replica {to} leads already");
-                let _ = reply.send(LeaderChangeResponse::Done { leader: Some(to), still_leads: false, message });
-                return;
+                Err(LeaderChangeResponse::Done { leader: Some(to), still_leads: false, message })
             }
-            Some(to) => self.refusal(to, &classes),
-            None if self.parts.log.leadership().best_successor().is_none() => {
-                Some(refuse("no_voter", "there is no other voter: add one first".to_owned()))
-            }
-            None => None,
+            Some(to) => classes.refusal(to, &self.rules).map_or(Ok(to), Err),
+            None => self.successor(&classes),
         };
-        if let Some(refused) = refused {
-            let _ = reply.send(refused);
-            return;
+        match successor {
+            Ok(_) => self.schedule_hand_over(to, HandOverCause::Requested, "an operator asked".to_owned()).replies.push(reply),
+            Err(response) => drop(reply.send(response)),
         }
-        self.schedule_hand_over(to, HandOverCause::Requested, "an operator asked".to_owned()).replies.push(reply);
     }
 
-    /// Returns a refusal if replica `to` cannot take over leadership, or `None` if it can.
-    fn refusal(&self, to: ReplicaId, classes: &ClusterFitness) -> Option<LeaderChangeResponse> {
-        let refuse = |code: &str, message: String| Some(LeaderChangeResponse::Refused { code: code.to_owned(), message });
-        let Some((peer, _, assessment)) = classes.others.iter().find(|(peer, _, _)| peer.id == to) else {
-            return refuse("unknown_replica", format!("there is no replica {to}: `ollin status` names them"));
-        };
-        if !peer.voter {
-            return refuse("not_a_voter", format!("replica {to} does not vote: promote it first"));
-        }
-        if peer.witness {
-            return refuse("witness", format!("replica {to} is a witness: it holds no keys and may not lead. Name another one"));
-        }
-        let fresh = peer.report.as_ref().is_some_and(|(_, age)| millis(*age) <= self.rules.max_report_age_ms);
-        let Some(assessment) = assessment.as_ref().filter(|_| fresh) else {
-            return refuse("unreachable", format!("replica {to} does not answer: start it, or name another one"));
-        };
-        if peer.lag.is_none_or(|lag| lag > self.rules.lag_max) {
-            let lag = peer.lag.map_or("an unknown number of".to_owned(), |lag| lag.to_string());
-            return refuse("behind", format!("replica {to} lacks {lag} entries: wait until it has caught up"));
-        }
-        if assessment.class < FitnessClass::Degraded {
-            let reasons = reasons(assessment).join("; ");
-            return refuse("unfit", format!("replica {to} cannot lead: {reasons}"));
-        }
-        None
+    /// Chooses the successor for a hand-over that names none.
+    fn successor(&self, classes: &ClusterFitness) -> Result<ReplicaId, LeaderChangeResponse> {
+        let best = self.parts.log.leadership().best_successor();
+        classes
+            .successor(best.ok_or_else(|| refuse("no_voter", "there is no other voter: add one first".to_owned()))?, &self.rules)
     }
 
     fn drain(&mut self, undo: bool, reply: oneshot::Sender<LeaderChangeResponse>) {
@@ -319,7 +287,7 @@ impl LeaderPolicy {
             // A witness without L1 always campaigns. It may be the only replica with the whole log, and it hands over right after
             // winning.
             let back = !(self.parts.is_witness && self.parts.chain.is_none())
-                && should_skip_election(classes.own.0, &candidates(&classes), leaderless_ms, &self.rules);
+                && should_skip_election(classes.own.0, &classes.candidates(), leaderless_ms, &self.rules);
             self.parts.log.leadership().set_campaigns(!back);
         }
         self.view.send_replace(self.section(&classes, decision));
@@ -327,15 +295,15 @@ impl LeaderPolicy {
             !classes.works || safe_point::is_safe(&self.parts.log, self.parts.chain.as_ref()) || Instant::now() >= pending.until
         };
         if self.pending.as_ref().is_some_and(is_time) {
-            self.run_hand_over().await;
+            self.run_hand_over(&classes).await;
         }
     }
 
-    async fn run_hand_over(&mut self) {
+    async fn run_hand_over(&mut self, classes: &ClusterFitness) {
         let Some(pending) = self.pending.take() else { return };
         let log = &self.parts.log;
-        let answer = match pending.to.or_else(|| log.leadership().best_successor()) {
-            Some(to) => match hand_over(log, to, pending.cause).await {
+        let answer = match pending.to.map_or_else(|| self.successor(classes), Ok) {
+            Ok(to) => match hand_over(log, to, pending.cause).await {
                 Ok(handed) => {
                     let message = format!("replica {} leads, after {} ms", handed.to, handed.took.as_millis());
                     tracing::info!(to = %handed.to, because = pending.because, "leadership handed over");
@@ -353,7 +321,7 @@ impl LeaderPolicy {
                     LeaderChangeResponse::Refused { code: "not_taken".to_owned(), message: error.to_string() }
                 }
             },
-            None => LeaderChangeResponse::Refused { code: "no_voter".to_owned(), message: "there is no other voter".to_owned() },
+            Err(refusal) => refusal,
         };
         log.leadership().set_may_start_slots(true);
         for reply in pending.replies {
@@ -379,7 +347,7 @@ impl LeaderPolicy {
         }
         // Apply a drain immediately, without waiting for the next report to show it.
         let own = if self.leaving == LeaveIntent::Draining { classes.own.0.min(FitnessClass::Draining) } else { classes.own.0 };
-        let mut others = candidates(classes);
+        let mut others = classes.candidates();
         others.retain(|other| self.declined.get(&other.id).is_none_or(|until| Instant::now() >= *until));
         decide(&HandOverInputs { now_ms, own, others: &others, history: &history }, &self.rules)
     }
@@ -476,16 +444,6 @@ async fn hand_over(log: &SigningLog, to: ReplicaId, cause: HandOverCause) -> Res
         HandOverCause::Fitness => log.leadership().hand_over_by_fitness(to).await,
         HandOverCause::Requested => log.leadership().hand_over(to).await,
     }
-}
-
-fn candidates(classes: &ClusterFitness) -> Vec<SuccessorCandidate> {
-    let voters = classes.others.iter().filter(|(peer, _, assessment)| peer.voter && assessment.is_some());
-    let age = |peer: &MemberHealth| peer.report.as_ref().map_or(u64::MAX, |(_, age)| millis(*age));
-    voters.map(|(peer, class, _)| SuccessorCandidate { id: peer.id, class: *class, age_ms: age(peer), lag: peer.lag }).collect()
-}
-
-fn reasons(assessment: &Assessment) -> Vec<String> {
-    assessment.reasons.iter().map(ToString::to_string).collect()
 }
 
 fn fitness_name(class: FitnessClass) -> FitnessName {

@@ -49,6 +49,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World, seed: u64, coun
     let lost: Vec<u64> = (first..=last).filter(|slot| !landed.contains_key(slot)).collect();
     outcome.figure("transfer, with the wait for its moment", format!("median {} ms of {count}", median(&took).unwrap_or(0)));
     outcome.check(format!("every slot of {first}..={last} is on L1 (lost: {lost:?})"), lost.is_empty());
+    super::unfit_followers::check_refusals(world, &mut outcome).await?;
     Ok(outcome)
 }
 
