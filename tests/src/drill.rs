@@ -2,7 +2,7 @@
 //! the replicas signed or sent.
 //!
 //! A scenario shows that a guarantee holds in one case, whereas a drill counts how many faults the guarantee survived. A drill is
-//! a list of rounds generated from a seed. The `stage` module has the helpers for the steps of a round:
+//! a list of rounds generated from a seed. The `context` module has the helpers for the steps of a round:
 //!
 //! 1. Wait until the cluster is healthy.
 //! 2. Inject the fault.
@@ -10,8 +10,8 @@
 //! 4. Undo the fault.
 //! 5. Wait until all replicas have caught up.
 //!
-//! A round only checks that the cluster recovers. Safety is checked by the oracles. Slots that are lost to a fault are counted,
-//! but do not fail the drill.
+//! A round only checks that the cluster recovers. Safety is checked by the oracles. A lost slot fails the drill, unless a
+//! round has recorded that its fault disrupted the cluster at that time.
 //!
 //! Each replica runs in its own network namespace ([`crate::network`]), so the harness must be alone in its namespaces. The
 //! `chaos-drill` program sets that up.
@@ -22,6 +22,7 @@ mod clock;
 mod context;
 mod directory;
 mod disk;
+mod disruption;
 mod history;
 mod kill;
 mod l1;

@@ -83,6 +83,7 @@ async fn run_until_done(
             } else {
                 Interruption::StopFor { ms: stage.pick(&PAUSE_DURATIONS_MS)? }
             };
+            let started_ms = now_ms();
             let (answer, struck) = run_and_interrupt(stage, via, words, (&old, passed), blow).await?;
             if let Some((victim, place)) = struck {
                 points = None;
@@ -93,7 +94,10 @@ async fn run_until_done(
                 stage.record_fault(victim, format!("{how} {place} of `{}`", words.join(" ")));
                 match blow {
                     Interruption::Kill => stage.restart(victim).await?,
-                    Interruption::StopFor { .. } => stage.wait_until_caught_up(victim).await?,
+                    Interruption::StopFor { .. } => {
+                        stage.wait_until_caught_up(victim).await?;
+                        stage.record_disruption(started_ms, 0);
+                    }
                 }
             }
             answer
@@ -213,6 +217,7 @@ pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
     match victim {
         Some(victim) => {
             stage.world.wait_for_leader(Some(victim), RECOVERY_TIMEOUT).await.context("nobody leads after the death")?;
+            stage.record_disruption(at + after_ms, 0);
             stage.restart(victim).await
         }
         None => answer.map(|_| ()),

@@ -11,6 +11,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
+use super::disruption::Disruption;
 use super::history::InjectedFault;
 use crate::chain::LandedCheckpoint;
 use crate::classify::LeaderlessPeriod;
@@ -32,6 +33,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const L1_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which a wait for a replica checks whether its process has exited.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The time in which leadership must have left a replica with a lasting fault, in milliseconds. A replica hands over after it has
+/// been degraded for 10 s. The rest allows for noticing the fault, and for the wait for a safe moment in the slot.
+const WORKAROUND_MS: u64 = 15_000;
 /// The number of slots within which a checkpoint must land on L1 once the cluster has a leader again. The number is generous
 /// because a recovery may close the first few slots, so that nothing is signed in them.
 pub(super) const SLOTS_TO_LAND: u32 = 8;
@@ -44,6 +48,8 @@ pub(super) struct DrillContext<'a> {
     pub faults: Vec<InjectedFault>,
     /// The periods without an active leader, each from a leader's fault until the harness saw the next leader.
     pub gaps: Vec<LeaderlessPeriod>,
+    /// The periods in which a fault explains a lost slot.
+    pub disruptions: Vec<Disruption>,
     /// The id for the next replica that is added to this test cluster.
     pub next_replica: &'a mut u64,
     /// The L1 proxy of each replica, by replica id. The map is empty until an L1 drill starts the proxies.
@@ -98,6 +104,12 @@ impl DrillContext<'_> {
         time_ms
     }
 
+    /// Records that a fault explains the slots that are lost from `from_ms` until now, and for `more_slots` slots afterwards.
+    pub(super) fn record_disruption(&mut self, from_ms: u64, more_slots: u64) {
+        let until_ms = now_ms() + more_slots * self.world.clock().slot_duration * 1000;
+        self.disruptions.push(Disruption { from_ms, until_ms });
+    }
+
     /// Kills replica `id` and records that as the fault `what`. Returns the time of the kill in Unix milliseconds.
     pub(super) fn kill(&mut self, id: u64, what: impl Into<String>) -> Result<u64> {
         let at = self.record_fault(id, what);
@@ -110,7 +122,15 @@ impl DrillContext<'_> {
     pub(super) async fn wait_for_failover(&mut self, old: u64, since_ms: u64) -> Result<u64> {
         let (next, until_ms) = self.world.wait_for_leader(Some(old), RECOVERY_TIMEOUT).await.context("nobody took over")?;
         self.gaps.push(LeaderlessPeriod { from_ms: since_ms, until_ms });
+        self.disruptions.push(Disruption { from_ms: since_ms, until_ms });
         Ok(next)
+    }
+
+    /// Waits for a checkpoint while a fault that began at `since_ms` lasts, and that the cluster must work around. The fault
+    /// explains the slots that are lost in the time that this may take.
+    pub(super) async fn wait_for_checkpoint_despite_fault(&mut self, since_ms: u64) -> Result<()> {
+        self.disruptions.push(Disruption { from_ms: since_ms, until_ms: since_ms + WORKAROUND_MS });
+        self.wait_for_checkpoint().await.map(|_| ())
     }
 
     /// Waits until a checkpoint lands in an L1 block after the current head, and returns that checkpoint.

@@ -34,6 +34,7 @@ pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
     let over = || std::future::ready((now_ms() >= at + for_ms).then_some(()));
     until("the end of a frozen disk", Duration::from_millis(for_ms) * 2, over).await?;
     points.release(Failpoint::LogSync)?;
+    stage.record_disruption(at, 0);
     stage.wait_for_checkpoint().await?;
     restart_if_exited(stage, victim).await
 }
@@ -44,8 +45,8 @@ pub(super) async fn slow(stage: &mut DrillContext<'_>) -> Result<()> {
     let each_ms = stage.pick(&SYNC_DELAYS_MS)?;
     let points = stage.world.replica(victim)?.failpoints().clone();
     points.delay(Failpoint::LogSync, each_ms)?;
-    stage.record_fault(victim, format!("every sync takes {each_ms} ms"));
-    let landed = stage.wait_for_checkpoint().await;
+    let at = stage.record_fault(victim, format!("every sync takes {each_ms} ms"));
+    let landed = stage.wait_for_checkpoint_despite_fault(at).await;
     points.clear()?;
     landed?;
     restart_if_exited(stage, victim).await
@@ -61,8 +62,8 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
     }
     let ballast = data.join("ballast");
     fill(&ballast)?;
-    stage.record_fault(victim, if leading { "disk full, leading" } else { "disk full, following" });
-    let landed = stage.wait_for_checkpoint().await;
+    let at = stage.record_fault(victim, if leading { "disk full, leading" } else { "disk full, following" });
+    let landed = stage.wait_for_checkpoint_despite_fault(at).await;
     std::fs::remove_file(&ballast)?;
     landed.with_context(|| format!("while the disk of replica {victim} was full"))?;
     stage.restart(victim).await.context("with space on its disk again")

@@ -8,6 +8,10 @@ use super::context::{DrillContext, RECOVERY_TIMEOUT};
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::network::L1;
 
+/// The number of slots after an L1 fault that may still be lost. The replicas must read L1 again, and the publisher may have to
+/// cancel a transaction first.
+const RECOVERY_SLOTS: u64 = 2;
+
 /// A category of L1 endpoint fault, such as lagging or returning false data. Each drill round picks one `L1ProxyMode` from the
 /// category.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +42,7 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
             proxy.set(mode);
         }
     }
-    stage.record_fault(
+    let at = stage.record_fault(
         if all { 0 } else { leader },
         format!("L1 endpoint: {mode:?}{}", if all { ", of all" } else { ", of the leader" }),
     );
@@ -46,6 +50,7 @@ pub(super) async fn endpoint(stage: &mut DrillContext<'_>, harm: EndpointFault) 
     let now = stage.world.clock().slot_now();
     stage.world.wait_for_slot_end(now + slots).await?;
     set_all_proxies(stage, L1ProxyMode::Honest);
+    stage.record_disruption(at, RECOVERY_SLOTS);
     stage.wait_for_checkpoint().await.with_context(|| format!("after an L1 endpoint that was {mode:?}"))?;
     stage.wait_until_healthy().await.map(|_| ())
 }
@@ -75,6 +80,8 @@ pub(super) async fn reorg(stage: &mut DrillContext<'_>) -> Result<()> {
     let finality = if is_final { ", called final" } else { "" };
     let at =
         stage.record_fault(leader, format!("reorg of {depth} blocks{finality}{}", if dies { ", leader killed" } else { "" }));
+    // The reorg itself removes the checkpoints from `landed` on.
+    stage.record_disruption(stage.world.clock().slot_start(landed.slot()) * 1000, RECOVERY_SLOTS);
     if dies {
         stage.wait_for_failover(leader, at).await?;
         stage.restart(leader).await?;

@@ -39,7 +39,11 @@ pub(super) async fn one_way(stage: &mut DrillContext<'_>) -> Result<()> {
     for other in &others {
         if mute { network.drop_packets(leader, *other)? } else { network.drop_packets(*other, leader)? }
     }
-    stage.record_fault(leader, format!("{} {others:?}", if mute { "not heard by" } else { "does not hear" }));
+    let at = stage.record_fault(leader, format!("{} {others:?}", if mute { "not heard by" } else { "does not hear" }));
+    // A leader that has lost only one follower still has its quorum.
+    if others.len() > 1 {
+        stage.wait_for_failover(leader, at).await?;
+    }
     stage.wait_for_checkpoint().await.context("while the leader was half cut off")?;
     repair_network(stage).await
 }

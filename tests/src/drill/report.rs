@@ -37,12 +37,16 @@ pub struct SlotCounts {
     pub landed: u64,
     /// The number of slots with no checkpoint on L1, although a leader had started the slot or was active in time to start it.
     pub lost: u64,
+    /// The number of lost slots that the drill's faults do not explain.
+    #[serde(default)]
+    pub unexplained: u64,
 }
 
 impl DrillReport {
-    /// Returns true if at least one fault was injected, the cluster always recovered, and the oracles found no violation.
+    /// Returns true if at least one fault was injected, the cluster always recovered, the oracles found no violation, and the
+    /// faults explain every lost slot.
     pub fn passed(&self) -> bool {
-        self.faults > 0 && self.violations.is_empty() && self.stuck.is_empty()
+        self.faults > 0 && self.violations.is_empty() && self.stuck.is_empty() && self.slots.unexplained == 0
     }
 
     /// Writes the report into the directory `place`, so that [`load_reports`] can later combine the reports of several runs.
@@ -91,6 +95,9 @@ pub fn print_summary(reports: &[DrillReport]) -> bool {
     for report in reports {
         for fault in report.violations.iter().chain(&report.stuck) {
             println!("FAILED {}: {fault}", report.name);
+        }
+        if report.slots.unexplained > 0 {
+            println!("FAILED {}: its faults do not explain {} of the lost slots", report.name, report.slots.unexplained);
         }
         if report.faults == 0 && report.stuck.is_empty() {
             println!("FAILED {}: no fault was done, and so nothing is shown", report.name);
@@ -143,7 +150,7 @@ mod tests {
             violations: vec![],
             stuck: vec![],
             takeovers_ms: vec![90, 70],
-            slots: SlotCounts { over: 3, landed: 2, lost: 1 },
+            slots: SlotCounts { over: 3, landed: 2, lost: 1, unexplained: 0 },
             seconds: 5,
         }
     }
@@ -176,6 +183,7 @@ mod tests {
         assert_eq!(row(std::slice::from_ref(&broken))[5], "-");
         assert!(!broken.passed() && !report(0).passed() && report(1).passed());
         assert!(!DrillReport { stuck: vec!["nobody took over".to_owned()], ..report(1) }.passed());
+        assert!(!DrillReport { slots: SlotCounts { unexplained: 1, ..report(1).slots }, ..report(1) }.passed());
         assert!(!print_summary(&[]));
     }
 }

@@ -11,6 +11,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::context::{DrillContext, landed};
+use super::disruption::Disruption;
 use super::history;
 use super::report::SlotCounts;
 use super::{DrillName, DrillReport};
@@ -140,6 +141,7 @@ impl DrillCluster {
             random,
             faults: Vec::new(),
             gaps: Vec::new(),
+            disruptions: Vec::new(),
             next_replica: &mut self.next_replica,
             proxies: &mut self.proxies,
         };
@@ -161,7 +163,7 @@ impl DrillCluster {
         if let Err(fault) = check_final_recovery(&mut stage).await {
             stuck.push(format!("after the last round: {fault:#}"));
         }
-        let (faults, gaps) = (std::mem::take(&mut stage.faults), std::mem::take(&mut stage.gaps));
+        let DrillContext { faults, gaps, disruptions, .. } = stage;
         let mut report = DrillReport {
             name: request.name.cli_name(),
             faults: faults.len(),
@@ -172,7 +174,7 @@ impl DrillCluster {
             seconds: 0,
         };
         let last_slot = self.world.clock().slot_now().saturating_sub(1);
-        match self.judge_history(&faults, place, (first_slot, last_slot), &gaps).await {
+        match self.judge_history(&faults, place, (first_slot, last_slot), (&gaps, &disruptions)).await {
             Ok((violations, slots)) => (report.violations, report.slots) = (violations, slots),
             Err(fault) => report.stuck.push(format!("judging: {fault:#}")),
         }
@@ -187,7 +189,7 @@ impl DrillCluster {
         faults: &[history::InjectedFault],
         place: &Path,
         slots: (u64, u64),
-        gaps: &[LeaderlessPeriod],
+        (gaps, disruptions): (&[LeaderlessPeriod], &[Disruption]),
     ) -> Result<(Vec<String>, SlotCounts)> {
         let landed = landed(&self.world).await?;
         let facts: Vec<ChainFact> = landed.values().map(|one| one.fact).collect();
@@ -210,7 +212,12 @@ impl DrillCluster {
                 SlotVerdict::Excused => {}
                 SlotVerdict::Lost => {
                     counts.lost += 1;
-                    println!("  slot {slot} {verdict}");
+                    let is_explained = disruptions.iter().any(|period| period.explains(slot, self.world.clock()));
+                    counts.unexplained += u64::from(!is_explained);
+                    println!(
+                        "  slot {slot} {verdict}{}",
+                        if is_explained { " to the fault" } else { ", and no fault explains it" }
+                    );
                 }
             }
         }

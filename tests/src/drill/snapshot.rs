@@ -82,6 +82,10 @@ pub(super) async fn failover(stage: &mut DrillContext<'_>) -> Result<()> {
         stage.wait_until_caught_up(struck).await?;
     }
     stage.wait_until_caught_up(leader).await?;
+    // Without its leader the cluster has no quorum, because the follower being healed has no vote yet.
+    if struck == leader {
+        stage.record_disruption(time_ms, 1);
+    }
     if !matches!(healed, Ok((0, _))) {
         // The failed command may have taken effect fully, partly or not at all, so repeat it.
         stage.repeat_command(&words).await?;
