@@ -1,5 +1,7 @@
 //! Creates a cluster's CA and its replicas' certificates. The CA's key stays with the operator and is never put on a replica.
 
+mod rotation;
+
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -11,6 +13,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
+pub use self::rotation::{add_authority, renew, retire_authority};
 use crate::cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 use crate::member::{MemberKind, is_address};
 use crate::tls::{fingerprint, server_name};
@@ -18,12 +21,13 @@ use crate::tls::{fingerprint, server_name};
 const SECRET: u32 = 0o600;
 const PUBLIC: u32 = 0o644;
 const CA: &str = "ca.pem";
+const CA_KEY: &str = "ca-key.pem";
 const CLUSTER: &str = "cluster.json";
 
 /// An error from creating certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
-    /// The file or directory already exists. Nothing is ever overwritten.
+    /// The file or directory already exists. No key is ever overwritten.
     #[error("{path} exists already")]
     Exists { path: PathBuf },
     #[error("cannot write {path}")]
@@ -45,6 +49,21 @@ pub enum CertificatesError {
     /// The cluster file is unreadable or invalid, for example because two replicas share an address.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
+    #[error("cluster.json has no replica {replica}: name one of its replicas, or add a new one with --extend")]
+    UnknownReplica { replica: ReplicaId },
+    #[error("{path} holds no usable certificate: copy the file ca.pem of a replica there")]
+    NoAuthority { path: PathBuf },
+    #[error("{path} holds two authorities already: renew every replica's certificate, and then give --retire-authority")]
+    RotationUnderWay { path: PathBuf },
+    #[error("{path} holds only one authority, which must stay: give --new-authority first")]
+    NoRotation { path: PathBuf },
+    #[error("ca-key.pem is not the key of any authority in {path}: restore both files from one backup")]
+    ForeignKey { path: PathBuf },
+    #[error(
+        "the certificate of replica {replica} is from the old authority: renew it with --renew {replica}, or delete its entry in \
+         cluster.json if it is no longer a member"
+    )]
+    NotRenewed { replica: ReplicaId },
     #[error("a certificate cannot be made")]
     Certificate(#[from] rcgen::Error),
 }
@@ -86,7 +105,7 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
     let mut cluster = ClusterFile { cluster_id: hex::encode(rand::random::<[u8; 16]>()), replicas: Vec::new() };
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
     make_directory(out)?;
-    write(&out.join("ca-key.pem"), SECRET, &ca_key.serialize_pem())?;
+    write(&out.join(CA_KEY), SECRET, &ca_key.serialize_pem())?;
     write(&out.join(CA), PUBLIC, &ca)?;
     write(&out.join(CLUSTER), PUBLIC, &json(&cluster))?;
     write_replica_directories(out, &cluster, &ca, leaves)?;
@@ -100,13 +119,11 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
 /// [`CertificatesError`]. Files written before the error remain and must be removed by hand.
 pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
-    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
+    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
     let authority = authority()?;
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
     write_replica_directories(out, &cluster, &ca, leaves)?;
-    let (path, fresh) = (out.join(CLUSTER), out.join("cluster.json.new"));
-    write(&fresh, PUBLIC, &json(&cluster))?;
-    fs::rename(&fresh, &path).map_err(|source| CertificatesError::Write { path, source })?;
+    replace(&out.join(CLUSTER), PUBLIC, &json(&cluster))?;
     Ok(cluster)
 }
 
@@ -118,12 +135,13 @@ pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
 /// [`CertificatesError`].
 pub fn for_ports(out: &Path, replica: &ReplicaAddress, names: &[String]) -> Result<(), CertificatesError> {
     let host = replica.address.rsplit_once(':').map_or(replica.address.as_str(), |(host, _)| host).trim_matches(['[', ']']);
-    let mut params = CertificateParams::new([&[host.to_owned()], names].concat())?;
+    let others = names.iter().filter(|name| *name != host).cloned();
+    let mut params = CertificateParams::new(std::iter::once(host.to_owned()).chain(others).collect::<Vec<_>>())?;
     params.distinguished_name = name(&format!("ports of replica {}", replica.id));
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let (key, ca_key) = (KeyPair::generate()?, KeyPair::from_pem(&read(out, "ca-key.pem")?)?);
+    let (key, ca_key) = (KeyPair::generate()?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
     let certificate = params.signed_by(&key, &Issuer::from_params(&authority()?, &ca_key))?;
     let directory = out.join(format!("replica-{}", replica.id));
     make_directory(&directory)?;
@@ -211,6 +229,17 @@ fn read(out: &Path, file: &str) -> Result<String, CertificatesError> {
     fs::read_to_string(&path).map_err(|source| CertificatesError::Read { path, source })
 }
 
+/// Replaces a file in one step, so that an interrupted command leaves either the old or the new contents.
+fn replace(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
+    let fresh = path.with_extension(format!("{:08x}.new", rand::random::<u32>()));
+    write(&fresh, mode, text)?;
+    rename(&fresh, path)
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), CertificatesError> {
+    fs::rename(from, to).map_err(|source| CertificatesError::Write { path: to.to_owned(), source })
+}
+
 fn write(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
     let failed = |source: std::io::Error| {
         let path = path.to_owned();
@@ -221,7 +250,7 @@ fn write(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {
         }
     };
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(failed)?;
-    file.write_all(text.as_bytes()).map_err(failed)
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use ollin_protocol::units::ReplicaId;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme, version};
@@ -28,7 +28,7 @@ pub enum TlsError {
         /// The content that the PEM file should hold, either "certificate" or "private key".
         what: &'static str,
         #[source]
-        source: rustls::pki_types::pem::Error,
+        source: pem::Error,
     },
     /// The certificates or the key were rejected by rustls.
     #[error("the replica's certificate and key cannot be used")]
@@ -45,13 +45,19 @@ pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> Fingerprint {
     Sha256::digest(certificate).into()
 }
 
+/// Reads all certificates in a PEM file, which must hold at least one.
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+    let certificates = CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>()?;
+    if certificates.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(certificates) }
+}
+
 /// Returns the DNS name in a replica's certificate. It is derived from the replica's number, so the certificate stays valid when
 /// the address changes.
 pub fn server_name(replica: ReplicaId) -> String {
     format!("replica-{replica}.ollin.internal")
 }
 
-/// This replica's certificate and private key, with the cluster's CA certificate.
+/// This replica's certificate and private key, with the cluster's CA certificates.
 pub struct TlsIdentity {
     roots: Arc<RootCertStore>,
     certificate: CertificateDer<'static>,
@@ -60,18 +66,19 @@ pub struct TlsIdentity {
 }
 
 impl TlsIdentity {
-    /// Reads `ca.pem`, `cert.pem` and `key.pem`.
+    /// Reads `ca.pem`, `cert.pem` and `key.pem`. Every authority in `ca.pem` is trusted, so that one can replace another.
     pub fn load(directory: &Path) -> Result<Self, TlsError> {
-        let certificate = |file| {
-            let read = CertificateDer::from_pem_file(directory.join(file));
-            read.map_err(|source| TlsError::Pem { file, what: "certificate", source })
-        };
+        let certificate = CertificateDer::from_pem_file(directory.join("cert.pem"));
+        let certificate = certificate.map_err(|source| TlsError::Pem { file: "cert.pem", what: "certificate", source })?;
         let key = PrivateKeyDer::from_pem_file(directory.join("key.pem"));
         let key = key.map_err(|source| TlsError::Pem { file: "key.pem", what: "private key", source })?;
+        let authorities = read_certificates(&directory.join("ca.pem"));
         let mut roots = RootCertStore::empty();
-        roots.add(certificate("ca.pem")?)?;
+        for authority in authorities.map_err(|source| TlsError::Pem { file: "ca.pem", what: "certificate", source })? {
+            roots.add(authority)?;
+        }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        Ok(Self { roots: Arc::new(roots), certificate: certificate("cert.pem")?, key, provider })
+        Ok(Self { roots: Arc::new(roots), certificate, key, provider })
     }
 
     pub fn fingerprint(&self) -> Fingerprint {

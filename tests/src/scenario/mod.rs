@@ -4,6 +4,7 @@
 mod address_change;
 mod blocks;
 mod bytecode;
+mod certificates;
 mod cold_restart;
 mod commands;
 mod companion;
@@ -218,6 +219,8 @@ pub enum ScenarioName {
     OfficialHealth,
     /// With the default timers, stalls of 500 ms cause no election and no pause, and a dead leader is replaced in time.
     Stalls,
+    /// The certificate authority and every replica's certificate are replaced, and no slot is lost.
+    Certificates,
     /// A real Prometheus scrapes the cluster, evaluates the alert rules and answers the dashboard's queries.
     Monitoring,
     /// The proven and finalized tips advance while a prover runs.
@@ -300,6 +303,7 @@ impl ScenarioName {
             | Self::FitAgain
             | Self::HungDisk
             | Self::Timers
+            | Self::Certificates
             | Self::Stalls
             | Self::Rolling
             | Self::Blocks
@@ -355,8 +359,11 @@ impl ScenarioName {
     }
 
     fn shares_world_with(self, next: Self) -> bool {
-        let is_alone =
-            |name: Self| matches!(name, Self::Rolling | Self::Blocks) || name.starts_replicas() || name.on_site().is_some();
+        let is_alone = |name: Self| {
+            matches!(name, Self::Rolling | Self::Blocks | Self::Certificates)
+                || name.starts_replicas()
+                || name.on_site().is_some()
+        };
         self.l1() == next.l1() && self.needs_cluster() == next.needs_cluster() && !is_alone(self) && !is_alone(next)
     }
 
@@ -397,7 +404,7 @@ impl ScenarioName {
                 | Self::Votes
                 | Self::OldChain
                 | Self::FirstSync
-        ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring | Self::Stalls)
+        ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring | Self::Stalls | Self::Certificates)
     }
 
     /// Checks whether this scenario needs an otherwise idle machine. Full official nodes, for example, cannot keep their
@@ -461,6 +468,7 @@ impl ScenarioName {
             Self::HungDisk => leadership::play_hung_disk(world).await,
             Self::Timers => leadership::play_timers(world).await,
             Self::Stalls => leadership::play_stalls(world, request.form.pick(3, 10)).await,
+            Self::Certificates => certificates::run_scenario(world).await,
             Self::AddressChange => address_change::run_scenario(world).await,
             Self::ColdRestart => cold_restart::run_scenario(world).await,
             Self::ForeignSigner => foreign_signer::run_scenario(world).await,

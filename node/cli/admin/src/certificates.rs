@@ -1,13 +1,20 @@
 //! Implements `ollin cluster certificates`, which generates the replicas' TLS keys and certificates.
 
-use std::path::PathBuf;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ollin_consensus::certificates::{self, CertificatesError, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
 use ollin_console::outln;
 use ollin_protocol::units::ReplicaId;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde::Serialize;
+use x509_cert::Certificate;
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::cli::CertificatesArgs;
 use crate::refusal::{CliError, exit};
@@ -24,10 +31,36 @@ struct CertifiedReplica {
 
 /// Generates a certificate authority and one certificate per replica, and prints which files to copy to which host.
 ///
-/// The command is refused if the output directory already holds a cluster. With `--extend` or `--ports`, it is refused if the
-/// directory holds none.
+/// The command is refused if the output directory already holds a cluster. With `--extend`, `--ports` or a flag that
+/// rotates certificates, it is refused if the directory holds none.
 pub(crate) fn certificates(arguments: &CertificatesArgs) -> ExitCode {
-    exit(arguments.json, generate_and_print(arguments).map(|()| ExitCode::SUCCESS))
+    let changes_authority = arguments.rotation.new_authority || arguments.rotation.retire_authority;
+    let done = if changes_authority { change_authority(arguments) } else { generate_and_print(arguments) };
+    exit(arguments.json, done.map(|()| ExitCode::SUCCESS))
+}
+
+/// Adds a new authority or retires the old one, and prints the operator's next step.
+fn change_authority(arguments: &CertificatesArgs) -> Result<(), CliError> {
+    let out = &arguments.out;
+    let (changed, holds, then) = if arguments.rotation.new_authority {
+        (certificates::add_authority(out), "the old and the new authority", "then renew each replica's certificate")
+    } else {
+        (certificates::retire_authority(out), "only the new authority", "also copy cluster.json to every replica")
+    };
+    changed.map_err(|error| refusal(error, format!("the authority in {} is unchanged", out.display())))?;
+    let (ca, ca_key) = (out.join("ca.pem"), out.join("ca-key.pem"));
+    if arguments.json {
+        outln!("{}", serde_json::json!({ "ca": ca, "ca_key": ca_key }));
+        return Ok(());
+    }
+    outln!("{} now holds {holds}", ca.display());
+    outln!("copy it to every replica, companion and official node, and restart them one at a time");
+    outln!("{then}, as docs/certificates.md describes");
+    Ok(())
+}
+
+fn refusal(error: CertificatesError, what: String) -> CliError {
+    CliError::new("certificates", format!("{:#}", anyhow::Error::new(error).context(what)))
 }
 
 fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
@@ -38,10 +71,8 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
     };
     let full = of_kind(MemberKind::Full, &arguments.replicas);
     let new = [full, of_kind(MemberKind::Witness, &arguments.witnesses)].concat();
-    let (made, listed) = write_certificates(arguments, &new).map_err(|error| {
-        let what = format!("no certificates for the replicas in {}", out.display());
-        CliError::new("certificates", format!("{:#}", anyhow::Error::new(error).context(what)))
-    })?;
+    let (made, listed) = write_certificates(arguments, &new)
+        .map_err(|error| refusal(error, format!("no certificates for the replicas in {}", out.display())))?;
     let replicas: Vec<CertifiedReplica> = listed
         .iter()
         .map(|listed| CertifiedReplica {
@@ -65,6 +96,9 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
         };
         outln!("replica {replica} at {address}: copy {} to it, as {setting}", files.display());
     }
+    if arguments.rotation.renew.is_some() {
+        outln!("remove the replica from the cluster before you give it these files, as docs/certificates.md describes");
+    }
     outln!("keep {} off the replicas: it makes certificates, and no replica can be added without it", ca_key.display());
     Ok(())
 }
@@ -74,16 +108,66 @@ fn write_certificates(
     arguments: &CertificatesArgs,
     new: &[NewReplica],
 ) -> Result<(ClusterFile, Vec<ReplicaAddress>), CertificatesError> {
-    let cluster = match arguments {
-        CertificatesArgs { ports: true, out, .. } => ClusterFile::load(&out.join("cluster.json"))?,
-        CertificatesArgs { extend: true, out, .. } => certificates::extend(out, new)?,
-        CertificatesArgs { out, .. } => certificates::create(out, new)?,
+    let renewed = arguments.rotation.renew.map(ReplicaId::new);
+    let mut port_names = arguments.port_names.clone();
+    let cluster = match (renewed, arguments) {
+        (Some(replica), CertificatesArgs { out, .. }) => {
+            // Official nodes may reach the replica by any name in its old certificate.
+            if port_names.is_empty() {
+                port_names = host_names(&out.join(format!("replica-{replica}/ports-cert.pem"))).unwrap_or_default();
+            }
+            certificates::renew(out, replica)?
+        }
+        (None, CertificatesArgs { ports: true, out, .. }) => ClusterFile::load(&out.join("cluster.json"))?,
+        (None, CertificatesArgs { extend: true, out, .. }) => certificates::extend(out, new)?,
+        (None, CertificatesArgs { out, .. }) => certificates::create(out, new)?,
     };
+    let is_new = |id| renewed == Some(id) || new.iter().any(|new| new.replica == id);
     let mut listed = cluster.replicas.clone();
-    listed
-        .retain(|listed| (arguments.ports && listed.kind == MemberKind::Full) || new.iter().any(|new| new.replica == listed.id));
+    listed.retain(|listed| (arguments.ports && listed.kind == MemberKind::Full) || is_new(listed.id));
     for replica in listed.iter().filter(|replica| replica.kind == MemberKind::Full) {
-        certificates::for_ports(&arguments.out, replica, &arguments.port_names)?;
+        certificates::for_ports(&arguments.out, replica, &port_names)?;
     }
     Ok((cluster, listed))
+}
+
+/// Returns the DNS names and IP addresses for which the certificate in a PEM file is valid, or `None` if there is no such file.
+fn host_names(path: &Path) -> Option<Vec<String>> {
+    let certificate = Certificate::from_der(&CertificateDer::from_pem_file(path).ok()?).ok()?;
+    let (_, SubjectAltName(names)) = certificate.tbs_certificate.get().ok()??;
+    let as_text = |name: &GeneralName| {
+        if let GeneralName::DnsName(name) = name {
+            return Some(name.to_string());
+        }
+        let GeneralName::IpAddress(address) = name else { return None };
+        let (version_4, version_6) = (<[u8; 4]>::try_from(address.as_bytes()), <[u8; 16]>::try_from(address.as_bytes()));
+        Some(version_4.map(IpAddr::from).or(version_6.map(IpAddr::from)).ok()?.to_string())
+    };
+    Some(names.iter().filter_map(as_text).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        arguments: CertificatesArgs,
+    }
+
+    #[test]
+    fn a_renewed_certificate_for_the_ports_keeps_its_names() {
+        let out = tempfile::tempdir().unwrap();
+        let run = |flags: &str| {
+            let words = ["certificates", "--out", out.path().to_str().unwrap()].into_iter().chain(flags.split(' '));
+            assert!(generate_and_print(&Command::parse_from(words).arguments).is_ok(), "{flags}");
+            std::fs::read(out.path().join("replica-1/ports-cert.pem")).unwrap()
+        };
+        let first = run("--replica 1=10.0.0.1:7000 --port-name ollin.example --port-name fd00::1");
+        assert_ne!(run("--renew 1"), first);
+        assert_eq!(host_names(&out.path().join("replica-1/ports-cert.pem")).unwrap(), ["10.0.0.1", "ollin.example", "fd00::1"]);
+    }
 }

@@ -88,7 +88,7 @@ pub struct CertificatesArgs {
     #[arg(long, value_name = "DIRECTORY", value_parser = ollin_console::path::parser())]
     pub(crate) out: PathBuf,
     /// A replica's id and the address at which the other replicas reach it, such as 1=replica-one:7000. Repeat for each replica
-    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports"], value_parser = parse_replica_address)]
+    #[arg(long = "replica", value_name = "ID=HOST:PORT", required_unless_present_any = ["witnesses", "ports", "rotation"], value_parser = parse_replica_address)]
     pub(crate) replicas: Vec<(ReplicaId, String)>,
     /// The id and address of a witness, which is a replica that votes but holds no keys. Repeat for each witness
     #[arg(long = "witness", value_name = "ID=HOST:PORT", value_parser = parse_replica_address)]
@@ -103,9 +103,26 @@ pub struct CertificatesArgs {
     /// Generate only ports-cert.pem and ports-key.pem, for every full replica of the existing cluster in the output directory
     #[arg(long, conflicts_with_all = ["replicas", "witnesses", "extend"])]
     pub(crate) ports: bool,
+    #[command(flatten)]
+    pub(crate) rotation: RotationArgs,
     /// Print the result, or the error, as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// The flags of `ollin cluster certificates` that rotate certificates. At most one can be given.
+#[derive(Debug, Args)]
+#[group(id = "rotation", multiple = false, conflicts_with_all = ["replicas", "witnesses", "extend", "ports"])]
+pub(crate) struct RotationArgs {
+    /// Generate new keys and certificates for this replica, which keeps its id and address. See docs/certificates.md
+    #[arg(long, value_name = "ID")]
+    pub(crate) renew: Option<u64>,
+    /// Generate a new certificate authority, and add it to ca.pem beside the old one
+    #[arg(long)]
+    pub(crate) new_authority: bool,
+    /// Remove the old certificate authority from ca.pem, after every replica's certificate has been renewed
+    #[arg(long)]
+    pub(crate) retire_authority: bool,
 }
 
 /// The arguments of `ollin cluster create`.

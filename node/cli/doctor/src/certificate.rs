@@ -7,7 +7,7 @@ use std::sync::Arc;
 use alloy_primitives::hex;
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain};
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::CertifiedKey;
@@ -17,7 +17,7 @@ use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
 use crate::settings::DoctorSettings;
 
-/// The non-secret contents of a cluster directory: the replicas in `cluster.json` and the certificate authority.
+/// The non-secret contents of a cluster directory: the replicas in `cluster.json` and the certificate authorities.
 pub(crate) struct ClusterDirectoryContents {
     pub(crate) own: ReplicaAddress,
     pub(crate) others: Vec<ReplicaAddress>,
@@ -52,7 +52,13 @@ fn cluster(settings: &DoctorSettings) -> Result<ClusterDirectoryContents, CheckR
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
     let own = own.ok_or_else(|| Diagnosis::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
     let mut authority = RootCertStore::empty();
-    authority.add(pem(&settings.cluster_directory, "ca.pem")?).map_err(invalid("ca.pem is no authority"))?;
+    let read_all = |path: &Path| CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>();
+    let certificates = read_pem(&settings.cluster_directory, "ca.pem", |path| {
+        Some(read_all(path)?).filter(|certificates| !certificates.is_empty()).ok_or(PemError::NoItemsFound)
+    })?;
+    for certificate in certificates {
+        authority.add(certificate).map_err(invalid("ca.pem is no authority"))?;
+    }
     Ok(ClusterDirectoryContents {
         own,
         others: file.replicas.into_iter().filter(|other| other.id != id).collect(),
@@ -79,11 +85,14 @@ fn check_identity(
 }
 
 fn pem<T: PemObject>(directory: &Path, name: &str) -> Result<T, CheckResult> {
+    read_pem(directory, name, |path| T::from_pem_file(path))
+}
+
+fn read_pem<T>(directory: &Path, name: &str, read: impl Fn(&Path) -> Result<T, PemError>) -> Result<T, CheckResult> {
     let path = directory.join(name);
-    T::from_pem_file(&path).map_err(|error| {
+    read(&path).map_err(|error| {
         // Show only I/O errors. The PEM parser's other errors quote the file, which may be a private key.
-        let reason =
-            if let rustls::pki_types::pem::Error::Io(error) = error { error.to_string() } else { "no usable PEM".to_owned() };
+        let reason = if let PemError::Io(error) = error { error.to_string() } else { "no usable PEM".to_owned() };
         Diagnosis::ClusterFiles.with_message(format!("cannot read {}: {reason}", path.display()))
     })
 }

@@ -1,0 +1,181 @@
+//! Renews a replica's certificate, and replaces the cluster's certificate authority.
+//!
+//! While an authority is being replaced, `ca.pem` holds both authorities, and `ca-key.pem` is the key of the new one. Keys that
+//! are replaced move to the folder `replaced`.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ollin_protocol::units::ReplicaId;
+use rcgen::{Issuer, KeyPair};
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+
+use super::{
+    CA, CA_KEY, CLUSTER, CertificatesError, NewReplica, PUBLIC, SECRET, authority, issue, json, make_directory, read, rename,
+    replace, write, write_replica_directories,
+};
+use crate::cluster_file::ClusterFile;
+use crate::tls::read_certificates;
+
+const PEM_END: &str = "-----END CERTIFICATE-----";
+
+/// Issues a new key and certificate for a replica of the cluster in `out`, which keeps its number, address and kind. Writes a new
+/// directory `replica-ID/`, and updates the replica's fingerprint in `cluster.json`.
+///
+/// # Errors
+/// [`CertificatesError`].
+pub fn renew(out: &Path, replica: ReplicaId) -> Result<ClusterFile, CertificatesError> {
+    let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
+    let position = cluster.replicas.iter().position(|listed| listed.id == replica);
+    let old = cluster.replicas.remove(position.ok_or(CertificatesError::UnknownReplica { replica })?);
+    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
+    current_authority(out, &ca_key)?;
+    let new = NewReplica { replica, address: old.address, kind: old.kind };
+    let leaves = issue(&mut cluster, &[new], &Issuer::from_params(&authority()?, &ca_key))?;
+    cluster.replicas.sort_by_key(|listed| listed.id);
+    let name = format!("replica-{replica}");
+    if out.join(&name).exists() {
+        rename(&out.join(&name), &place_for_replaced(out, &name)?)?;
+    }
+    write_replica_directories(out, &cluster, &ca, leaves)?;
+    replace(&out.join(CLUSTER), PUBLIC, &json(&cluster))?;
+    Ok(cluster)
+}
+
+/// Creates a new authority, which signs all certificates from now on, and adds it to `ca.pem` in `out`. The old authority's key
+/// is not needed, because it may have been lost.
+///
+/// # Errors
+/// [`CertificatesError`].
+pub fn add_authority(out: &Path) -> Result<(), CertificatesError> {
+    if authorities(out)?.len() > 1 {
+        return Err(CertificatesError::RotationUnderWay { path: out.join(CA) });
+    }
+    if out.join(CA_KEY).exists() {
+        write(&place_for_replaced(out, CA_KEY)?, SECRET, &read(out, CA_KEY)?)?;
+    }
+    let key = KeyPair::generate()?;
+    // The old authority comes first, because releases before 0.2.0 read only the first one.
+    let both = format!("{}\n{}", read(out, CA)?.trim_end(), authority()?.self_signed(&key)?.pem());
+    // If the command is interrupted between these two files, it can be repeated.
+    replace(&out.join(CA_KEY), SECRET, &key.serialize_pem())?;
+    replace(&out.join(CA), PUBLIC, &both)
+}
+
+/// Removes the old authority from `ca.pem` in `out`.
+///
+/// # Errors
+/// [`CertificatesError`], also if a replica in `cluster.json` still has a certificate of the old authority.
+pub fn retire_authority(out: &Path) -> Result<(), CertificatesError> {
+    if authorities(out)?.len() < 2 {
+        return Err(CertificatesError::NoRotation { path: out.join(CA) });
+    }
+    let (certificate, text) = current_authority(out, &KeyPair::from_pem(&read(out, CA_KEY)?)?)?;
+    for listed in ClusterFile::load(&out.join(CLUSTER))?.replicas {
+        if !has_issued(&certificate, &out.join(format!("replica-{}/cert.pem", listed.id))) {
+            return Err(CertificatesError::NotRenewed { replica: listed.id });
+        }
+    }
+    replace(&out.join(CA), PUBLIC, &text)
+}
+
+fn authorities(out: &Path) -> Result<Vec<CertificateDer<'static>>, CertificatesError> {
+    read_certificates(&out.join(CA)).map_err(|_| CertificatesError::NoAuthority { path: out.join(CA) })
+}
+
+/// Returns the authority in `ca.pem` to which `key` belongs, both decoded and as PEM text.
+fn current_authority(out: &Path, key: &KeyPair) -> Result<(CertificateDer<'static>, String), CertificatesError> {
+    let (file, public_key) = (read(out, CA)?, key.public_key_raw());
+    let decode = |text: &str| Some((CertificateDer::from_pem_slice(text.as_bytes()).ok()?, format!("{}\n", text.trim())));
+    let mut certificates = file.split_inclusive(PEM_END).filter_map(decode);
+    let current = certificates.find(|(certificate, _)| certificate.windows(public_key.len()).any(|bytes| bytes == public_key));
+    current.ok_or_else(|| CertificatesError::ForeignKey { path: out.join(CA) })
+}
+
+/// Checks whether the file at `path` holds a replica's certificate that `authority` has signed.
+fn has_issued(authority: &CertificateDer<'static>, path: &Path) -> bool {
+    let verify = || {
+        let mut roots = RootCertStore::empty();
+        roots.add(authority.clone()).ok()?;
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build().ok()?;
+        verifier.verify_client_cert(&CertificateDer::from_pem_file(path).ok()?, &[], UnixTime::now()).ok()
+    };
+    verify().is_some()
+}
+
+/// Returns an unused path in the folder `replaced` for the file or directory `name`.
+fn place_for_replaced(out: &Path, name: &str) -> Result<PathBuf, CertificatesError> {
+    let folder = out.join("replaced");
+    make_directory(&folder)?;
+    let mut paths = (1_u64..).map(|number| folder.join(format!("{number}-{name}")));
+    Ok(paths.find(|path| !path.exists()).expect("a folder cannot hold every number"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use tempfile::TempDir;
+
+    use super::*;
+    use crate::TlsIdentity;
+
+    const IDS: [ReplicaId; 2] = [ReplicaId::new(1), ReplicaId::new(2)];
+
+    fn cluster() -> (TempDir, ClusterFile) {
+        let out = tempfile::tempdir().unwrap();
+        let file = super::super::create(out.path(), &IDS.map(|id| NewReplica::full(id, format!("host-{id}:7000")))).unwrap();
+        (out, file)
+    }
+
+    #[test]
+    fn a_renewed_replica_keeps_its_address_and_its_old_key_is_not_lost() {
+        let (out, before) = cluster();
+        let old_key = read(out.path(), "replica-1/key.pem").unwrap();
+        let after = renew(out.path(), IDS[0]).unwrap();
+        assert_eq!((&after.replicas[0].address, &after.replicas[1]), (&before.replicas[0].address, &before.replicas[1]));
+        assert_ne!(after.replicas[0].fingerprint, before.replicas[0].fingerprint);
+        let identity = TlsIdentity::load(&out.path().join("replica-1")).unwrap();
+        assert_eq!(hex::encode(identity.fingerprint()), after.replicas[0].fingerprint);
+        assert_eq!(ClusterFile::load(&out.path().join(CLUSTER)).unwrap(), after);
+        renew(out.path(), IDS[0]).unwrap();
+        assert_eq!(read(out.path(), "replaced/1-replica-1/key.pem").unwrap(), old_key);
+        assert!(matches!(renew(out.path(), ReplicaId::new(3)), Err(CertificatesError::UnknownReplica { .. })));
+    }
+
+    #[test]
+    fn the_old_authority_stays_until_every_replica_is_renewed() {
+        let (directory, _) = cluster();
+        let out = directory.path();
+        let (old, old_key) = (authorities(out).unwrap().remove(0), read(out, CA_KEY).unwrap());
+        assert!(matches!(retire_authority(out), Err(CertificatesError::NoRotation { .. })));
+        add_authority(out).unwrap();
+        assert_eq!(authorities(out).unwrap()[0], old);
+        assert_eq!(read(out, "replaced/1-ca-key.pem").unwrap(), old_key);
+        assert!(matches!(add_authority(out), Err(CertificatesError::RotationUnderWay { .. })));
+        for id in IDS {
+            assert!(matches!(retire_authority(out), Err(CertificatesError::NotRenewed { replica }) if replica == id));
+            renew(out, id).unwrap();
+        }
+        retire_authority(out).unwrap();
+        let [new] = authorities(out).unwrap().try_into().unwrap();
+        assert!(has_issued(&new, &out.join("replica-1/cert.pem")));
+        assert!(!has_issued(&new, &out.join("replaced/1-replica-1/cert.pem")));
+    }
+
+    #[test]
+    fn a_lost_or_foreign_key_issues_nothing_and_is_cured_by_a_new_authority() {
+        let (directory, _) = cluster();
+        let out = directory.path();
+        fs::write(out.join(CA_KEY), KeyPair::generate().unwrap().serialize_pem()).unwrap();
+        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. })));
+        fs::remove_file(out.join(CA_KEY)).unwrap();
+        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::Read { .. })));
+        add_authority(out).unwrap();
+        renew(out, IDS[0]).unwrap();
+    }
+}

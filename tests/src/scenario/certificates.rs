@@ -1,0 +1,96 @@
+//! Replaces the certificate authority and every replica's certificate while the cluster builds slots. No slot may be lost.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
+use nix::sys::signal::Signal;
+use ollin_schema::view::FitnessName;
+
+use super::SETTLE_TIMEOUT;
+use super::failover::check_no_slot_lost;
+use super::members::{self, COMMAND_TIMEOUT, STATUS_TIMEOUT, status};
+use crate::child::run;
+use crate::clock::now_ms;
+use crate::report::ScenarioOutcome;
+use crate::wait::until;
+use crate::world::{World, command};
+
+const REPLICAS: [u64; 3] = [1, 2, 3];
+
+pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("certificates", &["command", "exit", "Raft id", "voters"]);
+    let first_slot = world.clock().slot_now() + 1;
+    let old_authority = std::fs::read_to_string(folder(world).join("ca.pem"))?;
+    certificates(world, &["--new-authority"]).await?;
+    distribute(world, &["ca.pem"]).await?;
+    for id in REPLICAS {
+        renew(world, &mut outcome, id).await?;
+    }
+    certificates(world, &["--retire-authority"]).await?;
+    distribute(world, &["ca.pem", "cluster.json"]).await?;
+    let last_slot = world.clock().slot_now() + 1;
+    world.wait_for_slot_end(last_slot).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
+
+    let trusted = std::fs::read_to_string(folder(world).join("replica-1/ca.pem"))?;
+    outcome.check("the replicas no longer trust the old authority", !trusted.contains(old_authority.trim()));
+    let shown = status(world, 1).await?;
+    let raft_ids: Vec<u64> = shown.members.iter().filter(|member| member.voter).map(|member| member.raft_id).collect();
+    outcome.check(format!("three voters have joined anew: Raft ids {raft_ids:?}"), raft_ids == [4, 5, 6]);
+    outcome.check(format!("no slot was closed on the way: {:?}", shown.closed), shown.closed.is_none());
+    Ok(outcome)
+}
+
+/// Returns the folder with the authority's key. Its subfolders are the replicas' own cluster directories.
+fn folder(world: &World) -> PathBuf {
+    world.directory().join("cluster")
+}
+
+async fn certificates(world: &World, flags: &[&str]) -> Result<()> {
+    let out = folder(world).display().to_string();
+    let words: Vec<String> = ["cluster", "certificates", "--out", &out].iter().chain(flags).map(ToString::to_string).collect();
+    let log = world.directory().join(format!("certificates-{}.log", now_ms()));
+    let (exit, said) = run(command("cluster certificates", &words, log)?, COMMAND_TIMEOUT).await?;
+    ensure!(exit.success(), "ollin cluster certificates {}: {exit}, {said}", flags.join(" "));
+    Ok(())
+}
+
+/// Copies `files` to each replica, and restarts the replicas one at a time.
+async fn distribute(world: &mut World, files: &[&str]) -> Result<()> {
+    for id in REPLICAS {
+        for file in files {
+            std::fs::copy(folder(world).join(file), folder(world).join(format!("replica-{id}/{file}")))?;
+        }
+        stop(world, id).await?;
+        world.restart(id).await?;
+        wait_until_fit(world, id).await?;
+    }
+    Ok(())
+}
+
+/// Removes replica `id`, and adds it again with a new certificate and an empty signing log.
+async fn renew(world: &mut World, outcome: &mut ScenarioOutcome, id: u64) -> Result<()> {
+    let (name, via, file) = (id.to_string(), id % 3 + 1, world.cluster_file().display().to_string());
+    certificates(world, &["--renew", &name]).await?;
+    members::run(world, outcome, via, &["remove", &name]).await?;
+    stop(world, id).await?;
+    world.discard(id).await?;
+    members::run(world, outcome, via, &["add", &name, "--cluster-file", &file]).await?;
+    world.replica_mut(id)?.start()?;
+    members::run(world, outcome, via, &["promote", &name]).await?;
+    wait_until_fit(world, id).await
+}
+
+async fn stop(world: &mut World, id: u64) -> Result<()> {
+    world.signal(id, Signal::SIGTERM)?;
+    let replica = world.replica_mut(id)?;
+    Ok(until(format!("the end of replica {id}"), STATUS_TIMEOUT, || std::future::ready((!replica.alive()).then_some(()))).await?)
+}
+
+async fn wait_until_fit(world: &World, id: u64) -> Result<()> {
+    let is_fit = || async {
+        let replicas = world.replica(id).ok()?.status().await?.leadership.replicas;
+        replicas.iter().any(|replica| replica.id.get() == id && replica.class == Some(FitnessName::Fit)).then_some(())
+    };
+    Ok(until(format!("replica {id} to be fit"), SETTLE_TIMEOUT, is_fit).await?)
+}
