@@ -107,6 +107,16 @@ impl InitArgs {
     }
 }
 
+impl ClusterUse {
+    /// Returns the name of the replica's folder in the home directory of its host.
+    pub(crate) const fn remote_folder(self) -> &'static str {
+        match self {
+            Self::Sequencer => "aztec-sequencer",
+            Self::Signing => "ollin",
+        }
+    }
+}
+
 impl Host {
     fn parse(text: &str) -> Result<Self, &'static str> {
         let text = text.trim().to_ascii_lowercase();
@@ -138,7 +148,7 @@ fn parse_node_name(text: &str) -> Result<String, &'static str> {
     if !is_plain {
         return Err("expected a name of at most 32 letters, digits, `-` and `_`");
     }
-    if text == "certificates" || text.starts_with("host-") {
+    if text == "certificates" || text == "start-hosts" || text.starts_with("host-") {
         return Err("this name is taken by another folder, expected a name such as node-1");
     }
     Ok(text.to_owned())

@@ -24,6 +24,10 @@ const COMPOSE_START: &str = include_str!("../../../../deploy/init/start-compose"
 const OLLIN_SCRIPT: &str = include_str!("../../../../deploy/ollin");
 const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd");
 const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
+const COMPOSE_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-compose");
+const SYSTEMD_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-systemd");
+/// The functions of the script `start-hosts`, to which the calls for each host are appended.
+const START_HOSTS: &str = include_str!("../../../../deploy/init/start-hosts");
 
 const FILE_MODE: u32 = 0o600;
 /// The mode of scripts and folders.
@@ -40,7 +44,8 @@ struct Node<'a> {
     secret: String,
 }
 
-/// Writes `admin.key`, `certificates`, a folder `host-N` for each host, and a folder for each official node into `root`.
+/// Writes `admin.key`, `certificates`, `start-hosts`, a folder `host-N` for each host, and a folder for each official node into
+/// `root`.
 pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<WrittenCluster> {
     let (authority, hosts) = (root.join("certificates"), (1..).zip(&arguments.hosts));
     let replicas = hosts.clone().map(|(id, host)| NewReplica {
@@ -73,7 +78,22 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
         copy_into(&authority.join("ca.pem"), &folder.join("companion"))?;
         write_node_files(&folder, arguments, node, &database_name(&cluster.cluster_id))?;
     }
+    write_file(&root.join("start-hosts"), EXECUTABLE_MODE, start_hosts_script(arguments))?;
     Ok(WrittenCluster { id: cluster.cluster_id, first_host_settings: first_host_settings.context("there is no host")? })
+}
+
+/// Returns the script that copies the folders to the hosts. A host's name needs no quotes, because it is a DNS name or an IP
+/// address.
+fn start_hosts_script(arguments: &InitArgs) -> String {
+    let mut script = START_HOSTS.to_owned();
+    for (id, host) in (1..).zip(&arguments.hosts) {
+        let host = host.name.trim_matches(['[', ']']);
+        if !arguments.systemd {
+            script += &format!("send_image {host}\n");
+        }
+        script += &format!("start_replica {host} host-{id} {}\n", arguments.usage.remote_folder());
+    }
+    script
 }
 
 /// Writes the files that are the same for all hosts.
@@ -111,7 +131,10 @@ fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, databa
     );
     write_file(&folder.join("companion/companion.env"), FILE_MODE, companion_settings)?;
     write_file(&folder.join("companion/secret"), FILE_MODE, node.secret_line())?;
-    if !arguments.systemd {
+    if arguments.systemd {
+        write_file(&folder.join("start-companion"), EXECUTABLE_MODE, SYSTEMD_START_COMPANION)?;
+    } else {
+        write_file(&folder.join("start-companion"), EXECUTABLE_MODE, COMPOSE_START_COMPANION)?;
         write_file(&folder.join("docker-compose.override.yml"), FILE_MODE, COMPOSE_COMPANION)?;
     }
 

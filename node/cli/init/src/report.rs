@@ -14,6 +14,8 @@ pub struct InitReport {
     /// The folders for the official nodes.
     nodes: Vec<PathBuf>,
     ca_key: PathBuf,
+    /// The script that copies the folders to the hosts and starts the replicas.
+    start_script: PathBuf,
     warnings: Vec<String>,
     #[serde(skip)]
     usage: ClusterUse,
@@ -41,6 +43,7 @@ impl InitReport {
             hosts: hosts.collect(),
             nodes: arguments.node_names().iter().map(|name| out.join(name)).collect(),
             ca_key: out.join("certificates/ca-key.pem"),
+            start_script: out.join("start-hosts"),
             warnings,
             usage: arguments.usage,
             is_for_systemd: arguments.systemd,
@@ -55,14 +58,10 @@ impl fmt::Display for InitReport {
             writeln!(f, "warning: {warning}")?;
         }
         writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
-        let program = if self.is_for_systemd { "Install Ollin" } else { "Load Ollin's image into Docker" };
-        writeln!(f, "\n{program} on each host. Then copy the folders, and start the replicas:\n")?;
-        let remote = if self.usage == ClusterUse::Sequencer { "aztec-sequencer" } else { "ollin" };
-        for HostFolder { host, directory, .. } in &self.hosts {
-            let (folder, host) = (directory.display().to_string().replace('\'', r"'\''"), host.trim_matches(['[', ']']));
-            // `mkdir` fails if the host has a folder of that name, which may belong to another replica.
-            writeln!(f, "  tar -C '{folder}' -c . | ssh root@{host} 'mkdir {remote} && tar -C {remote} -xo && {remote}/start'")?;
-        }
+        let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
+        writeln!(f, "\n{first} this script, which copies the files to the hosts by SSH as root, and starts the replicas:\n")?;
+        writeln!(f, "  {}", self.start_script.display())?;
+        let remote = self.usage.remote_folder();
         if self.usage == ClusterUse::Sequencer {
             writeln!(f, "\nMake sure that nobody else signs with the keys. Then run this on one host, in ~/{remote}:\n")?;
             return write!(f, "  ollin cluster create --api-key-file admin.key");
@@ -71,7 +70,7 @@ impl fmt::Display for InitReport {
         write!(
             f,
             "\nThen import the nodes' database, as docs/official-nodes.md#move-from-postgresql describes. Only after that, give \
-             each official node the files in its folder: {}",
+             each official node the files in its folder, and run `start-companion` there: {}",
             nodes.join(", ")
         )
     }
