@@ -206,6 +206,8 @@ pub enum ScenarioName {
     Prune,
     /// A running cluster of Ollin's first release is upgraded to the current build, one replica at a time.
     Rolling,
+    /// The same for a cluster of Ollin's second release, with each release's default timers and a kill of the leader.
+    RollingSecond,
     /// Checkpoints have several blocks. Receipts must show proposed blocks, and the leader is killed in each block and between
     /// blocks.
     Blocks,
@@ -306,6 +308,7 @@ impl ScenarioName {
             | Self::Certificates
             | Self::Stalls
             | Self::Rolling
+            | Self::RollingSecond
             | Self::Blocks
             | Self::AddressChange
             | Self::ColdRestart
@@ -348,6 +351,7 @@ impl ScenarioName {
                 | Self::Real
                 | Self::Health
                 | Self::Stalls
+                | Self::RollingSecond
                 | Self::Peer
                 | Self::Contracts
                 | Self::HostileCheckpoints
@@ -404,6 +408,7 @@ impl ScenarioName {
                 | Self::Votes
                 | Self::OldChain
                 | Self::FirstSync
+                | Self::RollingSecond
         ) || matches!(self, Self::Health | Self::OfficialHealth | Self::Monitoring | Self::Stalls | Self::Certificates)
     }
 
@@ -495,6 +500,7 @@ impl ScenarioName {
             Self::KeyMigration => key_migration::run_scenario(world).await,
             Self::Prune => prune::run_scenario(world).await,
             Self::Rolling => rolling::run_scenario(world).await,
+            Self::RollingSecond => rolling::run_second(world).await,
             Self::Blocks => blocks::run_scenario(world, request).await,
             Self::Networks => networks::run_scenario(world).await,
             Self::Real => real::run_scenario(world, request.form.pick(3, 20)).await,

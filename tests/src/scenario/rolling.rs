@@ -1,4 +1,4 @@
-//! The scenario that upgrades a running cluster from Ollin's first release to the current build, one replica at a time.
+//! The scenarios that upgrade a running cluster from an earlier release to the current build, one replica at a time.
 
 use std::path::PathBuf;
 
@@ -6,16 +6,29 @@ use anyhow::{Context, Result};
 use ollin_schema::view::ProtectionName;
 
 use super::SETTLE_TIMEOUT;
+use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
 use crate::report::ScenarioOutcome;
 use crate::wait::until;
 use crate::world::{World, program};
 
+/// The number of slots for which leadership must stay with a new replica whose followers are of the second release.
+const STEADY_SLOTS: u64 = 2;
+
 pub(super) fn first_release() -> Result<PathBuf> {
-    let named = std::env::var_os("OLLIN_FIRST_RELEASE");
-    named.map(PathBuf::from).context("set OLLIN_FIRST_RELEASE to what deploy/setup/first-release prints")
+    earlier_program("OLLIN_FIRST_RELEASE", "f35fb06")
 }
 
+pub(super) fn second_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_SECOND_RELEASE", "de9c2c3")
+}
+
+fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {
+    let named = std::env::var_os(variable).map(PathBuf::from);
+    named.with_context(|| format!("set {variable} to what `deploy/setup/earlier-release {commit}` prints"))
+}
+
+/// Upgrades a cluster of the first release.
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("rolling", &["exchanged", "leader", "slot on L1, rehearsed by the other release"]);
     // In each step the leader is the only replica on its release, so its draft is always executed by a replica on the other
@@ -47,6 +60,58 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let closed = status(world, leader).await?.closed;
     outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
     Ok(outcome)
+}
+
+/// Upgrades a cluster of the second release. Each replica has the default timers of its own release, which differ.
+pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
+    let mut outcome = ScenarioOutcome::new("rolling-second", &["exchanged", "leader", "slot on L1, rehearsed by a follower"]);
+    for id in 1..=3 {
+        world.replica_mut(id)?.set_program(second_release()?);
+        world.replica_mut(id)?.use_default_timers();
+        world.replica_mut(id)?.start()?;
+    }
+    world.create_cluster().await?;
+    upgrade_rules(world, 2).await?;
+    let first_slot = world.wait_for_first_checkpoint().await?.slot();
+    for exchanged in [1, 2] {
+        upgrade_replica(world, exchanged).await?;
+        // Replica 3 has the second release, and replica 1 the current build.
+        for leader in [3, 1] {
+            transfer(world, leader, leader).await?;
+            let slot = protected_slot(world, leader).await?;
+            outcome.table.row([exchanged, leader, slot].map(|number| number.to_string()));
+        }
+        let term = status(world, 1).await?.term;
+        world.wait_for_slot_end(world.clock().slot_now() + STEADY_SLOTS).await?;
+        let is_steady = status(world, 1).await?.term == term;
+        outcome
+            .optional_check(format!("{exchanged} exchanged: the old replicas start no election against a new leader"), is_steady);
+        world.kill(1)?;
+        let (successor, _) = world.wait_for_leader(Some(1), SETTLE_TIMEOUT).await?;
+        outcome.figure(format!("{exchanged} exchanged: the killed leader's successor"), format!("replica {successor}"));
+        world.restart(1).await?;
+    }
+    let (exit, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await?;
+    outcome.check(format!("the rules wait for the last one: {answer}"), exit == 3 && answer["error"]["code"] == "unsupported");
+    upgrade_replica(world, 3).await?;
+    for version in [3, 4] {
+        upgrade_rules(world, version).await?;
+    }
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let last_slot = protected_slot(world, leader).await?;
+    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
+    let closed = status(world, leader).await?.closed;
+    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    Ok(outcome)
+}
+
+/// Raises the rules to `version`. The command is retried, because it is refused until the leader knows every member's release.
+async fn upgrade_rules(world: &World, version: u64) -> Result<()> {
+    let raise = || async {
+        let (_, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
+        (answer["rules"] == version).then_some(())
+    };
+    Ok(until(format!("rules of version {version}"), SETTLE_TIMEOUT, raise).await?)
 }
 
 async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
