@@ -109,7 +109,7 @@ pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
 async fn upgrade_rules(world: &World, version: u64) -> Result<()> {
     let raise = || async {
         let (_, answer) = world.cluster_command(1, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
-        (answer["rules"] == version).then_some(())
+        (answer["version"] == version).then_some(())
     };
     Ok(until(format!("rules of version {version}"), SETTLE_TIMEOUT, raise).await?)
 }
