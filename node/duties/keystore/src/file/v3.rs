@@ -127,7 +127,7 @@ impl Derivation {
             return Err("a derived key of 32 bytes (dklen)");
         }
         match name.to_ascii_lowercase().as_str() {
-            "scrypt" => Self::scrypt(parameters).ok_or("valid scrypt parameters (RFC 7914) that need at most 1 GiB"),
+            "scrypt" => Self::scrypt(parameters).ok_or("valid scrypt parameters that need at most 1 GiB"),
             "pbkdf2" => Self::pbkdf2(parameters).ok_or("pbkdf2 with hmac-sha256 or hmac-sha512, and at most 10000000 rounds"),
             _ => Err(FORMAT),
         }
