@@ -2,7 +2,7 @@
 
 mod rotation;
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
+use self::rotation::signing_key;
 pub use self::rotation::{add_authority, renew, retire_authority};
 use crate::cluster_file::{ClusterFile, ClusterFileError, ReplicaAddress};
 use crate::member::{MemberKind, is_address};
@@ -57,7 +58,7 @@ pub enum CertificatesError {
     RotationUnderWay { path: PathBuf },
     #[error("{path} holds only one authority, which must stay: give --new-authority first")]
     NoRotation { path: PathBuf },
-    #[error("ca-key.pem is not the key of any authority in {path}: restore both files from one backup")]
+    #[error("ca-key.pem is not the key of the newest authority in {path}: restore both files from one backup")]
     ForeignKey { path: PathBuf },
     #[error(
         "the certificate of replica {replica} is from the old authority: renew it with --renew {replica}, or delete its entry in \
@@ -119,7 +120,7 @@ pub fn create(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, Certif
 /// [`CertificatesError`]. Files written before the error remain and must be removed by hand.
 pub fn extend(out: &Path, replicas: &[NewReplica]) -> Result<ClusterFile, CertificatesError> {
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
-    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
+    let (ca, ca_key) = (read(out, CA)?, signing_key(out)?);
     let authority = authority()?;
     let leaves = issue(&mut cluster, replicas, &Issuer::from_params(&authority, &ca_key))?;
     write_replica_directories(out, &cluster, &ca, leaves)?;
@@ -141,7 +142,7 @@ pub fn for_ports(out: &Path, replica: &ReplicaAddress, names: &[String]) -> Resu
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let (key, ca_key) = (KeyPair::generate()?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
+    let (key, ca_key) = (KeyPair::generate()?, signing_key(out)?);
     let certificate = params.signed_by(&key, &Issuer::from_params(&authority()?, &ca_key))?;
     let directory = out.join(format!("replica-{}", replica.id));
     make_directory(&directory)?;
@@ -236,8 +237,10 @@ fn replace(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> 
     rename(&fresh, path)
 }
 
+/// Renames a file or directory, and syncs the directory that now holds it.
 fn rename(from: &Path, to: &Path) -> Result<(), CertificatesError> {
-    fs::rename(from, to).map_err(|source| CertificatesError::Write { path: to.to_owned(), source })
+    let sync = |()| File::open(std::path::absolute(to)?.parent().unwrap_or(to))?.sync_all();
+    fs::rename(from, to).and_then(sync).map_err(|source| CertificatesError::Write { path: to.to_owned(), source })
 }
 
 fn write(path: &Path, mode: u32, text: &str) -> Result<(), CertificatesError> {

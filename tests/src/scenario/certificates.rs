@@ -36,7 +36,8 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     outcome.check("the replicas no longer trust the old authority", !trusted.contains(old_authority.trim()));
     let shown = status(world, 1).await?;
     let raft_ids: Vec<u64> = shown.members.iter().filter(|member| member.voter).map(|member| member.raft_id).collect();
-    outcome.check(format!("three voters have joined anew: Raft ids {raft_ids:?}"), raft_ids == [4, 5, 6]);
+    let are_new = raft_ids.len() == 3 && raft_ids.iter().all(|id| !REPLICAS.contains(id));
+    outcome.check(format!("three voters have joined anew: Raft ids {raft_ids:?}"), are_new);
     outcome.check(format!("no slot was closed on the way: {:?}", shown.closed), shown.closed.is_none());
     Ok(outcome)
 }

@@ -20,7 +20,7 @@ use super::{
 use crate::cluster_file::ClusterFile;
 use crate::tls::read_certificates;
 
-const PEM_END: &str = "-----END CERTIFICATE-----";
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 
 /// Issues a new key and certificate for a replica of the cluster in `out`, which keeps its number, address and kind. Writes a new
 /// directory `replica-ID/`, and updates the replica's fingerprint in `cluster.json`.
@@ -31,8 +31,7 @@ pub fn renew(out: &Path, replica: ReplicaId) -> Result<ClusterFile, Certificates
     let mut cluster = ClusterFile::load(&out.join(CLUSTER))?;
     let position = cluster.replicas.iter().position(|listed| listed.id == replica);
     let old = cluster.replicas.remove(position.ok_or(CertificatesError::UnknownReplica { replica })?);
-    let (ca, ca_key) = (read(out, CA)?, KeyPair::from_pem(&read(out, CA_KEY)?)?);
-    current_authority(out, &ca_key)?;
+    let (ca, ca_key) = (read(out, CA)?, signing_key(out)?);
     let new = NewReplica { replica, address: old.address, kind: old.kind };
     let leaves = issue(&mut cluster, &[new], &Issuer::from_params(&authority()?, &ca_key))?;
     cluster.replicas.sort_by_key(|listed| listed.id);
@@ -70,29 +69,32 @@ pub fn add_authority(out: &Path) -> Result<(), CertificatesError> {
 /// # Errors
 /// [`CertificatesError`], also if a replica in `cluster.json` still has a certificate of the old authority.
 pub fn retire_authority(out: &Path) -> Result<(), CertificatesError> {
-    if authorities(out)?.len() < 2 {
-        return Err(CertificatesError::NoRotation { path: out.join(CA) });
-    }
-    let (certificate, text) = current_authority(out, &KeyPair::from_pem(&read(out, CA_KEY)?)?)?;
+    let trusted = authorities(out)?;
+    let [_, .., newest] = trusted.as_slice() else { return Err(CertificatesError::NoRotation { path: out.join(CA) }) };
     for listed in ClusterFile::load(&out.join(CLUSTER))?.replicas {
-        if !has_issued(&certificate, &out.join(format!("replica-{}/cert.pem", listed.id))) {
+        if !has_issued(newest, &out.join(format!("replica-{}/cert.pem", listed.id))) {
             return Err(CertificatesError::NotRenewed { replica: listed.id });
         }
     }
-    replace(&out.join(CA), PUBLIC, &text)
+    let text = read(out, CA)?;
+    replace(&out.join(CA), PUBLIC, &text[text.rfind(PEM_BEGIN).unwrap_or(0)..])
+}
+
+/// Reads `ca-key.pem`, which must be the key of the newest authority in `ca.pem`. Any other key would issue certificates that
+/// nobody trusts, or that are lost with the old authority.
+pub(super) fn signing_key(out: &Path) -> Result<KeyPair, CertificatesError> {
+    let key = KeyPair::from_pem(&read(out, CA_KEY)?)?;
+    let public_key = key.public_key_raw();
+    let holds_key = |authority: &CertificateDer<'_>| authority.windows(public_key.len()).any(|bytes| bytes == public_key);
+    if authorities(out)?.last().is_some_and(holds_key) {
+        Ok(key)
+    } else {
+        Err(CertificatesError::ForeignKey { path: out.join(CA) })
+    }
 }
 
 fn authorities(out: &Path) -> Result<Vec<CertificateDer<'static>>, CertificatesError> {
     read_certificates(&out.join(CA)).map_err(|_| CertificatesError::NoAuthority { path: out.join(CA) })
-}
-
-/// Returns the authority in `ca.pem` to which `key` belongs, both decoded and as PEM text.
-fn current_authority(out: &Path, key: &KeyPair) -> Result<(CertificateDer<'static>, String), CertificatesError> {
-    let (file, public_key) = (read(out, CA)?, key.public_key_raw());
-    let decode = |text: &str| Some((CertificateDer::from_pem_slice(text.as_bytes()).ok()?, format!("{}\n", text.trim())));
-    let mut certificates = file.split_inclusive(PEM_END).filter_map(decode);
-    let current = certificates.find(|(certificate, _)| certificate.windows(public_key.len()).any(|bytes| bytes == public_key));
-    current.ok_or_else(|| CertificatesError::ForeignKey { path: out.join(CA) })
 }
 
 /// Checks whether the file at `path` holds a replica's certificate that `authority` has signed.
@@ -177,5 +179,17 @@ mod tests {
         assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::Read { .. })));
         add_authority(out).unwrap();
         renew(out, IDS[0]).unwrap();
+    }
+
+    #[test]
+    fn the_old_key_issues_nothing_if_it_is_restored_during_a_rotation() {
+        let (directory, _) = cluster();
+        let out = directory.path();
+        add_authority(out).unwrap();
+        fs::copy(out.join("replaced/1-ca-key.pem"), out.join(CA_KEY)).unwrap();
+        assert!(matches!(renew(out, IDS[0]), Err(CertificatesError::ForeignKey { .. })));
+        let third = NewReplica::full(ReplicaId::new(3), "host-3:7000".to_owned());
+        assert!(matches!(super::super::extend(out, &[third]), Err(CertificatesError::ForeignKey { .. })));
+        assert!(matches!(retire_authority(out), Err(CertificatesError::NotRenewed { .. })));
     }
 }

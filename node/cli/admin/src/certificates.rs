@@ -45,7 +45,7 @@ fn change_authority(arguments: &CertificatesArgs) -> Result<(), CliError> {
     let (changed, holds, then) = if arguments.rotation.new_authority {
         (certificates::add_authority(out), "the old and the new authority", "then renew each replica's certificate")
     } else {
-        (certificates::retire_authority(out), "only the new authority", "also copy cluster.json to every replica")
+        (certificates::retire_authority(out), "only the new authority", "then back up all hosts")
     };
     changed.map_err(|error| refusal(error, format!("the authority in {} is unchanged", out.display())))?;
     let (ca, ca_key) = (out.join("ca.pem"), out.join("ca-key.pem"));
