@@ -26,7 +26,7 @@ const SYSTEMD_START: &str = include_str!("../../../../deploy/init/start-systemd"
 const SYSTEMD_SIGNING: &str = include_str!("../../../../deploy/init/signing.conf");
 const COMPOSE_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-compose");
 const SYSTEMD_START_COMPANION: &str = include_str!("../../../../deploy/init/start-companion-systemd");
-/// The functions of the script `start-hosts`, to which the calls for each host are appended.
+/// The beginning of the script `start-hosts`, to which a line for each host is appended.
 const START_HOSTS: &str = include_str!("../../../../deploy/init/start-hosts");
 
 const FILE_MODE: u32 = 0o600;
@@ -85,15 +85,12 @@ pub(crate) fn write(root: &Path, arguments: &InitArgs, chain_id: u64) -> Result<
 /// Returns the script that copies the folders to the hosts. A host's name needs no quotes, because it is a DNS name or an IP
 /// address.
 fn start_hosts_script(arguments: &InitArgs) -> String {
-    let mut script = START_HOSTS.to_owned();
+    let (remote, image) = (arguments.usage.remote_folder(), if arguments.systemd { "" } else { " ollin:latest" });
+    let mut lines = vec![START_HOSTS.to_owned()];
     for (id, host) in (1..).zip(&arguments.hosts) {
-        let host = host.name.trim_matches(['[', ']']);
-        if !arguments.systemd {
-            script += &format!("send_image {host}\n");
-        }
-        script += &format!("start_replica {host} host-{id} {}\n", arguments.usage.remote_folder());
+        lines.push(format!("start_replica {} host-{id} {remote}{image}\n", host.name.trim_matches(['[', ']'])));
     }
-    script
+    lines.concat()
 }
 
 /// Writes the files that are the same for all hosts.
