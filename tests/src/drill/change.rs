@@ -92,12 +92,12 @@ async fn run_until_done(
                     Interruption::StopFor { ms } => format!("stopped for {ms} ms"),
                 };
                 stage.record_fault(victim, format!("{how} {place} of `{}`", words.join(" ")));
+                if victim == via {
+                    stage.record_lost_leader(started_ms);
+                }
                 match blow {
                     Interruption::Kill => stage.restart(victim).await?,
-                    Interruption::StopFor { .. } => {
-                        stage.wait_until_caught_up(victim).await?;
-                        stage.record_disruption(started_ms, 0);
-                    }
+                    Interruption::StopFor { .. } => stage.wait_until_caught_up(victim).await?,
                 }
             }
             answer
@@ -217,7 +217,7 @@ pub(super) async fn transfer(stage: &mut DrillContext<'_>) -> Result<()> {
     match victim {
         Some(victim) => {
             stage.world.wait_for_leader(Some(victim), RECOVERY_TIMEOUT).await.context("nobody leads after the death")?;
-            stage.record_disruption(at + after_ms, 0);
+            stage.record_lost_leader(at + after_ms);
             stage.restart(victim).await
         }
         None => answer.map(|_| ()),

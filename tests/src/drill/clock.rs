@@ -22,11 +22,9 @@ pub(super) async fn jump(stage: &mut DrillContext<'_>, monotonic: MonotonicClock
         stage.make_leader(victim).await?;
     }
     let jump = stage.pick(&JUMPS_S)?;
+    stage.record_lasting_fault(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" })).await?;
     dial.set_offset(jump)?;
-    let at = stage.record_fault(victim, format!("clock {jump:+} s, {}", if leading { "leading" } else { "following" }));
-    let landed =
-        if leading { stage.wait_for_checkpoint_despite_fault(at).await } else { stage.wait_for_checkpoint().await.map(|_| ()) };
-    landed.with_context(|| format!("while the clock of replica {victim} was {jump:+} s off"))?;
+    stage.wait_for_checkpoint().await.with_context(|| format!("while the clock of replica {victim} was {jump:+} s off"))?;
     dial.set_offset(0)?;
     // A real monotonic clock never goes backwards, and the Raft engine stops if it does. So recovery without a restart is
     // expected only if the monotonic clock was left alone.

@@ -35,7 +35,10 @@ const L1_TIMEOUT: Duration = Duration::from_secs(30);
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time in which leadership must have left a replica with a lasting fault, in milliseconds. A replica hands over after it has
 /// been degraded for 10 s. The rest allows for noticing the fault, and for the wait for a safe moment in the slot.
-const WORKAROUND_MS: u64 = 15_000;
+const HAND_OVER_MS: u64 = 15_000;
+/// The longest time without a leader that the loss of a leader explains, in milliseconds. With the drills' timers, it covers the
+/// lease and three elections.
+const FAILOVER_MS: u64 = 3_000;
 /// The number of slots within which a checkpoint must land on L1 once the cluster has a leader again. The number is generous
 /// because a recovery may close the first few slots, so that nothing is signed in them.
 pub(super) const SLOTS_TO_LAND: u32 = 8;
@@ -110,6 +113,22 @@ impl DrillContext<'_> {
         self.disruptions.push(Disruption { from_ms, until_ms });
     }
 
+    /// Records that the leader was lost at `from_ms`, and that the cluster has had another one since now at the latest.
+    pub(super) fn record_lost_leader(&mut self, from_ms: u64) {
+        self.disruptions.push(Disruption { from_ms, until_ms: now_ms().min(from_ms + FAILOVER_MS) });
+    }
+
+    /// Records a fault that lasts. If its replica is the leader, the fault explains the slots that are lost until leadership must
+    /// have moved. Call this just before the fault is injected.
+    pub(super) async fn record_lasting_fault(&mut self, replica: u64, what: impl Into<String>) -> Result<()> {
+        let (leader, _) = self.world.wait_for_leader(None, RECOVERY_TIMEOUT).await?;
+        let from_ms = self.record_fault(replica, what);
+        if replica == leader {
+            self.disruptions.push(Disruption { from_ms, until_ms: from_ms + HAND_OVER_MS });
+        }
+        Ok(())
+    }
+
     /// Kills replica `id` and records that as the fault `what`. Returns the time of the kill in Unix milliseconds.
     pub(super) fn kill(&mut self, id: u64, what: impl Into<String>) -> Result<u64> {
         let at = self.record_fault(id, what);
@@ -122,15 +141,8 @@ impl DrillContext<'_> {
     pub(super) async fn wait_for_failover(&mut self, old: u64, since_ms: u64) -> Result<u64> {
         let (next, until_ms) = self.world.wait_for_leader(Some(old), RECOVERY_TIMEOUT).await.context("nobody took over")?;
         self.gaps.push(LeaderlessPeriod { from_ms: since_ms, until_ms });
-        self.disruptions.push(Disruption { from_ms: since_ms, until_ms });
+        self.record_lost_leader(since_ms);
         Ok(next)
-    }
-
-    /// Waits for a checkpoint while a fault that began at `since_ms` lasts, and that the cluster must work around. The fault
-    /// explains the slots that are lost in the time that this may take.
-    pub(super) async fn wait_for_checkpoint_despite_fault(&mut self, since_ms: u64) -> Result<()> {
-        self.disruptions.push(Disruption { from_ms: since_ms, until_ms: since_ms + WORKAROUND_MS });
-        self.wait_for_checkpoint().await.map(|_| ())
     }
 
     /// Waits until a checkpoint lands in an L1 block after the current head, and returns that checkpoint.

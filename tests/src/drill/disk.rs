@@ -28,13 +28,13 @@ pub(super) async fn frozen(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let for_ms = stage.pick(&HANG_DURATIONS_MS)?;
     let points = stage.world.replica(victim)?.failpoints().clone();
+    stage.record_lasting_fault(victim, format!("disk frozen for {for_ms} ms")).await?;
     points.arm(Failpoint::LogSync)?;
     points.wait_for_hit(Failpoint::LogSync, RECOVERY_TIMEOUT).await?;
-    let at = stage.record_fault(victim, format!("disk frozen for {for_ms} ms"));
+    let at = now_ms();
     let over = || std::future::ready((now_ms() >= at + for_ms).then_some(()));
     until("the end of a frozen disk", Duration::from_millis(for_ms) * 2, over).await?;
     points.release(Failpoint::LogSync)?;
-    stage.record_disruption(at, 0);
     stage.wait_for_checkpoint().await?;
     restart_if_exited(stage, victim).await
 }
@@ -44,9 +44,9 @@ pub(super) async fn slow(stage: &mut DrillContext<'_>) -> Result<()> {
     let victim = choose_victim(stage).await?;
     let each_ms = stage.pick(&SYNC_DELAYS_MS)?;
     let points = stage.world.replica(victim)?.failpoints().clone();
+    stage.record_lasting_fault(victim, format!("every sync takes {each_ms} ms")).await?;
     points.delay(Failpoint::LogSync, each_ms)?;
-    let at = stage.record_fault(victim, format!("every sync takes {each_ms} ms"));
-    let landed = stage.wait_for_checkpoint_despite_fault(at).await;
+    let landed = stage.wait_for_checkpoint().await;
     points.clear()?;
     landed?;
     restart_if_exited(stage, victim).await
@@ -61,9 +61,9 @@ pub(super) async fn full(stage: &mut DrillContext<'_>) -> Result<()> {
         stage.make_leader(victim).await?;
     }
     let ballast = data.join("ballast");
+    stage.record_lasting_fault(victim, if leading { "disk full, leading" } else { "disk full, following" }).await?;
     fill(&ballast)?;
-    let at = stage.record_fault(victim, if leading { "disk full, leading" } else { "disk full, following" });
-    let landed = stage.wait_for_checkpoint_despite_fault(at).await;
+    let landed = stage.wait_for_checkpoint().await;
     std::fs::remove_file(&ballast)?;
     landed.with_context(|| format!("while the disk of replica {victim} was full"))?;
     stage.restart(victim).await.context("with space on its disk again")
