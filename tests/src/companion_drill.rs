@@ -47,7 +47,7 @@ pub struct CompanionDrillPlan {
     #[arg(long, default_value_t = 20)]
     rolling_restarts: usize,
     /// The timer profile of the replicas (`OLLIN_TIMER_PROFILE`).
-    #[arg(long, default_value = "one-region", value_parser = ["shared-hosts", "one-region", "multi-region"])]
+    #[arg(long, default_value = "shared-hosts", value_parser = ["shared-hosts", "one-region", "multi-region"])]
     timers: String,
 }
 

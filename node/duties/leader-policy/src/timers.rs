@@ -12,7 +12,7 @@ const TIMEOUT_TENTHS_PER_TRIP: u32 = 15;
 /// A preset of Raft timers for one kind of deployment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimerProfile {
-    /// The replicas are up to 100 ms apart, and their hosts may stall for up to 500 ms.
+    /// The replicas are up to 100 ms apart, on hosts that do other work too.
     #[default]
     SharedHosts,
     /// The replicas are in one region, up to 20 ms apart, on hosts of their own.
