@@ -82,7 +82,7 @@ pub use offline::discard::{DiscardError, discard_store};
 pub use offline::survivor::{OperatorConfirmation, RecoverError, RecoveredCluster, recover_from_survivor};
 pub use offline::{OfflineError, OfflineLog};
 pub use ollin_guard::{Binding, Duty, DutyKind, ForeignSignature, Refusal, SetupPhase, Sighting, Usage};
-pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates};
+pub use ollin_link::{ClusterFile, ClusterFileError, ReplicaAddress, certificates, read_certificates};
 pub use primitives::checksummed::ChecksummedError;
 pub use primitives::error_chain::format_error_chain;
 pub use primitives::incarnation::{Incarnation, RaftId};

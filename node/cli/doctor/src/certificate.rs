@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use alloy_primitives::hex;
-use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain};
+use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress, format_error_chain, read_certificates};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -52,11 +52,7 @@ fn cluster(settings: &DoctorSettings) -> Result<ClusterDirectoryContents, CheckR
     let own = file.replica(id).filter(|own| own.kind == kind).cloned();
     let own = own.ok_or_else(|| Diagnosis::NotListed.with_message(format!("{} has no {kind} replica {id}", path.display())))?;
     let mut authority = RootCertStore::empty();
-    let read_all = |path: &Path| CertificateDer::pem_file_iter(path)?.collect::<Result<Vec<_>, _>>();
-    let certificates = read_pem(&settings.cluster_directory, "ca.pem", |path| {
-        Some(read_all(path)?).filter(|certificates| !certificates.is_empty()).ok_or(PemError::NoItemsFound)
-    })?;
-    for certificate in certificates {
+    for certificate in read_pem(&settings.cluster_directory, "ca.pem", read_certificates)? {
         authority.add(certificate).map_err(invalid("ca.pem is no authority"))?;
     }
     Ok(ClusterDirectoryContents {

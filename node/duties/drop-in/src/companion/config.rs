@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 
+use ollin_consensus::read_certificates;
 use rustls::pki_types::{ServerName, pem};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use super::replica::{ReplicaClient, ReplicaEndpoint};
-use crate::config::{PortsError, read_certificates};
+use crate::config::PortsError;
 use crate::secrets::Secrets;
 
 /// The maximum number of secrets in a companion's secrets file: the node's secret, and a second one during rotation.
