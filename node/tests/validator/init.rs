@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
 use sha2::{Digest, Sha256};
+use tokio::process::Command;
 
 use crate::host::{OperatorShell, RECIPIENT};
 
@@ -41,6 +42,23 @@ async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing(
 
     shell.refused(&line, "init").await.assert_contains("exists already");
     assert_eq!(shell.read("admin.key"), admin_key);
+}
+
+#[tokio::test]
+async fn the_printed_command_runs_the_script_whatever_the_folder_is_called() {
+    let shell = OperatorShell::new();
+    for folder in ["my cluster", "cluster (2)", "the team's", "a=b", "$HOME;x"] {
+        std::fs::create_dir(shell.path(folder)).unwrap();
+        let init = shell.command(&format!("{CLUSTER} {HOSTS} --use signing --out")).arg(folder).output().await.unwrap();
+        let printed = String::from_utf8(init.stdout).unwrap();
+        let command = printed.lines().find(|line| line.contains("start-hosts")).expect(folder);
+        // The real script would connect to the hosts.
+        let script = shell.path(folder).join("start-hosts");
+        std::fs::remove_file(&script).unwrap();
+        std::os::unix::fs::symlink("/bin/pwd", &script).unwrap();
+        let ran = Command::new("sh").args(["-c", command]).current_dir(shell.path(".")).output().await.unwrap();
+        assert!(ran.status.success() && !ran.stdout.is_empty(), "{command}: {ran:?}");
+    }
 }
 
 #[tokio::test]

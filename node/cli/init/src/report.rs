@@ -60,7 +60,8 @@ impl fmt::Display for InitReport {
         writeln!(f, "Keep {} off the hosts. You need it only to add or replace a replica.", self.ca_key.display())?;
         let first = if self.is_for_systemd { "Install Ollin on each host. Then run" } else { "Run" };
         writeln!(f, "\n{first} this script, which copies the files to the hosts by SSH as root, and starts the replicas:\n")?;
-        writeln!(f, "  {}", self.start_script.display())?;
+        let script = self.start_script.to_string_lossy();
+        writeln!(f, "  {}", shlex::try_quote(&script).expect("the path of a file that was written has no NUL byte"))?;
         let remote = self.usage.remote_folder();
         if self.usage == ClusterUse::Sequencer {
             writeln!(f, "\nMake sure that nobody else signs with the keys. Then run this on one host, in ~/{remote}:\n")?;
