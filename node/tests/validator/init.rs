@@ -97,6 +97,22 @@ async fn a_mistake_is_refused_with_its_cause_and_leaves_no_files() {
 }
 
 #[tokio::test]
+async fn a_renewal_does_not_silently_drop_the_names_by_which_nodes_connect() {
+    let shell = OperatorShell::new();
+    shell.run(&format!("{CLUSTER} {HOSTS} --use signing --port-name ollin.example")).await.assert_exit(0);
+    let (renew, file) = ("cluster certificates --out certificates --renew 1", "certificates/replica-1/ports-cert.pem");
+    let (members, intact) = (shell.read("certificates/cluster.json"), shell.read(file));
+    for damaged in ["", &intact[..200], &shell.read("certificates/replica-1/key.pem"), &shell.read("certificates/ca.pem")] {
+        shell.write(file, damaged);
+        shell.refused(renew, "certificates").await.assert_contains(file).assert_contains("--port-name");
+        assert_eq!(shell.read("certificates/cluster.json"), members);
+    }
+    shell.run(&format!("{renew} --port-name ollin.example")).await.assert_exit(0).assert_omits("warning");
+    std::fs::remove_dir_all(shell.path("certificates/replica-1")).unwrap();
+    shell.run(renew).await.assert_exit(0).assert_contains("names only the replica's host");
+}
+
+#[tokio::test]
 async fn completions_and_man_pages_cover_the_subcommands() {
     let shell = OperatorShell::new();
     for name in ["bash", "zsh", "fish"] {

@@ -1,12 +1,14 @@
 //! Implements `ollin cluster certificates`, which generates the replicas' TLS keys and certificates.
 
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use ollin_consensus::certificates::{self, CertificatesError, NewReplica};
+use anyhow::Context;
+use ollin_consensus::certificates::{self, NewReplica};
 use ollin_consensus::{ClusterFile, MemberKind, ReplicaAddress};
-use ollin_console::outln;
+use ollin_console::{errln, outln};
 use ollin_protocol::units::ReplicaId;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -59,8 +61,8 @@ fn change_authority(arguments: &CertificatesArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-fn refusal(error: CertificatesError, what: String) -> CliError {
-    CliError::new("certificates", format!("{:#}", anyhow::Error::new(error).context(what)))
+fn refusal(error: impl Into<anyhow::Error>, what: String) -> CliError {
+    CliError::new("certificates", format!("{:#}", error.into().context(what)))
 }
 
 fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
@@ -104,17 +106,14 @@ fn generate_and_print(arguments: &CertificatesArgs) -> Result<(), CliError> {
 }
 
 /// Writes the certificate files. Returns the cluster file and the replicas for which files were written.
-fn write_certificates(
-    arguments: &CertificatesArgs,
-    new: &[NewReplica],
-) -> Result<(ClusterFile, Vec<ReplicaAddress>), CertificatesError> {
+fn write_certificates(arguments: &CertificatesArgs, new: &[NewReplica]) -> anyhow::Result<(ClusterFile, Vec<ReplicaAddress>)> {
     let renewed = arguments.rotation.renew.map(ReplicaId::new);
     let mut port_names = arguments.port_names.clone();
     let cluster = match (renewed, arguments) {
         (Some(replica), CertificatesArgs { out, .. }) => {
             // Official nodes may reach the replica by any name in its old certificate.
             if port_names.is_empty() {
-                port_names = host_names(&out.join(format!("replica-{replica}/ports-cert.pem"))).unwrap_or_default();
+                port_names = old_port_names(out, replica)?;
             }
             certificates::renew(out, replica)?
         }
@@ -131,7 +130,29 @@ fn write_certificates(
     Ok((cluster, listed))
 }
 
-/// Returns the DNS names and IP addresses for which the certificate in a PEM file is valid, or `None` if there is no such file.
+/// Returns the names in the `ports-cert.pem` of a replica that is about to be renewed. A missing file causes only a warning,
+/// because clusters of the first release have none.
+fn old_port_names(out: &Path, replica: ReplicaId) -> anyhow::Result<Vec<String>> {
+    const REMEDY: &str = "give --port-name for each name by which official nodes reach the replica";
+    let cluster = ClusterFile::load(&out.join("cluster.json"))?;
+    if cluster.replica(replica).is_none_or(|listed| listed.kind == MemberKind::Witness) {
+        return Ok(Vec::new());
+    }
+    let path = out.join(format!("replica-{replica}/ports-cert.pem"));
+    if path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+        errln!(
+            "warning: {} is missing, so the new one names only the replica's host. If that is not enough, renew again and {REMEDY}",
+            path.display()
+        );
+        return Ok(Vec::new());
+    }
+    host_names(&path).with_context(|| {
+        format!("the host names in {} cannot be read: copy that file from the replica's host, or {REMEDY}", path.display())
+    })
+}
+
+/// Returns the DNS names and IP addresses for which the certificate in a PEM file is valid, or `None` if the file is unreadable
+/// or holds no server's certificate.
 fn host_names(path: &Path) -> Option<Vec<String>> {
     let certificate = Certificate::from_der(&CertificateDer::from_pem_file(path).ok()?).ok()?;
     let (_, SubjectAltName(names)) = certificate.tbs_certificate.get().ok()??;
