@@ -52,14 +52,7 @@ impl ConnectionSettings {
     pub(super) fn read(text: &str, variable: Environment<'_>) -> Result<Self> {
         let mut settings = match url_parameters::parse(text) {
             Some(parameters) => Self::from_url(parameters, variable)?,
-            None => {
-                // The library's error is left out, because it may quote a part of the password.
-                let config: Config =
-                    text.parse().ok().context("expected a URL such as postgresql://USER:PASSWORD@HOST/DATABASE")?;
-                let is_required = config.get_ssl_mode() == SslMode::Require;
-                let verification = if is_required { Verification::Full } else { Verification::None };
-                Self { config, tls: TlsSettings { verification, ..TlsSettings::default() } }
-            }
+            None => Self::from_pairs(text, variable)?,
         };
         if settings.config.get_password().is_none()
             && let Some(password) = variable("PGPASSWORD").or_else(|| password_from_file(&settings.config, variable))
@@ -67,6 +60,26 @@ impl ConnectionSettings {
             settings.config.password(password);
         }
         Ok(settings)
+    }
+
+    /// Reads libpq's form. `PGSSLMODE` applies unless the text has an `sslmode`.
+    fn from_pairs(text: &str, variable: Environment<'_>) -> Result<Self> {
+        // The library's error is left out, because it may quote a part of the password.
+        let parse =
+            |text: &str| text.parse::<Config>().ok().context("expected a URL such as postgresql://USER:PASSWORD@HOST/DATABASE");
+        let mut config = parse(text)?;
+        // The library does not tell its default from a given mode, but a mode in the text overrides one that stands before it.
+        let names_mode = parse(&format!("sslmode=disable {text}"))?.get_ssl_mode() == config.get_ssl_mode();
+        let (mode, verification) = if !names_mode {
+            tls_mode(&Parameters::new(), variable)
+        } else if config.get_ssl_mode() == SslMode::Require {
+            (SslMode::Require, Verification::Full)
+        } else {
+            (config.get_ssl_mode(), Verification::None)
+        };
+        config.ssl_mode(mode);
+        let extra_roots = variable("NODE_EXTRA_CA_CERTS").map(PathBuf::from);
+        Ok(Self { config, tls: TlsSettings { verification, extra_roots, ..TlsSettings::default() } })
     }
 
     fn from_url(mut parameters: Parameters, variable: Environment<'_>) -> Result<Self> {

@@ -76,7 +76,17 @@ fn a_server_is_verified_wherever_the_url_or_the_environment_asks_for_it() {
         let ConnectionSettings { config, tls } = read(&format!("postgres://db/ha?{query}"), variables);
         assert_eq!((config.get_ssl_mode(), tls.verification), expected, "{query}");
     }
-    assert_eq!(read("host=db sslmode=require", &[]).tls.verification, Full);
+    for (pairs, variables, expected) in [
+        ("host=db", &[][..], (Prefer, None)),
+        ("host=db sslmode=require", &[], (Require, Full)),
+        ("host=db", verifying, (Require, Full)),
+        ("host=db password='a sslmode=disable'", verifying, (Require, Full)),
+        ("host=db sslmode=prefer", verifying, (Prefer, None)),
+        ("host=db sslmode=disable", verifying, (Disable, None)),
+    ] {
+        let ConnectionSettings { config, tls } = read(pairs, variables);
+        assert_eq!((config.get_ssl_mode(), tls.verification), expected, "{pairs}");
+    }
 }
 
 #[test]
