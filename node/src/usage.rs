@@ -32,7 +32,9 @@ fn hide_offending_argument(error: &mut clap::Error, arguments: &[String]) -> Opt
     let (context, is_harmless): (_, fn(&str) -> bool) = if error.kind() == ErrorKind::UnknownArgument {
         (ContextKind::InvalidArg, |text| is_flag(text) || is_number_or_switch(text))
     } else if error.kind() == ErrorKind::InvalidSubcommand {
-        (ContextKind::InvalidSubcommand, is_word)
+        // A word that resembles no subcommand may be a password, or the beginning of a mnemonic.
+        let is_typing_error = error.get(ContextKind::SuggestedSubcommand).is_some();
+        (ContextKind::InvalidSubcommand, if is_typing_error { is_word } else { |_| false })
     } else {
         (ContextKind::InvalidValue, |text| is_word(text) || is_number_or_switch(text) || is_address(text))
     };

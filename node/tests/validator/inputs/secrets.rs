@@ -41,6 +41,9 @@ async fn an_argument_that_is_out_of_place_is_named_by_its_position_unless_it_is_
     ] {
         host.run(line).await.assert_exit(2).assert_contains(shown).assert_omits(SECRET);
     }
+    for line in ["swordfish", "duties swordfish", "keys swordfish winner thank year", "help swordfish"] {
+        host.run(line).await.assert_exit(2).assert_contains("it may be a secret").assert_omits("swordfish");
+    }
 }
 
 #[tokio::test]
