@@ -79,7 +79,7 @@ pub(super) async fn run_scenario(world: &mut World, slots: u64) -> Result<Scenar
     let mut records = BTreeMap::new();
     for slot in first..=last {
         if slot == last {
-            // Stop in time for the last slot to include every transaction.
+            // Stop in time for the last slot to include every transaction. That slot therefore has only one block.
             wait_for_building(world, slot).await?;
             stop.cancel();
         }
