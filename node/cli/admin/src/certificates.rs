@@ -135,6 +135,7 @@ fn write_certificates(arguments: &CertificatesArgs, new: &[NewReplica]) -> anyho
 fn old_port_names(out: &Path, replica: ReplicaId) -> anyhow::Result<Vec<String>> {
     const REMEDY: &str = "give --port-name for each name by which official nodes reach the replica";
     let cluster = ClusterFile::load(&out.join("cluster.json"))?;
+    // A witness has no such file, and the renewal refuses an unknown replica.
     if cluster.replica(replica).is_none_or(|listed| listed.kind == MemberKind::Witness) {
         return Ok(Vec::new());
     }

@@ -68,9 +68,10 @@ impl ConnectionSettings {
         let parse =
             |text: &str| text.parse::<Config>().ok().context("expected a URL such as postgresql://USER:PASSWORD@HOST/DATABASE");
         let mut config = parse(text)?;
-        // The library does not tell its default from a given mode, but a mode in the text overrides one that stands before it.
-        let names_mode = parse(&format!("sslmode=disable {text}"))?.get_ssl_mode() == config.get_ssl_mode();
-        let (mode, verification) = if !names_mode {
+        // The library reports `prefer` also if the text has no `sslmode`. To tell the two apart, parse the text again with
+        // `sslmode=disable` in front, which a mode in the text overrides.
+        let has_sslmode = parse(&format!("sslmode=disable {text}"))?.get_ssl_mode() == config.get_ssl_mode();
+        let (mode, verification) = if !has_sslmode {
             tls_mode(&Parameters::new(), variable)
         } else if config.get_ssl_mode() == SslMode::Require {
             (SslMode::Require, Verification::Full)
