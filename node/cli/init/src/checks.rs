@@ -4,21 +4,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use alloy_primitives::U64;
 use anyhow::{Context, Result, ensure};
 use ollin_config::{Environment, Modules, NodeConfig, StartRequest};
-use ollin_http::{client_with_proxy, redact};
+use ollin_consensus::format_error_chain;
 use ollin_keystore::{Keystore, KeystorePurpose};
-use serde::Deserialize;
-use serde_json::json;
-use url::Url;
+use ollin_l1::diagnostics::ExecutionEndpoint;
 
 use crate::arguments::{ClusterUse, InitArgs};
 use crate::settings::{COMPOSE_VARIABLES, Variables, cluster_directory};
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum size of an endpoint's response to `eth_chainId`.
-const MAX_RESPONSE_BYTES: usize = 4096;
 
 /// Loads the keystore as the replicas will, and returns the warnings about it.
 pub(crate) fn keystore(arguments: &InitArgs) -> Result<Vec<String>> {
@@ -51,31 +46,21 @@ pub(crate) fn keystore_files(path: &Path) -> Result<Vec<PathBuf>> {
 /// a warning, because the hosts may reach endpoints that this machine does not.
 pub(crate) async fn chain_id(arguments: &InitArgs, warnings: &mut Vec<String>) -> Result<u64> {
     let mut known = arguments.l1_chain_id.map(|id| (id, "--l1-chain-id".to_owned()));
+    let mut failures = Vec::new();
     for url in &arguments.l1_rpc_urls {
-        let endpoint = format!("the L1 endpoint {}", redact(url));
-        let Some(id) = ask_chain_id(url).await else {
-            warnings.push(format!("{endpoint} does not answer this machine: run `ollin doctor` on a host to test it from there"));
-            continue;
-        };
-        let (expected, source) = known.get_or_insert_with(|| (id, endpoint.clone()));
-        ensure!(id == *expected, "{endpoint} has chain id {id}, but {source} has {expected}: correct one of them");
+        let client = ExecutionEndpoint::new(url, L1_TIMEOUT)?;
+        let endpoint = format!("the L1 endpoint {}", client.name);
+        match client.chain_id().await {
+            Ok(id) => {
+                let (expected, source) = known.get_or_insert_with(|| (id, endpoint.clone()));
+                ensure!(id == *expected, "{endpoint} has chain id {id}, but {source} has {expected}: correct one of them");
+            }
+            Err(error) => failures.push(format!("{endpoint} does not answer this machine ({})", format_error_chain(&error))),
+        }
     }
-    let (id, _) = known.context("no L1 endpoint answers this machine: check --l1-rpc-urls, or add --l1-chain-id")?;
+    let (id, _) = known.with_context(|| format!("{}: check --l1-rpc-urls, or add --l1-chain-id", failures.join(", and ")))?;
+    warnings.extend(failures.iter().map(|failure| format!("{failure}: run `ollin doctor` on a host to test it from there")));
     Ok(id)
-}
-
-async fn ask_chain_id(url: &Url) -> Option<u64> {
-    #[derive(Deserialize)]
-    struct Response {
-        result: U64,
-    }
-    let request = json!({ "jsonrpc": "2.0", "id": 1, "method": "eth_chainId", "params": [] });
-    let client = client_with_proxy().timeout(L1_TIMEOUT).build().ok()?;
-    let (mut response, mut body) = (client.post(url.clone()).json(&request).send().await.ok()?, Vec::new());
-    while let Some(chunk) = response.chunk().await.ok()?.filter(|_| body.len() < MAX_RESPONSE_BYTES) {
-        body.extend_from_slice(&chunk);
-    }
-    Some(serde_json::from_slice::<Response>(&body).ok()?.result.to())
 }
 
 /// Validates a host's `variables` as `ollin start` will, with the files in the host's `folder`. Returns the warnings.

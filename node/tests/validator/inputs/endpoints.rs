@@ -8,6 +8,9 @@ use serde_json::json;
 use super::replica_shell;
 use crate::host::{OperatorShell, RECIPIENT};
 
+/// The command that makes a cluster's files, up to the URL of its L1 endpoint.
+const INIT: &str = "cluster init --use signing --hosts one,two,three --l1-rpc-urls";
+
 /// A server that notes the target of each request.
 struct MockServer {
     url: String,
@@ -64,6 +67,7 @@ async fn a_refusal_is_reported_in_the_servers_words_without_the_key() {
         let server = MockServer::start(move |_| (status, body)).await;
         let host = OperatorShell::new().with("ETHEREUM_HOSTS", format!("{}/SwordFish", server.url));
         host.run("sequencer status").await.assert_exit(1).assert_contains(words).assert_omits("SwordFish");
+        host.refused(&format!("{INIT} {}/SwordFish", server.url), "init").await.assert_contains(words).assert_omits("SwordFish");
     }
 }
 
@@ -88,8 +92,11 @@ async fn a_failure_behind_a_proxy_names_the_proxy_without_its_password() {
         ("HTTPS_PROXY", &proxy.url, "https://l1.invalid"),
         ("ALL_PROXY", "127.0.0.1:1", "http://l1.invalid"),
     ] {
-        let ran = OperatorShell::new().with(variable, value).with("ETHEREUM_HOSTS", endpoint).run("sequencer status").await;
-        ran.assert_exit(1).assert_contains("the proxy http://127.0.0.1:").assert_contains(variable).assert_omits("SwordFish");
+        let host = OperatorShell::new().with(variable, value).with("ETHEREUM_HOSTS", endpoint);
+        for ran in [host.run("sequencer status").await.assert_exit(1), host.refused(&format!("{INIT} {endpoint}"), "init").await]
+        {
+            ran.assert_contains("the proxy http://127.0.0.1:").assert_contains(variable).assert_omits("SwordFish");
+        }
     }
     assert_eq!(proxy.take_targets()[0], "http://l1.invalid/");
 }
