@@ -102,6 +102,21 @@ async fn a_failure_behind_a_proxy_names_the_proxy_without_its_password() {
 }
 
 #[tokio::test]
+async fn a_failure_to_read_the_networks_file_names_its_cause() {
+    let server = MockServer::start(|_| (403, "no access to SwordFish")).await;
+    for (location, cause) in [
+        (format!("{}/SwordFish", server.url).as_str(), "HTTP 403: no access to ..."),
+        // Only the proxy is contacted, so this name is never looked up.
+        ("http://networks.invalid/SwordFish", "asked through the proxy http://127.0.0.1:"),
+        ("networks.json", "sought in the working directory"),
+    ] {
+        let host = replica_shell().with("http_proxy", &server.url).with("NETWORK_CONFIG_LOCATION", location);
+        let ran = host.run("start --node --sequencer --network testnet --print-config").await;
+        ran.assert_contains(cause).assert_omits("SwordFish");
+    }
+}
+
+#[tokio::test]
 async fn a_signer_that_refuses_to_sign_fails_the_doctor_with_its_words() {
     const FORBIDDEN: (u16, &str) = (403, r#"{"message": "Host not authorized."}"#);
     const NO_TOKEN: (u16, &str) = (200, r#"{"error": {"code": -32000, "message": "no token"}}"#);

@@ -6,6 +6,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ollin_console::path::sought_in;
+use ollin_http::{client_with_proxy, proxy_name, redact_message, server_message};
 use reqwest::Url;
 
 use crate::fault::ExpectedValue;
@@ -41,8 +43,8 @@ pub(super) enum ReadError {
     TooLarge,
     #[error("no complete answer within {} s", DOWNLOAD_TIMEOUT.as_secs())]
     Timeout,
-    #[error("the server answers with HTTP {0}")]
-    Status(u16),
+    #[error("the server answers with HTTP {status}{}{said}", if said.is_empty() { "" } else { ": " })]
+    Status { status: u16, said: String },
     #[error("{reason}")]
     Transport { reason: String },
 }
@@ -64,6 +66,15 @@ impl Location {
             _ => None,
         });
         location.ok_or_else(|| ExpectedValue::rule("an http or https URL, or the path of a file"))
+    }
+
+    /// Returns a remark to follow a message about this location. It names the proxy through which a URL is requested, or the
+    /// folder in which a relative path is sought. Otherwise it is empty.
+    pub(super) fn access_remark(&self) -> String {
+        match self {
+            Self::Http(url) => proxy_name(url).map(|proxy| format!(" (asked through {proxy})")).unwrap_or_default(),
+            Self::Path(path) => sought_in(path),
+        }
     }
 
     pub(super) async fn read(&self) -> Result<Vec<u8>, ReadError> {
@@ -107,17 +118,17 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
 
 async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
     // Redirects are followed, but never from HTTPS to HTTP.
-    let client = ollin_http::client_with_proxy().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
+    let client = client_with_proxy().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
     let mut response = client.build()?.get(url.clone()).send().await?;
-    if !response.status().is_success() {
-        return Err(ReadError::Status(response.status().as_u16()));
-    }
     let mut bytes = Vec::new();
-    while let Some(chunk) = response.chunk().await? {
-        if bytes.len() + chunk.len() > MAX_BYTES {
-            return Err(ReadError::TooLarge);
-        }
+    while bytes.len() <= MAX_BYTES
+        && let Some(chunk) = response.chunk().await?
+    {
         bytes.extend_from_slice(&chunk);
     }
-    Ok(bytes)
+    if !response.status().is_success() {
+        let said = redact_message(&server_message(&bytes), url, []);
+        return Err(ReadError::Status { status: response.status().as_u16(), said });
+    }
+    if bytes.len() > MAX_BYTES { Err(ReadError::TooLarge) } else { Ok(bytes) }
 }

@@ -128,13 +128,13 @@ impl FileSources {
     async fn fetch(&self) -> Result<(NetworkFile, Vec<u8>), ConfigFault> {
         let mut problems = Vec::new();
         for location in &self.locations {
-            let description = format!("the network's file at {location}");
+            let (description, remark) = (format!("the network's file at {location}"), location.access_remark());
             match location.read().await {
                 Ok(bytes) => match NetworkFile::parse(&bytes, self.network, description.clone()) {
                     Ok(file) => return Ok((file, bytes)),
-                    Err(error) => problems.push(format!("{description} {error}")),
+                    Err(error) => problems.push(format!("{description} {error}{remark}")),
                 },
-                Err(error) => problems.push(format!("{description} cannot be read ({error})")),
+                Err(error) => problems.push(format!("{description} cannot be read ({error}){remark}")),
             }
         }
         Err(ConfigFault::plain(problems.join(", and ")))
