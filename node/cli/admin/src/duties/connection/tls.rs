@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use ollin_console::path::sought_in;
 use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -64,7 +65,7 @@ impl TlsSettings {
 
 /// Loads the client's certificate and key. The server judges the certificate, so it may have any X.509 version.
 fn identity(certificate: &Path, key: &Path) -> Result<SingleCertAndKey> {
-    let unusable = || format!("sslkey {} holds no usable key, expected PEM without a password", key.display());
+    let unusable = || format!("sslkey {} holds no usable key, expected PEM without a password{}", key.display(), sought_in(key));
     let key = PrivateKeyDer::from_pem_file(key).with_context(unusable)?;
     let key = rustls::crypto::ring::sign::any_supported_type(&key).with_context(unusable)?;
     Ok(CertifiedKey::new(certificates("sslcert", certificate)?, key).into())
@@ -72,7 +73,7 @@ fn identity(certificate: &Path, key: &Path) -> Result<SingleCertAndKey> {
 
 fn certificates(parameter: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let certificates = read.with_context(|| format!("{parameter} {}{}", file.display(), ollin_console::path::sought_in(file)))?;
+    let certificates = read.with_context(|| format!("{parameter} {}{}", file.display(), sought_in(file)))?;
     ensure!(!certificates.is_empty(), "{parameter} {} holds no certificate, expected PEM", file.display());
     Ok(certificates)
 }
