@@ -74,6 +74,8 @@ async fn each_official_node_gets_a_secret_that_the_replicas_know() {
     // Without a keystore, the keys stay on the nodes.
     assert!(!(shell.read("host-1/.env") + &shell.read("left/companion/companion.env")).contains("SIGNER_PORT"));
     assert!(shell.read("host-1/.env").contains("OLLIN_PORTS_KEY=/etc/ollin/cluster/ports-key.pem\n"));
+    assert!(shell.read("host-2/.env").contains("OLLIN_PORTS_LISTEN_ADDRESS=0.0.0.0\n"));
+    assert!(shell.read("host-3/.env").contains("OLLIN_PORTS_LISTEN_ADDRESS=::\n"), "the companions reach this host by IPv6");
 }
 
 #[tokio::test]

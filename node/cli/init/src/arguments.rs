@@ -118,6 +118,10 @@ impl ClusterUse {
 }
 
 impl Host {
+    pub(crate) fn is_ipv6(&self) -> bool {
+        self.name.starts_with('[')
+    }
+
     fn parse(text: &str) -> Result<Self, &'static str> {
         let text = text.trim().to_ascii_lowercase();
         let has_no_port = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();

@@ -54,7 +54,8 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
         }
     }
     add_operator_settings(&mut variables, arguments)?;
-    let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", "0.0.0.0"));
+    let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };
+    let ports_address = (arguments.usage == ClusterUse::Signing).then_some(("OLLIN_PORTS_LISTEN_ADDRESS", all_interfaces));
     for (name, default) in [("OLLIN_LISTEN_ADDRESS", "127.0.0.1")].into_iter().chain(ports_address) {
         if !variables.iter().any(|(given, _)| given == name) {
             variables.push((name.to_owned(), default.to_owned()));
