@@ -45,6 +45,17 @@ async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing(
 }
 
 #[tokio::test]
+async fn a_warning_names_each_step_that_is_left_to_the_operator() {
+    let init = async |flags: &str| OperatorShell::new().run(&format!("{CLUSTER} --use signing {flags}")).await.assert_exit(0);
+    init(HOSTS).await.assert_contains("enable IPv6").assert_omits("can pull");
+    init(&format!("{HOSTS} --systemd")).await.assert_omits("enable IPv6");
+    init("--hosts one,two,three --set OLLIN_IMAGE=ollin:0.2.0")
+        .await
+        .assert_contains("can pull ollin:0.2.0")
+        .assert_omits("IPv6");
+}
+
+#[tokio::test]
 async fn the_printed_command_runs_the_script_whatever_the_folder_is_called() {
     let shell = OperatorShell::new();
     for folder in ["my cluster", "cluster (2)", "the team's", "a=b", "$HOME;x"] {

@@ -10,7 +10,7 @@ use ollin_consensus::format_error_chain;
 use ollin_keystore::{Keystore, KeystorePurpose};
 use ollin_l1::diagnostics::ExecutionEndpoint;
 
-use crate::arguments::{ClusterUse, InitArgs};
+use crate::arguments::{ClusterUse, Host, InitArgs};
 use crate::settings::{COMPOSE_VARIABLES, Variables, cluster_directory};
 
 const L1_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,6 +61,24 @@ pub(crate) async fn chain_id(arguments: &InitArgs, warnings: &mut Vec<String>) -
     let (id, _) = known.with_context(|| format!("{}: check --l1-rpc-urls, or add --l1-chain-id", failures.join(", and ")))?;
     warnings.extend(failures.iter().map(|failure| format!("{failure}: run `ollin doctor` on a host to test it from there")));
     Ok(id)
+}
+
+/// Returns warnings about the steps that the written files leave to an operator who uses Compose.
+pub(crate) fn compose(arguments: &InitArgs) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !arguments.systemd && arguments.hosts.iter().any(Host::is_ipv6) {
+        warnings.push(
+            "containers cannot reach a host's IPv6 address by default: enable IPv6 for the network `aztec` in each Compose file, or \
+             use --systemd"
+                .to_owned(),
+        );
+    }
+    if let Some((_, image)) = arguments.settings.iter().find(|(name, value)| name == "OLLIN_IMAGE" && value != "ollin:latest") {
+        warnings.push(format!(
+            "start-hosts sends only the image ollin:latest, for the command `ollin`: make sure that each host has or can pull {image}"
+        ));
+    }
+    warnings
 }
 
 /// Validates a host's `variables` as `ollin start` will, with the files in the host's `folder`. Returns the warnings.

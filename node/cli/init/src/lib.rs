@@ -25,6 +25,7 @@ pub use report::InitReport;
 pub async fn run(arguments: &InitArgs) -> Result<InitReport> {
     arguments.check()?;
     let mut warnings = checks::keystore(arguments)?;
+    warnings.extend(checks::compose(arguments));
     let chain_id = checks::chain_id(arguments, &mut warnings).await?;
 
     let out = &arguments.out;
