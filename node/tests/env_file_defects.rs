@@ -106,6 +106,9 @@ fn a_flag_of_the_official_node_is_refused_with_what_to_do() {
         ("start --proverNode.maxJobs 1", "a program that Ollin does not replace"),
         ("start --l1-consensus-host-api-keys x", "set L1_CONSENSUS_HOST_API_KEYS"),
         ("start --sequencer.coinbase x", "set the official variable"),
+        ("start --sequencer --fisherman-mode", "only if nobody else signs"),
+        ("start --sequencer.disableValidator=true", "only if nobody else signs"),
+        ("start --sequencer.haSigningEnabled true", "only if nobody else signs"),
         ("start --p2p-enabled true", "--p2p-enabled=true"),
     ] {
         says(&mut ollin(&Vec::from_iter(line.split(' '))), 2, advice);

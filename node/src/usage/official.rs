@@ -15,23 +15,31 @@ const IN_THE_ENVIRONMENT: [(&str, &str); 2] = [
     ("l1-consensus-host-api-key-headers", "L1_CONSENSUS_HOST_API_KEY_HEADERS"),
 ];
 /// The flags of a node that have no equivalent.
-const WITHOUT_EQUIVALENT: [&str; 9] = [
+const WITHOUT_EQUIVALENT: [&str; 8] = [
     "sync-mode",
     "snapshots-urls",
     "enable-version-check",
-    "fisherman-mode",
     "api-prefix",
     "data-store-map-size-kb",
     "world-state-data-directory",
     "world-state-db-map-size-kb",
     "world-state-checkpoint-history",
 ];
+/// The flags, without their group, that keep an official node from signing or make it ask its database first. An operator who
+/// merely left one out could end up with two signers for one key.
+const SIGNING_RESTRICTIONS: [&str; 5] =
+    ["fisherman-mode", "fishermanMode", "disableValidator", "disabledValidators", "haSigningEnabled"];
 
 /// Returns advice for a flag that Ollin does not know, if the official node has it.
 pub(super) fn advice(flag: &str) -> Option<String> {
     let name = flag.strip_prefix("--")?;
-    let group = name.split_once('.').map_or(name, |(group, _)| group);
-    if OTHER_PROGRAMS.contains(&group) || OTHER_PROGRAM_GROUPS.contains(&group) {
+    let (group, setting) = name.split_once('.').unwrap_or((name, name));
+    if SIGNING_RESTRICTIONS.contains(&setting) {
+        Some(format!(
+            "{flag} restricts what an official node signs, but a cluster takes all duties of its attesters: leave it out only if \
+             nobody else signs with these keys, and see docs/keys.md"
+        ))
+    } else if OTHER_PROGRAMS.contains(&group) || OTHER_PROGRAM_GROUPS.contains(&group) {
         Some(format!("{flag} is a flag of the official software for a program that Ollin does not replace: leave it out"))
     } else if let Some((_, variable)) = IN_THE_ENVIRONMENT.iter().find(|(known, _)| *known == name) {
         Some(format!("{flag} is a flag of the official node: set {variable} instead"))
