@@ -50,6 +50,21 @@ async fn a_command_asks_only_for_the_keys_that_it_uses() {
 }
 
 #[tokio::test]
+async fn an_account_that_cannot_be_opened_is_refused_only_where_it_is_used() {
+    for (account, cause) in [
+        (json!({"address": ADDRESS, "remoteSignerUrl": "http://127.0.0.1:1", "certPath": "client.p12"}), "certPath is set"),
+        (json!({"path": "/on/the/official/node.json"}), "password is missing"),
+    ] {
+        let host =
+            shell_with(json!({"attester": KEY, "publisher": account}), json!({"slasher": account, "prover": account})).await;
+        start(&host, "--node").await.assert_contains(AFTER_THE_KEYSTORE);
+        start(&host, "--node --sequencer").await.assert_contains(cause).assert_omits(AFTER_THE_KEYSTORE);
+        let host = shell_with(json!({"attester": account}), json!({})).await;
+        start(&host, "--node").await.assert_contains(cause).assert_omits(AFTER_THE_KEYSTORE);
+    }
+}
+
+#[tokio::test]
 async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
     let (zeros, bare) = (format!("0x{:040}", 0), format!("{:040}", 0));
     for (validator, fields, field) in [

@@ -11,7 +11,7 @@ use super::diagnostics::LoadDiagnostics;
 use super::mnemonic::MnemonicAccount;
 use super::value;
 use super::{json_files, v3};
-use crate::fault::FieldLocation;
+use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
 use crate::key::Key;
 use crate::remote::RemoteSigner;
@@ -35,6 +35,8 @@ pub(super) enum AccountEntry {
         address: Address,
         url: Option<Url>,
     },
+    /// The entry is valid in the official format, but Ollin cannot open it. The fault counts only if the account is used.
+    Unsupported(KeystoreFault),
 }
 
 /// An account entry of a keystore file, with its location in the file for error messages.
@@ -137,7 +139,9 @@ fn read_remote(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics
         return None;
     };
     let address = reading.ok_or_record(value::address(&place_of_address, address))?;
-    Some(LocatedAccount { place: place.clone(), bls: None, account: AccountEntry::Remote { address, url: Some(url?) } })
+    let remote = AccountEntry::Remote { address, url: Some(url?) };
+    let account = client_certificate_fault(place, json).map_or(remote, AccountEntry::Unsupported);
+    Some(LocatedAccount { place: place.clone(), bls: None, account })
 }
 
 /// Parses a `remoteSigner` field, which is a URL or `{remoteSignerUrl}`. This signer is the default for accounts that are given
@@ -147,14 +151,18 @@ pub(super) fn read_signer(place: &FieldLocation, json: &Json, reading: &mut Load
         return reading.ok_or_record(value::signer_url(place, json));
     }
     super::document::reject_unknown_fields(place, json, &["remoteSignerUrl", "certPath", "certPass"], reading);
+    reading.faults.extend(client_certificate_fault(place, json));
     member_url(place, json, reading)
 }
 
+/// Returns a fault if the settings of a remote signer name a client certificate.
+fn client_certificate_fault(place: &FieldLocation, json: &Json) -> Option<KeystoreFault> {
+    let name = ["certPath", "certPass"].into_iter().find(|name| json.member(name).is_some())?;
+    let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
+    Some(place.key(name).fault("is set", "a signer that asks for no certificate", remedy))
+}
+
 fn member_url(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Url> {
-    for name in ["certPath", "certPass"].into_iter().filter(|name| json.member(name).is_some()) {
-        let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
-        reading.fault(place.key(name).fault("is set", "a signer that asks for no certificate", remedy));
-    }
     let place = place.key("remoteSignerUrl");
     let Some(url) = json.member("remoteSignerUrl") else {
         reading.fault(place.fault("is missing", "the URL of a remote signer", ""));
@@ -181,8 +189,8 @@ fn read_file(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) 
     ));
     let Some(password) = json.member("password") else {
         let remedy = "there is no prompt, write the password beside the path";
-        reading.fault(place.key("password").fault("is missing", "the password of the key file", remedy));
-        return None;
+        let fault = place.key("password").fault("is missing", "the password of the key file", remedy);
+        return Some(LocatedAccount { place: place.clone(), bls: None, account: AccountEntry::Unsupported(fault) });
     };
     let password = reading.ok_or_record(value::text(&place.key("password"), password, "the password of the key file"));
     let account = AccountEntry::File { path: PathBuf::from(path?), password: Zeroizing::new(password?.to_owned()) };
@@ -211,6 +219,10 @@ impl LocatedAccount {
             AccountEntry::Remote { url: None, .. } => {
                 let remedy = "name who holds its key in `remoteSigner`, or put the key itself here";
                 reading.fault(place.fault("is an address", "an account that can sign", remedy));
+                return Vec::new();
+            }
+            AccountEntry::Unsupported(fault) => {
+                reading.fault(fault);
                 return Vec::new();
             }
         };
