@@ -1,18 +1,19 @@
 //! Connection to L1 and lookup of the rollup for the staking commands. The flags and environment variables have the same names as
 //! in `ollin start`.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use alloy::primitives::{Address, address};
 use ollin_keys::{KeysError, input};
-use ollin_keystore::{AttesterEntry, Keystore, KeystorePurpose};
+use ollin_keystore::AttesterEntry;
 use ollin_l1::diagnostics::ExecutionEndpoint;
 use ollin_l1::staking::StakingTerms;
 use ollin_l1::{L1, L1ClientConfig};
 use url::Url;
 
 use crate::error::StakeError;
+use crate::keystore_need::KeystoreNeed;
 
 /// The timeout of one L1 request. It can be long, because these commands are interactive and have no slot deadline.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -53,7 +54,8 @@ pub(crate) struct ConnectionArgs {
 pub(crate) struct StakeContext {
     pub(crate) l1: L1,
     pub(crate) terms: StakingTerms,
-    /// The attesters in the operator's keystore. The list is empty if no keystore was given.
+    /// The attesters in the operator's keystore. The list is empty if no keystore was given, or if the command goes on
+    /// without it.
     pub(crate) ours: Vec<AttesterEntry>,
 }
 
@@ -64,7 +66,7 @@ impl StakeContext {
 }
 
 impl ConnectionArgs {
-    pub(crate) async fn connect(&self) -> Result<StakeContext, StakeError> {
+    pub(crate) async fn connect(&self, need: KeystoreNeed) -> Result<StakeContext, StakeError> {
         const URLS: &str = "--l1-rpc-urls (ETHEREUM_HOSTS)";
         const REGISTRY: &str = "--registry-address (REGISTRY_CONTRACT_ADDRESS)";
         let url = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
@@ -77,9 +79,8 @@ impl ConnectionArgs {
         let rollup_version = non_empty(&self.rollup_version).filter(|text| *text != "canonical").map(str::parse).transpose();
         let rollup_version = rollup_version
             .map_err(|_| invalid_setting("--rollup-version (ROLLUP_VERSION)", "expected a number or `canonical`"))?;
-        let keystore =
-            non_empty(&self.key_store_directory).map(|path| Keystore::load_for(&PathBuf::from(path), KeystorePurpose::Listing));
-        let ours = keystore.transpose().map_err(KeysError::from)?.iter().flat_map(|keys| keys.attesters().cloned()).collect();
+        let ours = non_empty(&self.key_store_directory).map(|path| need.read_attesters(Path::new(path)));
+        let ours = ours.transpose().map_err(KeysError::from)?.unwrap_or_default();
 
         let chain_id = self.chain_id(&rpc_urls).await?;
         let known = REGISTRIES.iter().find(|(chain, _)| *chain == chain_id).map(|(_, registry)| *registry);

@@ -34,7 +34,7 @@ pub(crate) struct RegisterArgs {
     #[arg(long)]
     stay: bool,
     #[command(flatten)]
-    wallet: WalletArgs,
+    pub(crate) wallet: WalletArgs,
 }
 
 pub(crate) async fn register(rollup: &StakeContext, arguments: &RegisterArgs) -> Result<StakePlan, StakeError> {

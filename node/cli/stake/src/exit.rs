@@ -20,7 +20,7 @@ pub(crate) struct ExitArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = input::address)]
     recipient: Option<Address>,
     #[command(flatten)]
-    wallet: WalletArgs,
+    pub(crate) wallet: WalletArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -29,7 +29,7 @@ pub(crate) struct FinalizeArgs {
     #[arg(value_parser = input::address)]
     attester: Address,
     #[command(flatten)]
-    wallet: WalletArgs,
+    pub(crate) wallet: WalletArgs,
 }
 
 pub(crate) async fn initiate(rollup: &StakeContext, arguments: &ExitArgs) -> Result<StakePlan, StakeError> {

@@ -25,6 +25,7 @@ pub mod display;
 mod entry;
 mod error;
 mod exit;
+mod keystore_need;
 mod performance;
 mod status;
 mod status_text;
@@ -35,6 +36,7 @@ use std::process::ExitCode;
 use ollin_console::outln;
 
 pub use error::StakeError;
+use keystore_need::KeystoreNeed;
 pub use status::PUBLISHER_BALANCE_MIN_WEI;
 
 /// The arguments of `ollin sequencer`.
@@ -63,12 +65,26 @@ enum StakeCommand {
     Finalize(exit::FinalizeArgs),
 }
 
+impl StakeCommand {
+    fn keystore_need(&self) -> KeystoreNeed {
+        let wallet = match self {
+            Self::Status(status) if status.address.is_none() => return KeystoreNeed::Attesters,
+            Self::Status(_) => return KeystoreNeed::Nothing,
+            Self::Register(register) => &register.wallet,
+            Self::Flush(wallet) => wallet,
+            Self::Exit(exit) => &exit.wallet,
+            Self::Finalize(finalize) => &finalize.wallet,
+        };
+        if wallet.key_file.is_some() { KeystoreNeed::Publishers } else { KeystoreNeed::Nothing }
+    }
+}
+
 /// Runs the selected subcommand and prints its result.
 ///
 /// # Errors
 /// [`StakeError`] if the command is refused, an L1 request fails, or a transaction is not confirmed.
 pub async fn run(arguments: &SequencerArgs) -> Result<ExitCode, StakeError> {
-    let rollup = arguments.connection.connect().await?;
+    let rollup = arguments.connection.connect(arguments.command.keystore_need()).await?;
     match &arguments.command {
         StakeCommand::Status(status) => print(&status::read(&rollup, status).await?, arguments.json),
         StakeCommand::Register(register) => print(&entry::register(&rollup, register).await?, arguments.json),

@@ -24,7 +24,7 @@ pub const PUBLISHER_BALANCE_MIN_WEI: U256 = uint!(100_000_000_000_000_000_U256);
 pub(crate) struct StakeStatusArgs {
     /// Address of the attester to show; defaults to all attesters in the keystore
     #[arg(value_parser = input::address)]
-    address: Option<Address>,
+    pub(crate) address: Option<Address>,
     /// Number of complete epochs before the current one to include in the attestation and proposal rates
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u64).range(..=256))]
     epochs: u64,
@@ -132,14 +132,14 @@ async fn attester(
     })
 }
 
-/// Returns the attester's publishers with their balances. For an attester that is not in the keystore, returns the account that
+/// Returns the attester's publishers with their balances. If the keystore gave none for this attester, returns the account that
 /// paid for its latest checkpoint.
 async fn publishers(
     rollup: &StakeContext,
     attester: Address,
     past: Option<&Performance>,
 ) -> Result<Vec<PublisherFunds>, L1Error> {
-    let entry = rollup.ours.iter().find(|entry| entry.address == attester);
+    let entry = rollup.ours.iter().find(|entry| entry.address == attester && !entry.publishers.is_empty());
     let payer = past.and_then(|past| past.payers.get(&attester).copied());
     let addresses = entry.map_or_else(|| Vec::from_iter(payer), |entry| entry.publishers.clone());
     let mut publishers = Vec::new();

@@ -32,7 +32,7 @@ const RECEIPT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct WalletArgs {
     /// File that holds the sender's private key (- for standard input, which also needs --yes)
     #[arg(long, value_name = "FILE", required_unless_present = "print")]
-    key_file: Option<PathBuf>,
+    pub(crate) key_file: Option<PathBuf>,
     /// Print the calldata for a hardware wallet or a Safe instead of sending anything
     #[arg(long, conflicts_with_all = ["key_file", "yes"])]
     print: bool,

@@ -65,6 +65,23 @@ async fn an_account_that_cannot_be_opened_is_refused_only_where_it_is_used() {
 }
 
 #[tokio::test]
+async fn a_staking_command_goes_on_without_the_keys_that_it_does_not_need() {
+    const REACHED_L1: &str = "no L1 endpoint answered";
+    let elsewhere = json!({"attester": KEY, "publisher": {"path": "/on/the/official/node.json", "password": "x"}});
+    let host = shell_with(elsewhere, json!({})).await;
+    host.run("sequencer status").await.assert_contains("without the keystore's publishers").assert_contains(REACHED_L1);
+    host.run("sequencer flush --key-file sender.key").await.assert_exit(3).assert_contains("node.json").assert_omits(REACHED_L1);
+
+    let unmounted = host.with("KEY_STORE_DIRECTORY", "absent");
+    unmounted
+        .run(&format!("sequencer status {ADDRESS}"))
+        .await
+        .assert_contains("without the keystore")
+        .assert_contains(REACHED_L1);
+    unmounted.run("sequencer status").await.assert_exit(3).assert_omits(REACHED_L1);
+}
+
+#[tokio::test]
 async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
     let (zeros, bare) = (format!("0x{:040}", 0), format!("{:040}", 0));
     for (validator, fields, field) in [

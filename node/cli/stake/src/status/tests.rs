@@ -66,7 +66,9 @@ async fn status(endpoint: &MockL1Endpoint, attester: Address) -> StakeReport {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let arguments = StatusTestArgs::parse_from(["status", &attester.to_string(), "--l1-rpc-urls", &url]);
-    let command = async { read(&arguments.connection.connect().await.unwrap(), &arguments.status).await.unwrap() };
+    let command = async {
+        read(&arguments.connection.connect(crate::KeystoreNeed::Nothing).await.unwrap(), &arguments.status).await.unwrap()
+    };
     tokio::select! {
         status = command => status,
         () = endpoint.serve(listener) => unreachable!("the endpoint serves until it is dropped"),

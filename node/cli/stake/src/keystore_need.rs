@@ -1,0 +1,36 @@
+//! Reads the operator's keystore for a staking command, and refuses it only over the parts that the command needs.
+
+use std::path::Path;
+
+use ollin_console::{errln, secret};
+use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose};
+
+/// The part of the keystore without which a command cannot run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeystoreNeed {
+    Nothing,
+    /// The command reports on all of the operator's attesters.
+    Attesters,
+    /// The command sends transactions, and must make sure that it does not use a publisher's nonces.
+    Publishers,
+}
+
+impl KeystoreNeed {
+    /// Returns the keystore's attesters with their publishers. A part that cannot be read and is not needed is left out, with a
+    /// warning.
+    pub(crate) fn read_attesters(self, path: &Path) -> Result<Vec<AttesterEntry>, KeystoreError> {
+        let load = |purpose| Keystore::load_for(path, purpose).map(|keystore| keystore.attesters().cloned().collect());
+        let error = match load(KeystorePurpose::Listing) {
+            Ok(attesters) => return Ok(attesters),
+            Err(error) => error,
+        };
+        let (attesters, left_out) = match self {
+            Self::Publishers => return Err(error),
+            // A keystore that is loaded for signing leaves its publishers unopened.
+            Self::Attesters => (load(KeystorePurpose::Signing)?, "the keystore's publishers"),
+            Self::Nothing => (Vec::new(), "the keystore"),
+        };
+        errln!("warning: going on without {left_out}: {}", secret::hide_arguments(&error.to_string()));
+        Ok(attesters)
+    }
+}
