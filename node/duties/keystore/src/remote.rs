@@ -167,10 +167,12 @@ async fn call<T: DeserializeOwned>(
     let status = response.status().as_u16();
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
-        if body.len().saturating_add(chunk.len()) > longest {
-            return Err(RemoteError::TooLarge { longest });
-        }
         body.extend_from_slice(&chunk);
+        if body.len() > longest {
+            // A proxy's error page may be long, and its beginning names the cause.
+            let is_refusal = !response.status().is_success();
+            return if is_refusal { read(url, status, &body[..longest]) } else { Err(RemoteError::TooLarge { longest }) };
+        }
     }
     read(url, status, &body)
 }

@@ -121,7 +121,9 @@ async fn a_signer_that_refuses_to_sign_fails_the_doctor_with_its_words() {
     const FORBIDDEN: (u16, &str) = (403, r#"{"message": "Host not authorized."}"#);
     const NO_TOKEN: (u16, &str) = (200, r#"{"error": {"code": -32000, "message": "no token"}}"#);
     const BAD_PARAMETERS: (u16, &str) = (400, r#"{"error": {"code": -32602, "message": "Invalid params"}}"#);
+    let long_page: (u16, &str) = (403, format!("<title>Access denied</title>{}", "<br>".repeat(1 << 19)).leak());
     for (to_list, to_sign, words) in [
+        (long_page, long_page, Some("HTTP 403 without a JSON-RPC answer: Access denied")),
         (FORBIDDEN, FORBIDDEN, Some("HTTP 403 without a JSON-RPC answer: Host not authorized.")),
         ((401, "log in"), (401, "log in first"), Some("log in first")),
         ((404, "Resource not found"), (404, "Resource not found"), Some("Resource not found")),
