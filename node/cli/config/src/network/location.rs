@@ -120,15 +120,17 @@ async fn download(url: &Url) -> Result<Vec<u8>, ReadError> {
     // Redirects are followed, but never from HTTPS to HTTP.
     let client = client_with_proxy().timeout(DOWNLOAD_TIMEOUT).https_only(url.scheme() == "https");
     let mut response = client.build()?.get(url.clone()).send().await?;
-    let mut bytes = Vec::new();
+    let (status, mut bytes) = (response.status(), Vec::new());
+    // The status of a refusal is reported even if its body breaks off.
+    let ignore_in_refusal = |error| if status.is_success() { Err(error) } else { Ok(None) };
     while bytes.len() <= MAX_BYTES
-        && let Some(chunk) = response.chunk().await?
+        && let Some(chunk) = response.chunk().await.or_else(ignore_in_refusal)?
     {
         bytes.extend_from_slice(&chunk);
     }
-    if !response.status().is_success() {
+    if !status.is_success() {
         let said = redact_message(&server_message(&bytes), url, []);
-        return Err(ReadError::Status { status: response.status().as_u16(), said });
+        return Err(ReadError::Status { status: status.as_u16(), said });
     }
     if bytes.len() > MAX_BYTES { Err(ReadError::TooLarge) } else { Ok(bytes) }
 }
