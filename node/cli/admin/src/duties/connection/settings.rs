@@ -71,7 +71,10 @@ impl ConnectionSettings {
         // The library reports `prefer` also if the text has no `sslmode`. To tell the two apart, parse the text again with
         // `sslmode=disable` in front, which a mode in the text overrides.
         let has_sslmode = parse(&format!("sslmode=disable {text}"))?.get_ssl_mode() == config.get_ssl_mode();
-        let (mode, verification) = if !has_sslmode {
+        let (mode, verification) = if !has_sslmode && variable("PGSSLMODE").as_deref() == Some("require") {
+            // For libpq, this mode demands TLS and accepts any certificate.
+            (SslMode::Require, Verification::None)
+        } else if !has_sslmode {
             tls_mode(&Parameters::new(), variable)
         } else if config.get_ssl_mode() == SslMode::Require {
             (SslMode::Require, Verification::Full)

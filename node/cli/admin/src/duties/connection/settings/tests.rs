@@ -79,6 +79,7 @@ fn a_server_is_verified_wherever_the_url_or_the_environment_asks_for_it() {
     for (pairs, variables, expected) in [
         ("host=db", &[][..], (Prefer, None)),
         ("host=db sslmode=require", &[], (Require, Full)),
+        ("host=db", &[("PGSSLMODE", "require")], (Require, None)),
         ("host=db", verifying, (Require, Full)),
         ("host=db password='a sslmode=disable'", verifying, (Require, Full)),
         ("host=db sslmode=prefer", verifying, (Prefer, None)),
