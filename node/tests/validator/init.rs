@@ -25,7 +25,7 @@ fn shell_with_keystore() -> OperatorShell {
 async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing() {
     let (shell, line) = (shell_with_keystore(), format!("{CLUSTER} {HOSTS} {SEQUENCER}"));
     let printed = shell.run(&line).await.assert_exit(0);
-    printed.assert_contains("does not answer this machine").assert_contains("./start-hosts").assert_omits("key-1234567890");
+    printed.assert_contains("gave this machine no chain id").assert_contains("./start-hosts").assert_omits("key-1234567890");
     assert!(shell.read("start-hosts").ends_with("\nstart_replica fd00::3 host-3 aztec-sequencer ollin:latest\n"));
     let admin_key = shell.read("admin.key");
     let settings = shell.read("host-2/.env");

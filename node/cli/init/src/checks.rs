@@ -55,7 +55,7 @@ pub(crate) async fn chain_id(arguments: &InitArgs, warnings: &mut Vec<String>) -
                 let (expected, source) = known.get_or_insert_with(|| (id, endpoint.clone()));
                 ensure!(id == *expected, "{endpoint} has chain id {id}, but {source} has {expected}: correct one of them");
             }
-            Err(error) => failures.push(format!("{endpoint} does not answer this machine ({})", format_error_chain(&error))),
+            Err(error) => failures.push(format!("{endpoint} gave this machine no chain id ({})", format_error_chain(&error))),
         }
     }
     let (id, _) = known.with_context(|| format!("{}: check --l1-rpc-urls, or add --l1-chain-id", failures.join(", and ")))?;
@@ -75,7 +75,7 @@ pub(crate) fn compose(arguments: &InitArgs) -> Vec<String> {
     }
     if let Some((_, image)) = arguments.settings.iter().find(|(name, value)| name == "OLLIN_IMAGE" && value != "ollin:latest") {
         warnings.push(format!(
-            "start-hosts sends only the image ollin:latest, for the command `ollin`: make sure that each host has or can pull {image}"
+            "start-hosts copies only the image ollin:latest: make sure that each host has or can pull {image}, which the replicas run"
         ));
     }
     warnings

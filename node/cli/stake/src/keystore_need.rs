@@ -1,4 +1,4 @@
-//! Reads the operator's keystore for a staking command, and refuses it only over the parts that the command needs.
+//! Reads the operator's keystore for a staking command, and fails only if a part that the command needs cannot be read.
 
 use std::path::Path;
 
