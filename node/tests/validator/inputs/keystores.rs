@@ -78,7 +78,7 @@ async fn a_staking_command_goes_on_without_the_keys_that_it_does_not_need() {
         .await
         .assert_contains("without the keystore")
         .assert_contains(REACHED_L1);
-    unmounted.run("sequencer status").await.assert_exit(3).assert_omits(REACHED_L1);
+    unmounted.run("sequencer status").await.assert_exit(1).assert_omits(REACHED_L1);
 }
 
 #[tokio::test]
