@@ -54,6 +54,8 @@ pub(super) async fn run_scenario(world: &mut World, blocks: usize, kills: usize)
 
 async fn use_wallet(world: &World, sequencer: &OfficialNodeProcess) -> Result<()> {
     let wallet = OfficialWallet::start(&[&sequencer.rpc()], &world.directory().join("wallet")).await?;
+    // A transaction that the wallet has begun on the genesis state fails if the official node builds its first block meanwhile.
+    until("the first checkpoint", WAIT_TIMEOUT, || async { sequencer.height().await.ok().filter(|height| *height > 0) }).await?;
     wallet.call("deployAccounts").await?;
     wallet.call("usePublicToken").await.map(drop)
 }
