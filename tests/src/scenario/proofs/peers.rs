@@ -43,7 +43,8 @@ pub(super) async fn blocks(world: &World, committee: &MixedCommittee, outcome: &
     let send_unseen = async |tx| {
         world.replicas().iter().for_each(|replica| committee.cut(replica.id()));
         traffic::send(&committee.official().rpc(), tx).await?;
-        committee.join_mesh(world).await
+        // Do not wait for the mesh. A replica removes the validator from it as soon as the validator has served a forged proof.
+        committee.connect(world).await
     };
     send_unseen(&valid).await?;
     let is_mined = || async {
