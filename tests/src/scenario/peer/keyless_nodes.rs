@@ -35,13 +35,12 @@ async fn check_discovery(stage: &mut PeerScenario<'_>) -> Result<()> {
     stage.world.kill(followers[1])?;
     stage.world.replica_mut(followers[1])?.set_env("BOOTSTRAP_NODES", record);
     stage.restart(followers[1]).await?;
-    let mut are_meshed = true;
-    for id in &followers {
-        are_meshed &= until("two peers in the mesh", CONNECT_TIMEOUT, || has_two_in_mesh(stage, *id)).await.is_ok();
+    // Count connections, not the mesh. The validator may prune a replica from its mesh after proposing several slots in a row,
+    // because no peer can forward its own proposals to it.
+    for (id, direction) in followers.iter().zip(["the node knows the replica's record", "the replica knows the node's record"]) {
+        let connected = until("the validator and the onlooker as peers", CONNECT_TIMEOUT, || has_two_peers(stage, *id)).await;
+        stage.outcome.check(format!("discovery connects an official node and replica {id} when {direction}"), connected.is_ok());
     }
-    stage
-        .outcome
-        .check("discovery connects an official node and a replica, whichever of them knows the other's record", are_meshed);
 
     while stage.slot <= slot_being_built(stage.world) {
         stage.check_next_slot("").await?;
@@ -55,9 +54,8 @@ async fn check_discovery(stage: &mut PeerScenario<'_>) -> Result<()> {
     stage
         .outcome
         .check(format!("it hears all attestations of {heard} of {LISTENING_SLOTS} slots through us"), heard == LISTENING_SLOTS);
-    // Disconnect the validator, so that the replica's mesh shows only whether the onlooker has pruned it. The validator may
-    // itself prune us after proposing several slots in a row, because no peer can forward its own proposals to it. A prune lasts
-    // a minute, so a prune by the onlooker from the 25th slot on would still be visible.
+    // Disconnect the validator, so that the replica's mesh shows only whether the onlooker has pruned it. A prune lasts a minute,
+    // so a prune by the onlooker from the 25th slot on would still be visible.
     for id in followers {
         stage.peering.cut(id);
         let replica = stage.world.replica(id)?;
@@ -119,9 +117,9 @@ async fn check_validators_only_node(stage: &mut PeerScenario<'_>, identity: &P2p
     stage.restart(first).await
 }
 
-async fn has_two_in_mesh(stage: &PeerScenario<'_>, replica: u64) -> Option<()> {
-    let mesh = stage.world.replica(replica).ok()?.status().await?.p2p.mesh;
-    (!mesh.is_empty() && mesh.values().all(|peers| *peers >= 2)).then_some(())
+async fn has_two_peers(stage: &PeerScenario<'_>, replica: u64) -> Option<()> {
+    let peers = stage.world.replica(replica).ok()?.status().await?.p2p.peers?;
+    (peers >= 2).then_some(())
 }
 
 async fn has_all_attestations(stage: &PeerScenario<'_>, node: &OfficialNodeProcess, slot: u64) -> bool {
