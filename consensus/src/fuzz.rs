@@ -107,6 +107,9 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Upgrade { version: RulesVersion::VOTES },
         Command::SetVotePolicy(vote_policy()),
         Command::Attempt(AttemptRequest { nonce: 1, ..attempt(1, AttemptContent::Calls(calls)) }),
+        Command::Upgrade { version: RulesVersion::LOGINS_AND_TIME },
+        Command::HoldWithLogin(HoldRequest { duty: held, ..hold(21, 1, "b") }, word("node-1")),
+        Command::RecordRollup(crate::state::rollup::tests::PARAMETERS),
     ]
 }
 

@@ -99,8 +99,11 @@ pub use state::attempt::{
     RecordedAttempt,
 };
 pub use state::entry::EntryError;
-pub use state::holder::{BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, NodeId};
+pub use state::holder::{
+    BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, LoginName, NodeId,
+};
 pub use state::one_builder::BuilderRefusal;
+pub use state::rollup::RollupParameters;
 pub use state::votes::{MAX_LISTED_VALIDATORS, VotePolicy, VotePolicyRefusal};
 pub use store::directory::{DirectoryError, require_unused};
 pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};

@@ -47,10 +47,12 @@ use crate::log::writer::CommandWriter;
 use crate::log_error::CommandError;
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::role::{LogIndex, Role, Term};
+use crate::primitives::rules::RulesVersion;
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
 use crate::runtime::{self, JoinHandle};
 use crate::state::audit::{AuditHead, AuditPage};
+use crate::state::rollup::RollupParameters;
 use crate::state::submission;
 use crate::store::{ApplyProgress, SharedState, StateMachine};
 use crate::transport::admission::Enlistment;
@@ -140,6 +142,23 @@ impl SigningLog {
     /// an attester.
     pub fn is_drop_in(&self, attester: &Address) -> bool {
         self.inner.state.read().guard().attester(attester).is_some_and(|attester_entry| attester_entry.usage == Usage::DropIn)
+    }
+
+    /// Returns the rollup's parameters, if a leader has recorded them.
+    pub fn rollup_parameters(&self) -> Option<RollupParameters> {
+        self.inner.state.read().rollup()
+    }
+
+    /// Records the rollup's parameters, unless the log holds them already. Does nothing before rules version 5, because a replica
+    /// of an earlier release would halt at the entry.
+    ///
+    /// # Errors
+    /// [`CommandError`]. Retrying is safe.
+    pub async fn record_rollup_parameters(&self, parameters: RollupParameters, deadline: Instant) -> Result<(), CommandError> {
+        if self.rules() < RulesVersion::LOGINS || self.rollup_parameters() == Some(parameters) {
+            return Ok(());
+        }
+        self.inner.writer.submit(submission::rollup(parameters), deadline).await
     }
 
     /// Returns the interface through which official nodes use the signing log.

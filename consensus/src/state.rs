@@ -11,6 +11,7 @@ mod holder_register;
 pub(crate) mod lineage;
 pub(crate) mod one_builder;
 pub(crate) mod relayed;
+pub(crate) mod rollup;
 mod signature_register;
 pub(crate) mod submission;
 pub(crate) mod votes;
@@ -32,6 +33,7 @@ use crate::state::audit::AuditTrail;
 use crate::state::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
 use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
 use crate::state::lineage::Lineage;
+use crate::state::rollup::RollupParameters;
 use crate::state::votes::VotePolicy;
 use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
@@ -56,6 +58,7 @@ pub struct ReplicatedState {
     family: Option<Family>,
     holders: HolderRegister,
     vote_policy: VotePolicy,
+    rollup: Option<RollupParameters>,
 }
 
 /// The state machine's reply to a command, with the id by which the process that proposed the command recognizes the reply.
@@ -133,8 +136,9 @@ impl StateBytesError {
 }
 
 /// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
-/// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy. Under
-/// earlier versions it omits these parts, so that earlier releases can still read it.
+/// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy, and
+/// from version 5 on the holders' logins and the rollup's parameters. Under earlier versions it omits these parts, so that
+/// earlier releases can still read it.
 #[derive(Serialize, Deserialize)]
 struct SerializedState {
     /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
@@ -246,6 +250,16 @@ impl ReplicatedState {
             }
             Command::Family(family) => StateMachineReply::Family(self.declare(*family)),
             Command::Hold(hold) => StateMachineReply::Held(self.hold(hold, index)),
+            Command::HoldWithLogin(hold, _) if self.rules < RulesVersion::LOGINS => {
+                StateMachineReply::Held(self.hold(hold, index))
+            }
+            Command::HoldWithLogin(hold, login) => {
+                StateMachineReply::Held(self.hold(&hold.clone().with_login(login.clone()), index))
+            }
+            Command::RecordRollup(parameters) => {
+                self.record_rollup(parameters);
+                StateMachineReply::Guard(GuardReply::Done)
+            }
             Command::GiveBack { duty, token } => {
                 self.holders.give_back(duty, token);
                 StateMachineReply::Guard(GuardReply::Done)
@@ -341,8 +355,10 @@ impl ReplicatedState {
             checksummed::encode(&record)
         } else if self.rules < RulesVersion::VOTES {
             checksummed::encode(&(record, self.family, &self.holders))
-        } else {
+        } else if self.rules < RulesVersion::LOGINS {
             checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy))
+        } else {
+            checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy, self.holders.logins(), self.rollup))
         }
     }
 
@@ -364,13 +380,18 @@ impl ReplicatedState {
         if !SupportedRules::BUILD.includes(version) {
             return Err(StateBytesError::Rules { version, supported: SupportedRules::BUILD });
         }
-        let (record, family, holders, vote_policy): (SerializedState, _, _, _) = if version < RulesVersion::DROP_IN {
-            (checksummed::decode(bytes)?, None, HolderRegister::default(), VotePolicy::default())
+        let (record, family, holders, vote_policy, rollup): (SerializedState, _, _, _, _) = if version < RulesVersion::DROP_IN {
+            (checksummed::decode(bytes)?, None, HolderRegister::default(), VotePolicy::default(), None)
         } else if version < RulesVersion::VOTES {
             let (record, family, holders) = checksummed::decode(bytes)?;
-            (record, family, holders, VotePolicy::default())
+            (record, family, holders, VotePolicy::default(), None)
+        } else if version < RulesVersion::LOGINS {
+            let (record, family, holders, vote_policy) = checksummed::decode(bytes)?;
+            (record, family, holders, vote_policy, None)
         } else {
-            checksummed::decode(bytes)?
+            let (record, family, mut holders, vote_policy, logins, rollup) = checksummed::decode(bytes)?;
+            HolderRegister::restore_logins(&mut holders, logins);
+            (record, family, holders, vote_policy, rollup)
         };
         if !record.attempts.is_consistent() {
             return Err(StateBytesError::Attempts);
@@ -410,6 +431,7 @@ impl ReplicatedState {
             family,
             holders,
             vote_policy,
+            rollup,
         };
         // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated
         // keys and overlong numbers.

@@ -293,6 +293,8 @@ faults! {
     BlockTakenOver = "block-taken-over",
     /// with official nodes of versions 5 and 6, a node that does not hold block 0 gets later blocks and the checkpoint
     SecondBuilder = "second-builder",
+    /// a slot's builder is known only by the id that it states, and not by its login
+    LoginIgnored = "login-ignored",
     /// with official nodes of versions 5 and 6, a new block is bound after its slot's checkpoint
     BlockAfterCheckpoint = "block-after-checkpoint",
     /// a companion sends a request to further replicas after it has received a final refusal

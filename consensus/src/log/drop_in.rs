@@ -157,7 +157,7 @@ impl DropIn {
     pub async fn hold(&self, hold: HoldRequest, deadline: Instant) -> Result<Grant, HoldError> {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
-        let relayed = RelayedRequest::Hold(hold);
+        let relayed = RelayedRequest::hold(hold, self.log.rules());
         while runtime::now() < deadline {
             if let Some(refusal) = writer.relay(&relayed, deadline).await? {
                 return Err(refusal.into());

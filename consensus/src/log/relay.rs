@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use ollin_protocol::official::Family;
 use openraft::ReadPolicy;
 use tokio::sync::mpsc;
 
@@ -63,16 +64,20 @@ impl SigningLog {
             RelayedRequest::Update { duty, root, signature } => {
                 writer.submit(submission::update(duty, root, signature), deadline).await
             }
-            RelayedRequest::Hold(hold) => {
-                self.admit_hold(&hold, family.slots_ahead())?;
-                self.require_one_builder(&hold, deadline).await?;
-                Ok(writer.submit(submission::hold(hold), deadline).await??)
-            }
+            RelayedRequest::Hold(hold) => self.submit_hold(hold, family, deadline).await,
+            RelayedRequest::HoldWithLogin(hold, login) => self.submit_hold(hold.with_login(login), family, deadline).await,
             RelayedRequest::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
             RelayedRequest::Signature { duty, root, signature } => {
                 writer.submit(submission::signature(duty, root, signature), deadline).await
             }
         }
+    }
+
+    /// Writes an official node's claim to the log, if it passes the checks that only the leader makes.
+    async fn submit_hold(&self, hold: HoldRequest, family: Family, deadline: Instant) -> Result<(), HoldError> {
+        self.admit_hold(&hold, family.slots_ahead())?;
+        self.require_one_builder(&hold, deadline).await?;
+        Ok(self.inner.writer.submit(submission::hold(hold, self.rules()), deadline).await??)
     }
 
     /// Confirms with a quorum that this replica is still the leader. Without this check, a leader that resumes after a pause

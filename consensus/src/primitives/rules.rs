@@ -31,9 +31,12 @@ impl RulesVersion {
     pub const GOSSIP: Self = Self(3);
     /// The version in which an L1 attempt may carry votes, and the replicated state holds a vote policy.
     pub const VOTES: Self = Self(4);
+    /// The version in which the log records the login of each duty's holder, and the rollup's parameters with which a replica
+    /// can start while L1 is down.
+    pub const LOGINS_AND_TIME: Self = Self(5);
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(5);
+    pub(crate) const NEXT: Self = Self(6);
 
     pub const fn get(self) -> u16 {
         self.0
@@ -68,7 +71,7 @@ impl SupportedRules {
     /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::VOTES };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::LOGINS_AND_TIME };
     /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
     /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
@@ -112,14 +115,14 @@ mod tests {
     #[test]
     fn a_program_supports_every_version_up_to_its_newest() {
         let included =
-            |supported: SupportedRules| (0..7).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+            |supported: SupportedRules| (0..8).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
-            [vec![1], vec![1, 2, 3, 4], vec![1, 2, 3, 4, 5]]
+            [vec![1], vec![1, 2, 3, 4, 5], vec![1, 2, 3, 4, 5, 6]]
         );
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
-            ["version 1", "versions 1 to 4"]
+            ["version 1", "versions 1 to 5"]
         );
     }
 }

@@ -11,7 +11,8 @@ use crate::primitives::checksummed::{self, ChecksummedError};
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::rules::RulesVersion;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
-use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken, LoginName};
+use crate::state::rollup::RollupParameters;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// The version of the command encoding. This build proposes and applies no other version.
@@ -105,6 +106,10 @@ pub enum Command {
     /// The vote policy takes the values that are set in this command, and keeps its other values. The command needs rules
     /// version 4.
     SetVotePolicy(VotePolicy),
+    /// An official node claims a duty as with `Hold`, and the log also records its login. The command needs rules version 5.
+    HoldWithLogin(HoldRequest, LoginName),
+    /// The log records the rollup's parameters as the leader has read them from L1. The command needs rules version 5.
+    RecordRollup(RollupParameters),
 }
 
 /// The result of applying a command to the replicated state.

@@ -7,6 +7,7 @@ use std::fmt;
 
 use alloy_primitives::B256;
 use ollin_guard::{CommandRejection, Duty, Refusal};
+use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
 use ollin_protocol::payload::{DutyPayload, OpaquePayload};
 use ollin_protocol::units::Slot;
@@ -21,6 +22,9 @@ pub type NodeId = BoundedText<255>;
 /// getting no response.
 pub type HolderToken = BoundedText<64>;
 
+/// The name of a line in the secrets file. Unlike a [`NodeId`], a client can use it only if it knows that line's secret.
+pub type LoginName = BoundedText<63>;
+
 /// The official node that currently has the right to sign a duty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
@@ -31,6 +35,13 @@ pub struct Holder {
     /// The time of the claim in Unix milliseconds, by the clock of the replica that received it. No rule of the log depends on
     /// it.
     pub since_ms: u64,
+    /// The name with which the node logged in. It is `None` if the ports need no secret, or if the duty was claimed before rules
+    /// version 5.
+    ///
+    /// The encoding of a holder is older than this field and cannot change. Commands, relayed requests and snapshots of rules
+    /// version 5 therefore carry the login beside the holder.
+    #[serde(skip)]
+    pub login: Option<LoginName>,
 }
 
 /// The signing progress of a duty's latest holder. The position of a variant is part of the snapshot format, so append new
@@ -126,7 +137,39 @@ pub struct BoundedText<const MAX: usize>(String);
 #[error("1 to {0} bytes without control characters")]
 pub struct BoundedTextError(usize);
 
+impl Holder {
+    /// Checks whether both holders are the same official node. They must state the same id, and have the same login.
+    pub fn is_same_node(&self, other: &Self) -> bool {
+        self.node == other.node && self.admits_login(other.login.as_ref())
+    }
+
+    /// Checks whether a client with this login may be the holder. If either login is unknown, it may.
+    pub fn admits_login(&self, login: Option<&LoginName>) -> bool {
+        self.login.as_ref().zip(login).is_none_or(|(own, other)| own == other) || planted(Fault::LoginIgnored)
+    }
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.login.as_ref().filter(|login| login.0 != self.node.0) {
+            Some(login) => write!(f, "{} (logged in as {login})", self.node),
+            None => self.node.fmt(f),
+        }
+    }
+}
+
 impl HoldRequest {
+    /// Removes the holder's login from the request, so that it can be encoded separately. Returns the login only if the rules
+    /// `version` records logins, because a replica of an earlier release could not decode it.
+    pub(crate) fn take_login(&mut self, version: RulesVersion) -> Option<LoginName> {
+        self.holder.as_mut()?.login.take().filter(|_| version >= RulesVersion::LOGINS_AND_TIME)
+    }
+
+    /// Returns the request with the login that `take_login` has removed.
+    pub(crate) fn with_login(self, login: LoginName) -> Self {
+        Self { holder: self.holder.map(|holder| Holder { login: Some(login), ..holder }), ..self }
+    }
+
     /// Returns the payload that the log stores for this claim. It holds only the message hash, not the full message.
     pub fn payload(&self, family: Family) -> DutyPayload {
         let Duty { slot, kind, .. } = self.duty;

@@ -8,7 +8,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::state::holder::{Holder, HolderProgress, HolderToken};
+use crate::state::holder::{Holder, HolderProgress, HolderToken, LoginName};
 
 /// The holders of the duties that official nodes have claimed. An entry is kept as long as its duty is bound.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +49,18 @@ impl HolderRegister {
 
     pub(crate) fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
         self.by_hash.get(&(attester, hash)).copied()
+    }
+
+    /// Returns the logins of the holders that have one. A snapshot stores them separately from the register.
+    pub(super) fn logins(&self) -> BTreeMap<Duty, LoginName> {
+        self.holdings.iter().filter_map(|(duty, holding)| Some((*duty, holding.holder.login.clone()?))).collect()
+    }
+
+    /// Gives the holders of a decoded register the logins that `logins` has returned.
+    pub(super) fn restore_logins(&mut self, mut logins: BTreeMap<Duty, LoginName>) {
+        for (duty, holding) in &mut self.holdings {
+            holding.holder.login = logins.remove(duty);
+        }
     }
 
     pub(super) fn set_holder(&mut self, duty: Duty, hash: B256, holder: Holder) {

@@ -3,7 +3,9 @@
 //! Those versions slash a proposer that signs a checkpoint and also signs a block that comes after the checkpoint's last block in
 //! the same slot. Binding each duty to one root does not prevent this, because the block and the checkpoint are different duties.
 //!
-//! The leader checks this rule before it proposes a claim. Applying an entry never checks it, so it needs no new rules version.
+//! The leader checks this rule before it proposes a claim. Applying an entry never checks it. A node is known by the id that it
+//! states and, from rules version 5 on, also by the login that it has proved with its secret.
+//!
 //! Claims that are in flight at the same time are not checked against each other. That is harmless, because they all come from
 //! the holder of block 0 and could have arrived in an order that the rule allows.
 
@@ -14,7 +16,7 @@ use ollin_protocol::units::BlockIndex;
 
 use super::ReplicatedState;
 use super::holder_register::HolderRecord;
-use crate::state::holder::{HoldRequest, HolderProgress, NodeId};
+use crate::state::holder::{HoldRequest, Holder, HolderProgress};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
 
@@ -26,7 +28,7 @@ pub enum BuilderRefusal {
     NoFirstBlock,
     /// Another official node holds the slot's first block, and only that node may build the rest of the slot.
     #[error("{builder} holds block 0 of this slot, and only that node may sign later blocks and the checkpoint")]
-    OtherBuilder { builder: NodeId },
+    OtherBuilder { builder: Holder },
     /// The slot's checkpoint is already bound, and the node does not already hold the requested block.
     #[error("the checkpoint of this slot is claimed, and no new block may follow it")]
     AfterCheckpoint,
@@ -47,9 +49,13 @@ impl ReplicatedState {
         // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
         let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
         let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
-        let is_repeated = self.holders.token(&hold.duty) == Some(&holder.token);
-        if is_repeated || !(is_block || hold.duty.kind == DutyKind::CheckpointProposal) {
+        if !is_block && hold.duty.kind != DutyKind::CheckpointProposal {
             return None;
+        }
+        // A claim with the holder's lock token is granted again, but the token does not replace the holder's login.
+        if let Some(present) = self.holders.of(&hold.duty).filter(|_| self.holders.token(&hold.duty) == Some(&holder.token)) {
+            let is_repeated = present.holder.admits_login(holder.login.as_ref());
+            return (!is_repeated).then(|| BuilderRefusal::OtherBuilder { builder: present.holder.clone() });
         }
         let has_checkpoint = self.guard.bound(&Duty { kind: DutyKind::CheckpointProposal, ..hold.duty }).is_some();
         if is_block && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
@@ -60,8 +66,8 @@ impl ReplicatedState {
         }
         match self.first_block_holding(&hold.duty) {
             None => Some(BuilderRefusal::NoFirstBlock),
-            Some(first) if first.holder.node == holder.node => None,
-            Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.node.clone() }),
+            Some(first) if first.holder.is_same_node(holder) => None,
+            Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.clone() }),
         }
     }
 

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::primitives::chain::Position;
-use crate::state::holder::{HoldRefusal, HoldRequest, HolderToken};
+use crate::primitives::rules::RulesVersion;
+use crate::state::holder::{HoldRefusal, HoldRequest, HolderToken, LoginName};
 
 /// The maximum number of relayed requests that can wait in the leader's queue. The same number can be in progress.
 pub(crate) const RELAY_QUEUE_CAPACITY: usize = 1024;
@@ -35,6 +36,8 @@ pub(crate) enum RelayedRequest {
         root: SigningRoot,
         signature: Signature,
     },
+    /// A `Hold` with the holder's login. It is sent only from rules version 5 on.
+    HoldWithLogin(HoldRequest, LoginName),
 }
 
 /// The leader's response to a relayed request. It is only a hint. The relaying replica waits until it has applied the same entry,
@@ -51,6 +54,14 @@ pub(crate) struct RelayReceipt {
 pub(crate) type PendingRelay = (RelayedRequest, oneshot::Sender<RelayReceipt>);
 
 impl RelayedRequest {
+    /// Wraps a claim in the request that every replica can decode under the rules `version`.
+    pub(crate) fn hold(mut hold: HoldRequest, version: RulesVersion) -> Self {
+        match hold.take_login(version) {
+            Some(login) => Self::HoldWithLogin(hold, login),
+            None => Self::Hold(hold),
+        }
+    }
+
     /// Checks that the request's signature, if it has one, was made by the duty's attester. This matters because a recorded
     /// signature is never replaced.
     pub(crate) fn is_verified(&self) -> bool {

@@ -11,6 +11,7 @@ use crate::primitives::rules::RulesVersion;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::command::{Command, StateMachineReply};
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
+use crate::state::rollup::RollupParameters;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// A command whose reply is converted to a `T`.
@@ -74,9 +75,14 @@ pub(crate) fn family(family: Family) -> Submission<Result<(), DropInRefusal>> {
     Submission { command: Command::Family(family), read }
 }
 
-pub(crate) fn hold(hold: HoldRequest) -> Submission<Result<(), HoldRefusal>> {
+/// Builds the submission for an official node's claim, in the form that every replica can apply under the rules `version`.
+pub(crate) fn hold(mut hold: HoldRequest, version: RulesVersion) -> Submission<Result<(), HoldRefusal>> {
     let read = |reply| if let StateMachineReply::Held(held) = reply { Some(held) } else { None };
-    Submission { command: Command::Hold(hold), read }
+    let command = match hold.take_login(version) {
+        Some(login) => Command::HoldWithLogin(hold, login),
+        None => Command::Hold(hold),
+    };
+    Submission { command, read }
 }
 
 pub(crate) fn give_back(duty: Duty, token: HolderToken) -> Submission<()> {
@@ -90,6 +96,10 @@ pub(crate) fn update(duty: Duty, root: SigningRoot, signature: Signature) -> Sub
 pub(crate) fn vote_policy(change: VotePolicy) -> Submission<Result<(), VotePolicyRefusal>> {
     let read = |reply| if let StateMachineReply::VotePolicy(set) = reply { Some(set) } else { None };
     Submission { command: Command::SetVotePolicy(change), read }
+}
+
+pub(crate) fn rollup(parameters: RollupParameters) -> Submission<()> {
+    Submission { command: Command::RecordRollup(parameters), read: |reply| of_guard(reply).map(drop) }
 }
 
 fn of_guard(reply: StateMachineReply) -> Option<GuardReply> {

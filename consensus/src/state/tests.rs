@@ -183,14 +183,15 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
         state.apply_as(SupportedRules::RELEASED, &raise(3, RulesVersion::DROP_IN), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(4, RulesVersion::GOSSIP), None).unwrap();
         state.apply_as(SupportedRules::RELEASED, &raise(5, RulesVersion::VOTES), None).unwrap();
+        state.apply_as(SupportedRules::RELEASED, &raise(6, RulesVersion::LOGINS_AND_TIME), None).unwrap();
     }
     let before = old.clone();
-    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(6, RulesVersion::NEXT), None);
-    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 6, version: RulesVersion::NEXT, .. })), "{stopped:?}");
+    let stopped = old.apply_as(SupportedRules::RELEASED, &raise(7, RulesVersion::NEXT), None);
+    assert!(matches!(stopped, Err(EntryApplyError::Rules { index: 7, version: RulesVersion::NEXT, .. })), "{stopped:?}");
     assert_eq!(old, before, "it stops before the entry");
     assert!(matches!(first, Err(EntryApplyError::Rules { index: 3, .. })), "the first release stops at version 2");
 
-    let raised = new.apply_as(SupportedRules::BUILD, &raise(6, RulesVersion::NEXT), None).unwrap().unwrap();
+    let raised = new.apply_as(SupportedRules::BUILD, &raise(7, RulesVersion::NEXT), None).unwrap().unwrap();
     assert_eq!((raised.reply, new.rules()), (StateMachineReply::Upgraded(RulesVersion::NEXT), RulesVersion::NEXT));
     for again in [RulesVersion::NEXT, RulesVersion::FIRST] {
         let index = new.applied().unwrap().index + 1;
@@ -199,7 +200,7 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
     }
     let mut other = ReplicatedState::decode(&new.encode()).unwrap();
     for state in [&mut new, &mut other] {
-        state.apply_as(SupportedRules::BUILD, &claim(9, 20), None).unwrap();
+        state.apply_as(SupportedRules::BUILD, &claim(10, 20), None).unwrap();
         assert_eq!(state.guard().floor(), Some(Slot::new(18)), "the rules of the next version");
     }
     assert_eq!(new.encode(), other.encode(), "a snapshot carries the version");

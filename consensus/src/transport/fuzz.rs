@@ -86,6 +86,7 @@ pub(super) fn requests() -> Vec<FrameRequest> {
         FrameRequest::Program(ReleaseInfo::own(SupportedRules::BUILD)),
         FrameRequest::TakePart,
         FrameRequest::Relay(RelayedRequest::Hold(hold(9, 1, "a"))),
+        FrameRequest::Relay(RelayedRequest::HoldWithLogin(hold(9, 1, "a"), "node-1".to_owned().try_into().unwrap())),
         FrameRequest::Draft(InlineMessage::of(&[1, 0, 9]).unwrap()),
     ]
 }

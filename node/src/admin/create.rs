@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
+use ollin_consensus::{Binding, ClusterView, CreateError, SetupPhase, SupportedRules, Usage, format_error_chain};
 use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
 use ollin_drop_in::database_name;
 use ollin_guard::interchange::{ImportRisk, Interchange};
@@ -80,7 +80,7 @@ impl AdminContext {
         .run(chain.l1.as_ref(), floor)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
-        self.raise_rules().await;
+        self.raise_rules(family).await;
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
         let view = self.log.view();
@@ -94,12 +94,13 @@ impl AdminContext {
         Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
     }
 
-    /// Upgrades a new cluster that uses p2p, or whose settings ask for votes, to the rules version that allows votes. That
-    /// version also accepts evidence of foreign signatures from gossip. A failure is logged, and the status then shows a warning.
-    async fn raise_rules(&self) {
-        let is_needed = self.gossip.is_some() || self.votes.as_ref().is_some_and(ollin_votes::Votes::are_requested);
+    /// Upgrades a new cluster to the newest rules version if it signs for official nodes, uses p2p, or is set to vote, because
+    /// each of these needs a later version than the first. A failure is logged, and the status then says what waits for it.
+    async fn raise_rules(&self, family: Option<Family>) {
+        let wants_votes = self.votes.as_ref().is_some_and(ollin_votes::Votes::are_requested);
+        let is_needed = family.is_some() || self.gossip.is_some() || wants_votes;
         let mut version = self.log.rules();
-        while is_needed && version < RulesVersion::VOTES {
+        while is_needed && version < SupportedRules::RELEASED.newest() {
             match self.log.upgrade().await {
                 Ok(upgraded) if !upgraded.already => version = upgraded.version,
                 Ok(_) => return,

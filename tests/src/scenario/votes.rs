@@ -58,7 +58,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     outcome.check("under the first rules, setConfig names the upgrade", names_the_upgrade);
     let upgrade = || async {
         let (_, answer) = world.cluster_command(leader, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
-        (answer["version"] == VOTES_VERSION).then_some(())
+        (answer["version"].as_u64() >= Some(VOTES_VERSION.into())).then_some(())
     };
     until("the rules version for votes", SETTLE_TIMEOUT, upgrade).await?;
 

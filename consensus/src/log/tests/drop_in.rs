@@ -93,7 +93,7 @@ async fn the_leader_lets_no_second_node_build_a_slot() {
     let cluster = created().await;
     let [_, first, second] = roles(&cluster).await.map(|id| cluster.log(id.get()));
     let claim = |kind, hash, node| {
-        let holder = Some(Holder { node: word(node), token: word(node), since_ms: 0 });
+        let holder = Some(Holder { node: word(node), token: word(node), since_ms: 0, login: None });
         HoldRequest { duty: Duty { kind, ..duty(10) }, holder, ..hold(10, hash, node) }
     };
     let block = DutyKind::BlockProposal { index: BlockIndex::new(0) };

@@ -30,7 +30,7 @@ pub(crate) fn root(hash: u8) -> SigningRoot {
 }
 
 pub(crate) fn hold(slot: u64, hash: u8, token: &str) -> HoldRequest {
-    let holder = Some(Holder { node: word("node"), token: word(token), since_ms: 0 });
+    let holder = Some(Holder { node: word("node"), token: word(token), since_ms: 0, login: None });
     HoldRequest { duty: duty(slot), hash: B256::repeat_byte(hash), holder, replaces: None }
 }
 

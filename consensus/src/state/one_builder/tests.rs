@@ -5,9 +5,11 @@ use alloy_primitives::B256;
 use super::*;
 use crate::log::signature::tests::signed;
 use crate::primitives::checksummed;
+use crate::primitives::rules::RulesVersion;
 use crate::state::command::Command;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
-use crate::state::holder::Holder;
+use crate::state::relayed::RelayedRequest;
+use crate::state::submission;
 
 const SLOT: u64 = 9;
 /// The maximum number of blocks that a node builds in the model.
@@ -39,7 +41,7 @@ impl Proposal {
     }
 
     fn claim_by(self, node: &str) -> HoldRequest {
-        let holder = Holder { node: word(node), token: word(&format!("{node} {self:?}")), since_ms: 0 };
+        let holder = Holder { node: word(node), token: word(&format!("{node} {self:?}")), since_ms: 0, login: None };
         HoldRequest { duty: self.duty(), hash: B256::repeat_byte(self.hash()), holder: Some(holder), replaces: None }
     }
 
@@ -73,7 +75,8 @@ fn later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0() {
     let refusals = |state: &ReplicatedState, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
     let all = |refusal: Option<BuilderRefusal>| later.map(|_| refusal.clone());
     assert!(propose(&mut state, &Proposal::Block(0).claim_by("a")));
-    assert_eq!(refusals(&state, "b"), all(Some(BuilderRefusal::OtherBuilder { builder: word("a") })), "a second builder");
+    let builder = Proposal::Block(0).claim_by("a").holder.unwrap();
+    assert_eq!(refusals(&state, "b"), all(Some(BuilderRefusal::OtherBuilder { builder })), "a second builder");
     assert_eq!(refusals(&state, "a"), all(None));
 
     execute(&mut state, Proposal::Block(0).give_back_by("a"));
@@ -81,6 +84,35 @@ fn later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0() {
     assert!(propose(&mut state, &Proposal::Block(0).claim_by("b")));
     assert_eq!(refusals(&state, "b"), all(None));
     assert_eq!(refusals(&open(Family::V5), "a"), all(Some(BuilderRefusal::NoFirstBlock)));
+}
+
+/// Returns a state under the rules `version` in which the login `first` holds block 0 under the id `a`. The claim takes the way
+/// of a real claim, through an encoded command and a snapshot.
+fn begun_by_login(version: RulesVersion) -> ReplicatedState {
+    let mut state = ReplicatedState { rules: version, ..open(Family::V5) };
+    let command = submission::hold(Proposal::Block(0).claim_by("a").with_login(word("first")), version).command;
+    execute(&mut state, checksummed::from_bytes(&checksummed::to_bytes(&command)).unwrap());
+    assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
+    state
+}
+
+#[test]
+fn a_node_that_states_the_builders_id_or_lock_token_with_another_login_is_refused() {
+    let state = begun_by_login(RulesVersion::LOGINS_AND_TIME);
+    for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
+        let is_allowed = |login| state.keeps_one_builder(&proposal.claim_by("a").with_login(word(login)));
+        assert_eq!([is_allowed("first"), is_allowed("second")], [true, false], "another login continues the slot");
+    }
+    assert!(!state.keeps_one_builder(&Proposal::Block(1).claim_by("b").with_login(word("first"))), "the id counts too");
+    assert!(state.keeps_one_builder(&Proposal::Block(1).claim_by("a")), "a replica without secrets knows no login");
+}
+
+#[test]
+fn before_rules_version_5_no_login_is_sent_or_stored() {
+    let (version, claim) = (RulesVersion::VOTES, Proposal::Block(1).claim_by("a").with_login(word("second")));
+    assert!(matches!(RelayedRequest::hold(claim.clone(), version), RelayedRequest::Hold(_)));
+    assert!(matches!(submission::hold(claim.clone(), version).command, Command::Hold(_)));
+    assert!(begun_by_login(version).keeps_one_builder(&claim), "only the ids are compared");
 }
 
 #[test]

@@ -123,7 +123,7 @@ async fn answer_statements(
                     session.conclude(execute::probe(service, &portal).await, &mut wire.outbox);
                     continue;
                 }
-                execute::execute(service, &portal).await
+                execute::execute(service, &portal, client.login.as_ref().map(Login::holder_name)).await
             }
             Err(error) => Err(error),
         };

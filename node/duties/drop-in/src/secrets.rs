@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use alloy_primitives::{B256, keccak256};
+use ollin_consensus::LoginName;
 use parking_lot::RwLock;
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
 use subtle::ConstantTimeEq;
@@ -106,6 +107,11 @@ impl Login {
 
     pub(crate) fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the name in the form in which the signing log records it.
+    pub(crate) fn holder_name(&self) -> LoginName {
+        self.name.to_string().try_into().expect("a name in the secrets file has 1 to 63 plain characters")
     }
 
     pub(crate) fn secret(&self) -> &str {

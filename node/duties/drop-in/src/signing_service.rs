@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ollin_consensus::{
-    DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, HolderToken, LogError, NodeId, NotReadyReason, RaftTimers, Refusal,
-    SigningLog, UnrecordedSignature,
+    DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, HolderToken, LogError, LoginName, NodeId, NotReadyReason,
+    RaftTimers, Refusal, SigningLog, UnrecordedSignature,
 };
 use ollin_keystore::Keystore;
 use ollin_protocol::schedule::Schedule;
@@ -211,9 +211,11 @@ impl SigningService {
 
     /// Ends the role of the official node with lock token `token` as the holder of an unsigned duty, so that another node may
     /// sign the same root. Returns true if that node was the holder and no longer is.
-    pub(crate) async fn give_back(&self, duty: Duty, token: HolderToken) -> Result<bool, HoldError> {
+    pub(crate) async fn give_back(&self, duty: Duty, token: HolderToken, login: Option<LoginName>) -> Result<bool, HoldError> {
         let deadline = Instant::now() + self.waits.request;
-        let holds = |record: &DutyRecord| record.held_by().is_some_and(|holder| holder.token == token);
+        let holds = |record: &DutyRecord| {
+            record.held_by().is_some_and(|holder| holder.token == token && holder.admits_login(login.as_ref()))
+        };
         self.log.catch_up(deadline).await?;
         if !self.log.record(&duty).is_some_and(|record| holds(&record) && record.signature.is_none()) {
             return Ok(false);

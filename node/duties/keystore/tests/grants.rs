@@ -398,7 +398,12 @@ async fn a_remote_signer_gets_an_official_nodes_typed_data_and_only_a_signature_
     let keystore = Keystore::load(&path).unwrap().bind(ReplicaId::new(1), CHAIN, ROLLUP, None);
 
     let (hash, other) = (B256::repeat_byte(1), B256::repeat_byte(2));
-    let holder = Holder { node: "node".to_owned().try_into().unwrap(), token: "a".to_owned().try_into().unwrap(), since_ms: 0 };
+    let holder = Holder {
+        node: "node".to_owned().try_into().unwrap(),
+        token: "a".to_owned().try_into().unwrap(),
+        since_ms: 0,
+        login: None,
+    };
     let hold = HoldRequest {
         duty: Duty { attester, slot: SLOT, kind: DutyKind::Attestation },
         hash,

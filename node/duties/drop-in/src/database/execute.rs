@@ -3,6 +3,7 @@
 //! No `DELETE` removes slashing protection. Records are removed only when the watermark passes them.
 
 use alloy_primitives::Address;
+use ollin_consensus::LoginName;
 use ollin_protocol::official::Family;
 
 use super::error::SqlError;
@@ -21,15 +22,21 @@ const NOTHING_DELETED: StatementResult = StatementResult::Done("DELETE 0");
 /// Executes a companion's health probe, which succeeds only while this replica would accept an `INSERT`.
 pub(super) async fn probe(service: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
     service.availability()?;
-    execute(service, portal).await
+    execute(service, portal, None).await
 }
 
-pub(super) async fn execute(service: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
+/// Executes a statement for the client that has logged in as `login`.
+pub(super) async fn execute(
+    service: &SigningService,
+    portal: &Portal,
+    login: Option<LoginName>,
+) -> Result<StatementResult, SqlError> {
     let (family, mut parameters) = (portal.family, ParameterReader::new(&portal.values));
     service.can_finish()?;
     Ok(match &portal.statement {
         Statement::Insert => {
-            let asked = parameters.insert(family)?;
+            let mut asked = parameters.insert(family)?;
+            asked.insert.login = login;
             require_rollup(service, asked.rollup)?;
             service.admit_insert(&asked.insert.token)?;
             let inserted = service.insert(&asked.insert).await?;
@@ -51,7 +58,7 @@ pub(super) async fn execute(service: &SigningService, portal: &Portal) -> Result
         }
         Statement::GiveBack => {
             let held = parameters.held()?;
-            let is_free = held.rollup == service.chain()?.rollup && service.give_back(held.duty, held.token).await?;
+            let is_free = held.rollup == service.chain()?.rollup && service.give_back(held.duty, held.token, login).await?;
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
         }
         Statement::DeleteOtherRollups => require_rollup(service, parameters.rollup()?).map(|()| NOTHING_DELETED)?,

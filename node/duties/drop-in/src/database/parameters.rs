@@ -51,7 +51,11 @@ impl<'a> ParameterReader<'a> {
         let index = self.next(INDEX, |text| text.parse().ok())?;
         let duty = Duty { slot, kind: kind(self.next(DUTY_TYPE, Some)?, index)?, attester };
         let hash = self.next(("message_hash", "0x and 64 hexadecimal digits"), hexadecimal)?;
-        Ok(InsertParameters { rollup, insert: InsertRequest { duty, hash, node: self.node()?, token: self.token()? }, numbers })
+        Ok(InsertParameters {
+            rollup,
+            insert: InsertRequest { duty, hash, node: self.node()?, token: self.token()?, login: None },
+            numbers,
+        })
     }
 
     pub(super) fn held(mut self) -> Result<HeldDutyParameters, SqlError> {

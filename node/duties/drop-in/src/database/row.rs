@@ -19,7 +19,7 @@ pub(super) type ResultRow = Vec<Option<String>>;
 /// A duty that the node must never sign is reported with the status `signed` rather than as an error. An error for one attester
 /// would make the node discard the attestations of all its other attesters too.
 pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_ms: u64) -> ResultRow {
-    let InsertRequest { duty, hash, node, token } = &asked.insert;
+    let InsertRequest { duty, hash, node, token, .. } = &asked.insert;
     let (status, record) = match inserted {
         InsertOutcome::Granted => ("signing", None),
         InsertOutcome::Held(record) => ("signing", Some(record)),

@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use alloy_primitives::B256;
-use ollin_consensus::{Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, NodeId};
+use ollin_consensus::{
+    Duty, DutyKind, DutyRecord, HoldError, HoldRefusal, HoldRequest, Holder, HolderToken, LogError, LoginName, NodeId,
+};
 use ollin_protocol::units::SigningRoot;
 use tokio::time::sleep;
 
@@ -24,6 +26,8 @@ pub(crate) struct InsertRequest {
     pub(crate) hash: B256,
     pub(crate) node: NodeId,
     pub(crate) token: HolderToken,
+    /// The name with which the node has logged in, or `None` if the ports need no secret.
+    pub(crate) login: Option<LoginName>,
 }
 
 /// The outcome of an official node's `INSERT`.
@@ -77,7 +81,8 @@ impl SigningService {
             let hold = if joins_holder {
                 HoldRequest { duty, hash: insert.hash, holder: None, replaces: None }
             } else {
-                let holder = Holder { node: insert.node.clone(), token: insert.token.clone(), since_ms: self.now_ms() };
+                let InsertRequest { node, token, login, .. } = insert.clone();
+                let holder = Holder { node, token, since_ms: self.now_ms(), login };
                 HoldRequest { duty, hash: insert.hash, holder: Some(holder), replaces }
             };
             match self.log.hold(hold.clone(), started + self.waits.request).await {
