@@ -104,6 +104,7 @@ pub use state::holder::{
 };
 pub use state::one_builder::BuilderRefusal;
 pub use state::rollup::RollupParameters;
+pub use state::slot_quota::QuotaRefusal;
 pub use state::votes::{MAX_LISTED_VALIDATORS, VotePolicy, VotePolicyRefusal};
 pub use store::directory::{DirectoryError, require_unused};
 pub use store::{Disk, DiskBatch, DiskError, FatalHandler, StoreError, StoreTable, TableChange, TableRecord};

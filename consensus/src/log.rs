@@ -221,6 +221,11 @@ impl SigningLog {
         state.guard().duties().map(|(duty, root)| (*duty, *root)).collect()
     }
 
+    /// Returns the number of duties that are bound in this replica's applied state.
+    pub fn live_duties(&self) -> usize {
+        self.inner.state.read().guard().live_duties()
+    }
+
     /// Returns the head of the audit trail in this replica's applied state, which is the number of records and the hash that
     /// covers them all.
     pub fn audit_head(&self) -> AuditHead {

@@ -13,6 +13,7 @@ pub(crate) mod one_builder;
 pub(crate) mod relayed;
 pub(crate) mod rollup;
 mod signature_register;
+pub(crate) mod slot_quota;
 pub(crate) mod submission;
 pub(crate) mod votes;
 
@@ -250,7 +251,7 @@ impl ReplicatedState {
             }
             Command::Family(family) => StateMachineReply::Family(self.declare(*family)),
             Command::Hold(hold) => StateMachineReply::Held(self.hold(hold, index)),
-            Command::HoldWithLogin(hold, _) if self.rules < RulesVersion::LOGINS => {
+            Command::HoldWithLogin(hold, _) if self.rules < RulesVersion::LOGINS_AND_TIME => {
                 StateMachineReply::Held(self.hold(hold, index))
             }
             Command::HoldWithLogin(hold, login) => {
@@ -355,7 +356,7 @@ impl ReplicatedState {
             checksummed::encode(&record)
         } else if self.rules < RulesVersion::VOTES {
             checksummed::encode(&(record, self.family, &self.holders))
-        } else if self.rules < RulesVersion::LOGINS {
+        } else if self.rules < RulesVersion::LOGINS_AND_TIME {
             checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy))
         } else {
             checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy, self.holders.logins(), self.rollup))
@@ -385,7 +386,7 @@ impl ReplicatedState {
         } else if version < RulesVersion::VOTES {
             let (record, family, holders) = checksummed::decode(bytes)?;
             (record, family, holders, VotePolicy::default(), None)
-        } else if version < RulesVersion::LOGINS {
+        } else if version < RulesVersion::LOGINS_AND_TIME {
             let (record, family, holders, vote_policy) = checksummed::decode(bytes)?;
             (record, family, holders, vote_policy, None)
         } else {

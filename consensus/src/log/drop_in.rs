@@ -20,6 +20,7 @@ use crate::state::ReplicatedState;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken};
 use crate::state::one_builder::BuilderRefusal;
 use crate::state::relayed::RelayedRequest;
+use crate::state::slot_quota::QuotaRefusal;
 use crate::state::submission;
 use crate::view::MemberView;
 
@@ -207,6 +208,12 @@ impl DropIn {
     /// claim of the first block yet.
     pub fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
         self.log.inner.state.read().builder_refusal(hold)
+    }
+
+    /// Returns the reason why the slot has no room for the duty in `hold`, if there is one. The leader reports this case as
+    /// [`HoldRefusal::Held`] too.
+    pub fn quota_refusal(&self, hold: &HoldRequest) -> Option<QuotaRefusal> {
+        self.log.inner.state.read().quota_refusal(hold)
     }
 
     /// Checks whether a signature of `root` may be returned to an official node now. The duty must be bound to that root, the

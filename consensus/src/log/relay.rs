@@ -76,7 +76,7 @@ impl SigningLog {
     /// Writes an official node's claim to the log, if it passes the checks that only the leader makes.
     async fn submit_hold(&self, hold: HoldRequest, family: Family, deadline: Instant) -> Result<(), HoldError> {
         self.admit_hold(&hold, family.slots_ahead())?;
-        self.require_one_builder(&hold, deadline).await?;
+        self.require_allowed(&hold, deadline).await?;
         Ok(self.inner.writer.submit(submission::hold(hold, self.rules()), deadline).await??)
     }
 
@@ -87,12 +87,15 @@ impl SigningLog {
         if matches!(confirmed, Ok(Ok(_))) { Ok(()) } else { Err(self.inner.writer.not_leader()) }
     }
 
-    /// Refuses a claim that would let a second official node build the slot (safety rule R28).
+    /// Refuses a claim that would let a second official node build the slot (safety rule R28), or for which the slot has no room.
     ///
     /// The refusal is reported as [`HoldRefusal::Held`] (another node holds the duty), because relaying replicas of every release
     /// can decode that variant.
-    async fn require_one_builder(&self, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
-        let is_allowed = || self.inner.state.read().keeps_one_builder(hold);
+    async fn require_allowed(&self, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
+        let is_allowed = || {
+            let state = self.inner.state.read();
+            state.keeps_one_builder(hold) && state.quota_refusal(hold).is_none()
+        };
         if is_allowed() {
             return Ok(());
         }

@@ -11,11 +11,12 @@ use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, St
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
-const PERSISTENT_REFUSALS: [&str; 10] = [
+const PERSISTENT_REFUSALS: [&str; 11] = [
     "unbound",
     "native",
     "released",
     "same_hash",
+    "quota",
     "keystore",
     "statement",
     "parameters",

@@ -93,7 +93,7 @@ impl SigningService {
                 // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node
                 // holds the duty, or why no node may have it.
                 Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
-                    if let Some(refusal) = self.builder_refusal(&hold, &root) {
+                    if let Some(refusal) = self.leaders_refusal(&hold, &root) {
                         return Ok(InsertOutcome::Refused(refusal));
                     }
                 }
@@ -132,14 +132,15 @@ impl SigningService {
         }
     }
 
-    /// Returns a refusal if the official node in `hold` may not claim the duty because only one node may build a slot (safety
-    /// rule R28).
+    /// Returns a refusal if the official node in `hold` may not claim the duty because the slot has no room for it, or because
+    /// only one node may build a slot (safety rule R28).
     ///
     /// If the guard also refuses the duty, the guard's refusal is returned instead, because its message names a fix.
-    fn builder_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
-        let of_builder = self.log.builder_refusal(hold)?;
+    fn leaders_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
+        let of_quota = self.log.quota_refusal(hold).map(FinalRefusal::of_quota);
+        let of_leader = of_quota.or_else(|| self.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
         let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
-        Some(of_guard.unwrap_or_else(|| FinalRefusal::of_builder(&of_builder)))
+        Some(of_guard.unwrap_or(of_leader))
     }
 
     /// Checks whether the official node that holds a duty has gone longer than `SILENT_HOLDER_TIMEOUT` without reporting a

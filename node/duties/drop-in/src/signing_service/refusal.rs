@@ -1,6 +1,6 @@
 //! Describes permanent refusals of a duty in messages for operators.
 
-use ollin_consensus::{BuilderRefusal, HoldRefusal, Refusal};
+use ollin_consensus::{BuilderRefusal, HoldRefusal, QuotaRefusal, Refusal};
 use ollin_protocol::units::Slot;
 
 /// A refusal of an official node's duty that no retry can overcome, with a message for the operator.
@@ -19,6 +19,10 @@ impl FinalRefusal {
 
     pub(super) fn of_builder(refusal: &BuilderRefusal) -> Self {
         Self { reason: "builder", text: refusal.to_string() }
+    }
+
+    pub(super) fn of_quota(refusal: QuotaRefusal) -> Self {
+        Self { reason: "quota", text: refusal.to_string() }
     }
 
     /// Converts a refusal from the log into a final refusal. Returns `None` if the refusal may be temporary, or if another claim
