@@ -200,6 +200,7 @@ impl StatusFeed {
         {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
+        status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });

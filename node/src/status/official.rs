@@ -38,9 +38,9 @@ pub(super) fn section(
     let family = log.drop_in().family();
     let off = |_| {
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
-        PortActivitySnapshot { closed_because, nodes: Vec::new(), refusals: Vec::new(), asked_early: None }
+        PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
     };
-    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early } =
+    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, .. } =
         activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
@@ -82,6 +82,15 @@ pub(super) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<Statu
         )
     });
     closed.chain(refused).chain(early).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
+}
+
+/// Returns the status warnings about the logins of official nodes.
+pub(super) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarning> {
+    let revoked = activity.all_revoked.then(|| {
+        let message = "OLLIN_PORTS_SECRET_FILE names no node, so no node can sign here: write a line `NAME SECRET` for each";
+        StatusWarning { code: "secrets_revoked".to_owned(), message: message.to_owned() }
+    });
+    revoked.into_iter().collect()
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.

@@ -82,7 +82,7 @@ fn warning(warning: &Value) -> Option<CheckResult> {
         // Skip these warnings, because the doctor's own checks cover them.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
         "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Diagnosis::Hindered,
-        "missed_duties" | "not_reached" => Diagnosis::Hindered,
+        "missed_duties" | "not_reached" | "secrets_revoked" => Diagnosis::Hindered,
         _ => Diagnosis::ReplicaWarns,
     };
     Some(diagnosis.with_message(format!("{code}: {message}")))

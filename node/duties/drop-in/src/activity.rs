@@ -24,7 +24,7 @@ const EARLY_CLAIM_RETENTION: Duration = Duration::from_secs(3600);
 pub struct PortActivity(Arc<Mutex<ActivityTable>>);
 
 /// A point-in-time copy of the [`PortActivity`] at the database and signer ports.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PortActivitySnapshot {
     /// The reason why the ports are closed, or `None` while they accept connections.
     pub closed_because: Option<String>,
@@ -34,6 +34,8 @@ pub struct PortActivitySnapshot {
     /// The time by which an official node recently claimed a duty too early, according to this leader's clock. It suggests that
     /// the node's clock and the leader's clock differ. `None` if no claim was early in the last hour.
     pub asked_early: Option<Duration>,
+    /// True if the secrets file names no node, so that nobody can log in.
+    pub all_revoked: bool,
 }
 
 /// An official node that has sent a request to this replica.
@@ -66,6 +68,7 @@ struct ActivityTable {
     nodes_with_metrics: BTreeSet<String>,
     refusals: BTreeMap<&'static str, RefusalCounter>,
     early: Option<(Duration, Instant)>,
+    all_revoked: bool,
 }
 
 struct RefusalCounter {
@@ -89,6 +92,7 @@ impl PortActivity {
             nodes: book.nodes.iter().map(|(node, at)| NodeLastSeen { node: node.clone(), ago: at.elapsed() }).collect(),
             refusals: book.refusals.iter().map(refusals).collect(),
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
+            all_revoked: book.all_revoked,
         }
     }
 
@@ -99,6 +103,13 @@ impl PortActivity {
             _ if because == before => {}
             Some(reason) => tracing::warn!(reason, "the ports for official nodes are closed"),
             None => tracing::info!("the ports for official nodes are open"),
+        }
+    }
+
+    pub(crate) fn set_all_revoked(&self, all_revoked: bool) {
+        let before = std::mem::replace(&mut self.0.lock().all_revoked, all_revoked);
+        if all_revoked && !before {
+            tracing::warn!("OLLIN_PORTS_SECRET_FILE names no node: all secrets are revoked, and no node can sign here");
         }
     }
 
@@ -153,6 +164,7 @@ impl Default for ActivityTable {
             nodes_with_metrics: BTreeSet::new(),
             refusals: BTreeMap::new(),
             early: None,
+            all_revoked: false,
         }
     }
 }

@@ -63,9 +63,12 @@ impl PortsConfig {
     /// Validates the secrets file and the TLS files as startup would, without binding the addresses.
     ///
     /// # Errors
-    /// Returns a [`PortsError`] if a required setting is missing or a file cannot be used.
+    /// Returns a [`PortsError`] if a required setting is missing or a file cannot be used. A secrets file that names no node is
+    /// an error too, although a replica starts with it.
     pub fn check(&self) -> Result<(), PortsError> {
-        self.access().map(drop)
+        let is_revoked = self.access()?.secrets.is_some_and(|secrets| secrets.is_empty());
+        let revoking = self.secret_file.clone().filter(|_| is_revoked);
+        revoking.map_or(Ok(()), |path| Err(PortsError::Secrets { path, source: SecretsError::Empty }))
     }
 
     pub(crate) fn access(&self) -> Result<AccessControl, PortsError> {

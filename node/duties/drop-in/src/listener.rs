@@ -137,6 +137,7 @@ impl AccessControl {
                 let what = format!("the changed OLLIN_PORTS_SECRET_FILE, so the previous secrets stay in effect: {error}");
                 activity.record_refusal("secret_file", &what);
             }
+            activity.set_all_revoked(self.secrets.as_ref().is_some_and(Secrets::is_empty));
         }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use alloy_primitives::{B256, keccak256};
 use ollin_consensus::LoginName;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
 use subtle::ConstantTimeEq;
 
@@ -21,6 +21,8 @@ pub(crate) struct Secrets {
     path: PathBuf,
     max_logins: usize,
     logins: RwLock<BTreeMap<String, Login>>,
+    /// The hash of the file's content at the last read, if that content named no node.
+    without_logins: Mutex<Option<B256>>,
 }
 
 /// A node's name and secret, from one line of the secrets file. The type does not implement `Debug`, so that no log line can
@@ -51,19 +53,27 @@ pub enum SecretsError {
 }
 
 impl Secrets {
-    /// Loads a secrets file that may hold up to `most_logins` secrets.
+    /// Loads a secrets file that may hold up to `most_logins` secrets. With a file of comments only, nobody can log in.
     pub(crate) fn open(path: &Path, most_logins: usize) -> Result<Self, SecretsError> {
-        let secrets = Self { path: path.to_owned(), max_logins: most_logins, logins: RwLock::default() };
+        let secrets =
+            Self { path: path.to_owned(), max_logins: most_logins, logins: RwLock::default(), without_logins: Mutex::default() };
         secrets.refresh()?;
         Ok(secrets)
     }
 
     /// Reloads the file. On an error the previous logins stay in effect, so that a half-written file does not cause a missed
     /// duty.
+    ///
+    /// A file that names no node revokes all logins, but only at the second read in a row that finds the same content. A file
+    /// that is still being written may so far consist of its first comment.
     pub(crate) fn refresh(&self) -> Result<(), SecretsError> {
+        let before = self.without_logins.lock().take();
         let mut bytes = Vec::new();
         if File::open(&self.path)?.take(MAX_FILE_BYTES.into()).read_to_end(&mut bytes)? == usize::from(MAX_FILE_BYTES) {
             return Err(SecretsError::TooLong);
+        }
+        if bytes.is_empty() {
+            return Err(SecretsError::Empty);
         }
         let login = |(name, secret): (&str, &str)| {
             let known = self.login(name).filter(|known| known.digest == keccak256(secret));
@@ -72,6 +82,13 @@ impl Secrets {
         let lines = parse(ollin_text::decode(&bytes)?)?;
         if lines.len() > self.max_logins {
             return Err(SecretsError::TooMany { found: lines.len(), most: self.max_logins });
+        }
+        if lines.is_empty() {
+            let content = Some(keccak256(&bytes));
+            *self.without_logins.lock() = content;
+            if content != before {
+                return Ok(());
+            }
         }
         let logins = lines.into_iter().map(login).collect();
         *self.logins.write() = logins;
@@ -91,6 +108,11 @@ impl Secrets {
     pub(crate) fn login_with(&self, secret: &str) -> Option<Login> {
         let digest = keccak256(secret);
         self.logins.read().values().find(|login| login.digest.ct_eq(digest.as_slice()).into()).cloned()
+    }
+
+    /// Checks whether the file names no node, so that nobody can log in.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.logins.read().is_empty()
     }
 
     pub(crate) fn logins(&self) -> Vec<Login> {
@@ -153,7 +175,7 @@ fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
         };
         return Err(SecretsError::Line { line, rule });
     }
-    if secrets.is_empty() { Err(SecretsError::Empty) } else { Ok(secrets) }
+    Ok(secrets)
 }
 
 #[cfg(test)]
@@ -182,6 +204,24 @@ mod tests {
     }
 
     #[test]
+    fn a_file_that_names_no_node_revokes_all_secrets_at_its_second_read_unless_it_has_no_bytes() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let (listed, commented) = (format!("node-1 {OLD}\n"), format!("# node-1 {OLD}\n"));
+        std::fs::write(file.path(), &listed).unwrap();
+        let secrets = Secrets::open(file.path(), 1).unwrap();
+        let is_valid_after = |text: &str| {
+            std::fs::write(file.path(), text).unwrap();
+            assert_eq!(secrets.refresh().is_err(), text.is_empty());
+            secrets.login("node-1").is_some()
+        };
+        for revoking in [&commented, "\n", "\u{feff}# none\r\n"] {
+            assert_eq!([&listed, revoking, revoking].map(is_valid_after), [true, true, false], "{revoking:?}");
+        }
+        assert_eq!([&listed, "", "", "# a", "# ab", "", "# ab"].map(is_valid_after), [true; 7], "the file is being written");
+        assert!(Secrets::open(file.path(), 1).unwrap().is_empty(), "a restart keeps the secrets revoked");
+    }
+
+    #[test]
     fn a_fault_names_line_and_rule_and_no_word_of_the_file() {
         let faults = [
             (OLD.to_owned(), "line 1: expected"),
@@ -189,7 +229,6 @@ mod tests {
             (format!("a {OLD}\nb \"{OLD}\""), "line 2: a secret"),
             (format!("a: {OLD}"), "line 1: a name"),
             (format!("a {NEW}\na {OLD}"), "line 2: its name"),
-            ("# none".to_owned(), "no node"),
         ];
         for (text, expected) in faults {
             let said = parse(&text).unwrap_err().to_string();

@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use crate::config::PortsError;
-use crate::secrets::Secrets;
+use crate::secrets::{Secrets, SecretsError};
 
 /// The maximum number of secrets in a companion's secrets file: the node's secret, and a second one during rotation.
 const MAX_SECRETS: usize = 2;
@@ -81,6 +81,7 @@ impl CompanionConfig {
 
     pub(super) fn secrets(&self) -> Result<Secrets, PortsError> {
         Secrets::open(&self.secret_file, MAX_SECRETS)
+            .and_then(|secrets| if secrets.is_empty() { Err(SecretsError::Empty) } else { Ok(secrets) })
             .map_err(|source| PortsError::Secrets { path: self.secret_file.clone(), source })
     }
 

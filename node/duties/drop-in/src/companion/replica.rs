@@ -112,7 +112,8 @@ impl ReplicaClient {
             self.signer.retain(&logins);
             let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
             // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
-            self.note_probe(outcomes.into_iter().reduce(Result::or).and_then(Result::err));
+            let revoked = || Err(ForwardFailure::misconfigured("this companion's OLLIN_PORTS_SECRET_FILE names no node"));
+            self.note_probe(outcomes.into_iter().reduce(Result::or).unwrap_or_else(revoked).err());
         }
     }
 
