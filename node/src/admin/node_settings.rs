@@ -34,10 +34,13 @@ pub(super) fn companion(ports: &PortsConfig, view: &ClusterView) -> Option<Compa
     settings.extend(ports.signer_port.map(|port| format!("OLLIN_REPLICA_SIGNER_PORT={port}")));
     settings.push(format!("OLLIN_DATABASE_NAME={database}"));
     settings.extend(["OLLIN_PORTS_AUTHORITY=ca.pem", "OLLIN_PORTS_SECRET_FILE=secret"].map(String::from));
+    let signer_url =
+        |path| ports.signer_port.map(|_| format!("http://127.0.0.1:{}/{path}", CompanionConfig::DEFAULT_SIGNER_PORT));
     Some(CompanionSetup {
         settings,
         database_url: format!("postgresql://NAME:SECRET@127.0.0.1:{}/{database}", CompanionConfig::DEFAULT_DATABASE_PORT),
-        signer_url: ports.signer_port.map(|_| format!("http://127.0.0.1:{}/SECRET", CompanionConfig::DEFAULT_SIGNER_PORT)),
+        signer_token_url: signer_url("TOKEN"),
+        signer_url: signer_url("SECRET"),
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ollin_consensus::{SigningLog, Usage};
+use ollin_consensus::{RulesVersion, SigningLog, Usage};
 use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
@@ -40,7 +40,7 @@ pub(super) fn section(
         let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
         PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
     };
-    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, .. } =
+    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, exposed_logins, .. } =
         activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
     nodes.sort_by_key(|node| node.ago);
     let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
@@ -62,7 +62,29 @@ pub(super) fn section(
         refusals: refusals.into_iter().map(refusal).collect(),
         asked_early_ms: asked_early.map(millis),
         looks_for_foreign: chain.is_some_and(|chain| chain.l1.is_some()),
+        advice: advice(family.map(|_| log.rules()), exposed_logins.len()),
     })
+}
+
+/// Returns the advice for a cluster that signs for official nodes under the version `rules`. `exposed_secrets` is the number of
+/// secrets that nodes have used in their signer's URL.
+fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarning> {
+    let needed = RulesVersion::LOGINS;
+    let upgrade = rules.filter(|version| *version < needed).map(|version| {
+        let message = format!(
+            "version {version} of the rules is in force. Until `ollin cluster upgrade` has reached version {needed}, a node can \
+             continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
+        );
+        ("rules_for_logins", message)
+    });
+    let exposed = (exposed_secrets > 0).then(|| {
+        let message = format!(
+            "{exposed_secrets} of the nodes' secrets stand in a signer's URL, which an official node logs, so a reader of that log \
+             can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
+        );
+        ("secret_in_url", message)
+    });
+    upgrade.into_iter().chain(exposed).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
 }
 
 /// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and

@@ -7,6 +7,7 @@ use anyhow::Result;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
+use sha2::{Digest, Sha256};
 
 /// The host name that all test replicas share. Test clients are given the replicas' IP addresses directly, so the name is never
 /// looked up in DNS.
@@ -22,7 +23,7 @@ pub struct NodeAccess {
     /// The signer port, or `None` if the node holds its own keys.
     pub signer_port: Option<u16>,
     pub user: String,
-    /// The database password, which is also the path in the signer's URL.
+    /// The database password. The signer port accepts it as the path too.
     pub secret: String,
     pub database: String,
     /// The path of the CA certificate that verifies the servers, or `None` to connect without TLS.
@@ -37,6 +38,11 @@ impl NodeAccess {
         let Self { user, secret, database_port, database, .. } = self;
         let tls = self.authority.as_ref().map(|file| format!("?sslmode=verify-full&sslrootcert={}", file.display()));
         format!("postgresql://{user}:{secret}@{}:{database_port}/{database}{}", self.hosts[0], tls.unwrap_or_default())
+    }
+
+    /// Returns the token for the signer's URL, computed as the manual describes it.
+    pub fn signer_token(&self) -> String {
+        alloy::hex::encode(Sha256::digest(format!("ollin-signer-token:{}", self.secret)))
     }
 
     pub(super) fn tls(&self) -> Result<ClientConfig> {

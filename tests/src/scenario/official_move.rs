@@ -207,7 +207,7 @@ impl ManualRunner<'_> {
         let database = settings["OLLIN_DATABASE_NAME"].clone();
         let url = format!("VALIDATOR_HA_DATABASE_URL=postgresql://NAME:SECRET@127.0.0.1:15432/{database}\n");
         ensure!(
-            created.contains(&url) && created.contains("http://127.0.0.1:19000/SECRET"),
+            created.contains(&url) && created.contains("http://127.0.0.1:19000/TOKEN"),
             "other URLs than the page's: {created}"
         );
         let secret = std::fs::read_to_string(folder.join("secret"))?.split_whitespace().nth(1).context("no secret")?.to_owned();

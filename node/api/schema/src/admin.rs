@@ -180,7 +180,11 @@ pub struct CompanionSetup {
     pub settings: Vec<String>,
     /// The value for the node's `VALIDATOR_HA_DATABASE_URL`.
     pub database_url: String,
-    /// The value for `remoteSigner` in the node's keystore. Absent if the nodes hold their own keys.
+    /// The value for `remoteSigner` in the node's keystore, in which `TOKEN` stands for the node's signer token. Absent if the
+    /// nodes hold their own keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signer_token_url: Option<String>,
+    /// The same URL with `SECRET` in place of the token. It works too, but a node would write the secret into its log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signer_url: Option<String>,
 }

@@ -126,8 +126,11 @@ fn print_companion(companion: &CompanionSetup) {
     outln!("# `secret` with that node's line `NAME SECRET`.\n{}", companion.settings.join("\n"));
     outln!("\n# Give the node these, with its own NAME and SECRET. With Compose, write `ollin-companion` in place of 127.0.0.1.");
     outln!("VALIDATOR_HA_DATABASE_URL={}", companion.database_url);
-    if let Some(url) = &companion.signer_url {
+    if let Some(url) = companion.signer_token_url.as_ref().or(companion.signer_url.as_ref()) {
         outln!("# In its keystore: \"remoteSigner\": \"{url}\"");
+    }
+    if companion.signer_token_url.is_some() {
+        outln!("# This command prints the node's TOKEN: printf 'ollin-signer-token:%s' SECRET | sha256sum | cut -c 1-64");
     }
 }
 

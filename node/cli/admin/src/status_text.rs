@@ -106,6 +106,9 @@ fn official_nodes(text: &mut StatusTextBuilder, section: &OfficialNodesSection) 
     if !section.looks_for_foreign {
         text.line("evidence", "foreign signatures are not looked for: this replica cannot read the rollup's checkpoints");
     }
+    for advice in &section.advice {
+        text.line("advice", &advice.message);
+    }
     let nodes = section.nodes.iter().map(|node| vec![node.node.clone(), date(node.last_asked_ms / 1000)]);
     text.table("asked here", &["node", "last"], &nodes.collect::<Vec<_>>());
     let refusals = section

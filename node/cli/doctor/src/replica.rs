@@ -55,6 +55,8 @@ pub(crate) fn examine(settings: &DoctorSettings, status: &RawClusterStatus, tips
     // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
     let warnings = status.list("/warnings").iter().filter(|warning| settings.p2p.is_none() || warning["code"] != "no_peers");
     lines.extend(warnings.filter_map(warning));
+    let advice = status.list("/official_nodes/advice").iter().filter_map(|advice| advice["message"].as_str());
+    lines.extend(advice.map(|message| Diagnosis::SaferSetup.with_message(message)));
     lines.extend(status.list("/members").iter().filter_map(|member| check_reachable(status, member)));
     lines.extend(tips.and_then(|tips| check_sync(&status.0, &tips)));
     lines.push(versions(status));

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use ollin_consensus::MemberKind;
 use ollin_consensus::certificates::{self, NewReplica};
-use ollin_drop_in::{CompanionConfig, database_name};
+use ollin_drop_in::{CompanionConfig, database_name, signer_token};
 use ollin_protocol::units::ReplicaId;
 use sha2::{Digest, Sha256};
 
@@ -146,8 +146,8 @@ fn write_node_files(folder: &Path, arguments: &InitArgs, node: &Node<'_>, databa
         ),
     ];
     if has_signer {
-        let port = CompanionConfig::DEFAULT_SIGNER_PORT;
-        lines.push(format!("# In the node's keystore, write \"remoteSigner\": \"http://{companion}:{port}/{secret}\"."));
+        let (port, token) = (CompanionConfig::DEFAULT_SIGNER_PORT, signer_token(secret));
+        lines.push(format!("# In the node's keystore, write \"remoteSigner\": \"http://{companion}:{port}/{token}\"."));
     }
     write_file(&folder.join("node.env"), FILE_MODE, lines.join("\n") + "\n")
 }

@@ -36,6 +36,8 @@ pub struct PortActivitySnapshot {
     pub asked_early: Option<Duration>,
     /// True if the secrets file names no node, so that nobody can log in.
     pub all_revoked: bool,
+    /// The logins whose secret a node has used in its signer's URL.
+    pub exposed_logins: Vec<String>,
 }
 
 /// An official node that has sent a request to this replica.
@@ -69,6 +71,7 @@ struct ActivityTable {
     refusals: BTreeMap<&'static str, RefusalCounter>,
     early: Option<(Duration, Instant)>,
     all_revoked: bool,
+    exposed_logins: Vec<String>,
 }
 
 struct RefusalCounter {
@@ -93,6 +96,7 @@ impl PortActivity {
             refusals: book.refusals.iter().map(refusals).collect(),
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
             all_revoked: book.all_revoked,
+            exposed_logins: book.exposed_logins.clone(),
         }
     }
 
@@ -110,6 +114,17 @@ impl PortActivity {
         let before = std::mem::replace(&mut self.0.lock().all_revoked, all_revoked);
         if all_revoked && !before {
             tracing::warn!("OLLIN_PORTS_SECRET_FILE names no node: all secrets are revoked, and no node can sign here");
+        }
+    }
+
+    pub(crate) fn set_exposed_logins(&self, logins: Vec<String>) {
+        let before = std::mem::replace(&mut self.0.lock().exposed_logins, logins.clone());
+        for login in logins.iter().filter(|login| !before.contains(login)) {
+            tracing::warn!(
+                login,
+                "a node has its secret in its signer's URL, which it logs: replace the secret, and write its signer token into \
+                 the URL (docs/official-nodes.md)"
+            );
         }
     }
 
@@ -165,6 +180,7 @@ impl Default for ActivityTable {
             refusals: BTreeMap::new(),
             early: None,
             all_revoked: false,
+            exposed_logins: Vec::new(),
         }
     }
 }

@@ -3,6 +3,9 @@
 /// The name by which a companion identifies itself: as `application_name` at the database port, and as `User-Agent` at the signer
 /// port.
 pub(crate) const COMPANION_NAME: &str = "ollin-companion";
+/// The HTTP header with which a companion reports that its node has used the secret in its signer's URL. A replica cannot see
+/// that otherwise, because a companion always sends the secret.
+pub(crate) const EXPOSED_SECRET_HEADER: &str = "ollin-secret-in-url";
 
 /// The kind of client on a connection, as the client declares it.
 ///

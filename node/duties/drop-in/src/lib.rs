@@ -45,4 +45,5 @@ pub use config::{PortsConfig, PortsError};
 pub use database::database_name;
 pub use drain::DRAIN_TIMEOUT;
 pub use ports::Ports;
+pub use secrets::signer_token;
 pub use signing_service::PortsContext;

@@ -138,6 +138,7 @@ impl AccessControl {
                 activity.record_refusal("secret_file", &what);
             }
             activity.set_all_revoked(self.secrets.as_ref().is_some_and(Secrets::is_empty));
+            activity.set_exposed_logins(self.secrets.iter().flat_map(Secrets::exposed).collect());
         }
     }
 }

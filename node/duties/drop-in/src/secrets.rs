@@ -5,15 +5,20 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use alloy_primitives::{B256, keccak256};
+use alloy_primitives::{B256, hex, keccak256};
 use ollin_consensus::LoginName;
 use parking_lot::{Mutex, RwLock};
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, gen_salted_password};
+use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 /// The size limit of the secrets file, which is enough for hundreds of nodes.
 const MAX_FILE_BYTES: u16 = u16::MAX;
+/// The text that is hashed together with a secret to give its signer token. Tokens are in operators' keystores, so it must never
+/// change.
+const TOKEN_LABEL: &str = "ollin-signer-token:";
 
 /// The names and secrets with which official nodes may log in, from the last valid version of the secrets file. All connections
 /// share them, behind a lock that is held for a single lookup.
@@ -33,6 +38,11 @@ pub(crate) struct Login {
     /// The plaintext secret, which a companion needs to log in at the replicas.
     secret: Arc<str>,
     digest: B256,
+    /// The hash of the secret's signer token.
+    token_digest: B256,
+    /// True once a node has used the secret itself in its signer's URL, which official nodes write into their logs. All clones
+    /// share the flag, and it lasts until the secret is replaced.
+    is_exposed: Arc<AtomicBool>,
     salt: [u8; 16],
     salted: Arc<[u8]>,
 }
@@ -110,6 +120,17 @@ impl Secrets {
         self.logins.read().values().find(|login| login.digest.ct_eq(digest.as_slice()).into()).cloned()
     }
 
+    /// Returns the login that has this signer token, if any.
+    pub(crate) fn login_with_token(&self, token: &str) -> Option<Login> {
+        let digest = keccak256(token);
+        self.logins.read().values().find(|login| login.token_digest.ct_eq(digest.as_slice()).into()).cloned()
+    }
+
+    /// Returns the names of the logins whose secret a node has used in its signer's URL.
+    pub(crate) fn exposed(&self) -> Vec<String> {
+        self.logins.read().values().filter(|login| login.is_exposed()).map(|login| login.name().to_owned()).collect()
+    }
+
     /// Checks whether the file names no node, so that nobody can log in.
     pub(crate) fn is_empty(&self) -> bool {
         self.logins.read().is_empty()
@@ -124,7 +145,15 @@ impl Login {
     pub(crate) fn new(name: &str, secret: &str) -> Self {
         let salt: [u8; 16] = rand::random();
         let salted = gen_salted_password(secret, &salt, SCRAM_ITERATIONS).into();
-        Self { name: name.into(), secret: secret.into(), digest: keccak256(secret), salt, salted }
+        Self {
+            name: name.into(),
+            secret: secret.into(),
+            digest: keccak256(secret),
+            token_digest: keccak256(signer_token(secret)),
+            is_exposed: Arc::default(),
+            salt,
+            salted,
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -140,11 +169,27 @@ impl Login {
         &self.secret
     }
 
+    pub(crate) fn is_exposed(&self) -> bool {
+        self.is_exposed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn mark_exposed(&self) {
+        self.is_exposed.store(true, Ordering::Relaxed);
+    }
+
     /// Creates a login that no password matches. It stands in for an unknown user name, which then fails at the same step as a
     /// wrong password.
     pub(crate) fn decoy() -> Self {
         let salted = rand::random::<[u8; 32]>().into();
-        Self { name: "".into(), secret: "".into(), digest: B256::ZERO, salt: rand::random(), salted }
+        Self {
+            name: "".into(),
+            secret: "".into(),
+            digest: B256::ZERO,
+            token_digest: B256::ZERO,
+            is_exposed: Arc::default(),
+            salt: rand::random(),
+            salted,
+        }
     }
 
     pub(crate) fn scram(&self) -> ScramSecret {
@@ -156,6 +201,12 @@ impl PartialEq for Login {
     fn eq(&self, other: &Self) -> bool {
         (&self.name, self.digest) == (&other.name, other.digest)
     }
+}
+
+/// Returns the token that a node with this secret writes into its signer's URL. The token opens only the signer port, so whoever
+/// reads the URL in the node's log cannot claim a duty.
+pub fn signer_token(secret: &str) -> String {
+    hex::encode(Sha256::new().chain_update(TOKEN_LABEL).chain_update(secret).finalize())
 }
 
 fn parse(text: &str) -> Result<BTreeMap<&str, &str>, SecretsError> {
@@ -219,6 +270,16 @@ mod tests {
         }
         assert_eq!([&listed, "", "", "# a", "# ab", "", "# ab"].map(is_valid_after), [true; 7], "the file is being written");
         assert!(Secrets::open(file.path(), 1).unwrap().is_empty(), "a restart keeps the secrets revoked");
+    }
+
+    #[test]
+    fn a_signer_token_is_what_sha256sum_prints_and_is_not_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), format!("node-1 {OLD}")).unwrap();
+        let (secrets, token) = (Secrets::open(file.path(), 1).unwrap(), signer_token(OLD));
+        assert_eq!(token, "05f3b3af3c6127dc78a0a90e76ae7a3a2c405ad0338f4dd6e7cd99deb1ee4461");
+        assert!(secrets.login_with_token(&token).is_some());
+        assert!(secrets.login_with(&token).is_none() && secrets.login_with_token(OLD).is_none());
     }
 
     #[test]

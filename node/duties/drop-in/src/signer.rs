@@ -1,5 +1,5 @@
-//! Implements a replica's signer port, which serves Web3Signer's JSON-RPC over HTTP. A node authenticates by using its secret as
-//! the URL path.
+//! Implements a replica's signer port, which serves Web3Signer's JSON-RPC over HTTP. A node authenticates by using its signer
+//! token, or its secret, as the URL path.
 
 mod call;
 #[cfg(test)]

@@ -4,6 +4,8 @@ use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 use serde::{Deserialize, Serialize};
 
+use super::StatusWarning;
+
 /// The cluster's drop-in attesters, and the activity at this replica's database and signer ports since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfficialNodesSection {
@@ -28,6 +30,9 @@ pub struct OfficialNodesSection {
     /// True if this replica watches L1 for foreign signatures, that is, signatures by our attesters that have no claim in the
     /// signing log. It can do so only if the rollup uses the checkpoint format of Aztec 4.1.2.
     pub looks_for_foreign: bool,
+    /// The changes that would make this setup safer. Unlike warnings, they do not lower the replica's health.
+    #[serde(default)]
+    pub advice: Vec<StatusWarning>,
 }
 
 /// An official node that has sent a request to this replica.

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::failure::ForwardFailure;
 use super::pool::{ConnectionPool, ReplicaConnection};
 use super::replica::{ReplicaClient, ReplicaEndpoint};
-use crate::client_kind::COMPANION_NAME;
+use crate::client_kind::{COMPANION_NAME, EXPOSED_SECRET_HEADER};
 use crate::listener::ByteStream;
 use crate::secrets::Login;
 use crate::signer::ASK_ELSEWHERE;
@@ -61,7 +61,10 @@ impl ReplicaConnection for SignerConnection {
 
     async fn exchange(&mut self, body: Bytes) -> Result<SignerResponse, ForwardFailure> {
         let request = Request::post(format!("/{}", self.login.secret())).header(HOST, &self.host);
-        let request = request.header(USER_AGENT, COMPANION_NAME).header(CONTENT_TYPE, "application/json");
+        let mut request = request.header(USER_AGENT, COMPANION_NAME).header(CONTENT_TYPE, "application/json");
+        if self.login.is_exposed() {
+            request = request.header(EXPOSED_SECRET_HEADER, "true");
+        }
         self.sender.ready().await.map_err(ForwardFailure::broken)?;
         let response = self.sender.send_request(request.body(Full::new(body)).map_err(ForwardFailure::broken)?).await;
         let (head, body) = response.map_err(ForwardFailure::broken)?.into_parts();

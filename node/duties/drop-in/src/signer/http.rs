@@ -1,5 +1,5 @@
-//! The HTTP layer of the signer port, shared by replicas and companions. It handles TLS, checks the secret in the URL path, and
-//! enforces the request limits.
+//! The HTTP layer of the signer port, shared by replicas and companions. It handles TLS, checks the token or secret in the URL
+//! path, and enforces the request limits.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::call::{MAX_BODY_BYTES, SignerCallError, error_body};
 use crate::activity::PortActivity;
-use crate::client_kind::ClientKind;
+use crate::client_kind::{ClientKind, EXPOSED_SECRET_HEADER};
 use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
 use crate::secrets::Login;
 
@@ -145,7 +145,13 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
                 kind,
             });
         };
-        let login = secrets.login_with(path.split('/').nth(1)?)?;
+        let credential = path.split('/').nth(1)?;
+        let by_secret = secrets.login_with(credential).inspect(|login| {
+            if kind == ClientKind::Direct || request.headers().contains_key(EXPOSED_SECRET_HEADER) {
+                login.mark_exposed();
+            }
+        });
+        let login = by_secret.or_else(|| secrets.login_with_token(credential))?;
         Some(Caller { name: login.name().to_owned(), login: Some(login), kind })
     }
 }
