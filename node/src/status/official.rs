@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ollin_consensus::{RulesVersion, SigningLog, Usage};
-use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, database_name};
+use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
 use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
@@ -112,7 +112,14 @@ pub(super) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarni
         let message = "OLLIN_PORTS_SECRET_FILE names no node, so no node can sign here: write a line `NAME SECRET` for each";
         StatusWarning { code: "secrets_revoked".to_owned(), message: message.to_owned() }
     });
-    revoked.into_iter().collect()
+    let shared = activity.shared_logins.iter().map(|SharedLogin { login, ids: [first, second] }| StatusWarning {
+        code: "shared_login".to_owned(),
+        message: format!(
+            "the nodes {first} and {second} both log in as {login}, so either could continue the other's slot by stating its id: \
+             give each node a line of its own in OLLIN_PORTS_SECRET_FILE"
+        ),
+    });
+    revoked.into_iter().chain(shared).collect()
 }
 
 /// Returns the releases of `family` whose SQL statements the database port supports.

@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ollin_consensus::{LoginName, NodeId};
 use parking_lot::Mutex;
+
+use crate::stated_ids::{SharedLogin, StatedIds};
 
 /// The maximum number of official nodes tracked. Nodes choose their own names, so beyond this limit the node that has been silent
 /// longest is dropped.
@@ -38,6 +41,8 @@ pub struct PortActivitySnapshot {
     pub all_revoked: bool,
     /// The logins whose secret a node has used in its signer's URL.
     pub exposed_logins: Vec<String>,
+    /// The logins that have recently stated two node ids.
+    pub shared_logins: Vec<SharedLogin>,
 }
 
 /// An official node that has sent a request to this replica.
@@ -72,6 +77,7 @@ struct ActivityTable {
     early: Option<(Duration, Instant)>,
     all_revoked: bool,
     exposed_logins: Vec<String>,
+    stated_ids: StatedIds,
 }
 
 struct RefusalCounter {
@@ -97,6 +103,7 @@ impl PortActivity {
             asked_early: book.early.filter(|(_, at)| at.elapsed() < EARLY_CLAIM_RETENTION).map(|(by, _)| by),
             all_revoked: book.all_revoked,
             exposed_logins: book.exposed_logins.clone(),
+            shared_logins: book.stated_ids.shared(Instant::now()),
         }
     }
 
@@ -125,6 +132,13 @@ impl PortActivity {
                 "a node has its secret in its signer's URL, which it logs: replace the secret, and write its signer token into \
                  the URL (docs/official-nodes.md)"
             );
+        }
+    }
+
+    /// Records the id that a node has stated with its login, if it has a login.
+    pub(crate) fn record_stated_id(&self, login: Option<&LoginName>, id: &NodeId) {
+        if let Some(login) = login {
+            self.0.lock().stated_ids.record(login, id, Instant::now());
         }
     }
 
@@ -181,6 +195,7 @@ impl Default for ActivityTable {
             early: None,
             all_revoked: false,
             exposed_logins: Vec::new(),
+            stated_ids: StatedIds::default(),
         }
     }
 }

@@ -38,6 +38,7 @@ mod ports;
 mod secrets;
 mod signer;
 mod signing_service;
+mod stated_ids;
 
 pub use activity::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary};
 pub use companion::{Companion, CompanionConfig, CompanionError, InvalidReplicaHost, RenderMetrics, ReplicaHost};
@@ -47,3 +48,4 @@ pub use drain::DRAIN_TIMEOUT;
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::PortsContext;
+pub use stated_ids::SharedLogin;

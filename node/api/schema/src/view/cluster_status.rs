@@ -104,9 +104,10 @@ impl ClusterStatus {
             official.nodes.clear();
             official.refusals.clear();
         }
-        // Hide these messages, because errors from L1 endpoints and remote signers contain host names.
+        // Hide these messages, because errors from L1 endpoints and remote signers contain host names, and warnings about
+        // official nodes quote what those have sent.
         for warning in &mut summary.warnings {
-            if ["signer", "archiver", "archive_copy", "official_refused"].contains(&warning.code.as_str()) {
+            if ["signer", "archiver", "archive_copy", "official_refused", "shared_login"].contains(&warning.code.as_str()) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
             }
         }

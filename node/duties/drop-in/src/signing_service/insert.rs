@@ -51,7 +51,12 @@ impl SigningService {
     /// leader, no quorum, or a slot beyond the horizon.
     pub(crate) async fn insert(&self, insert: &InsertRequest) -> Result<InsertOutcome, HoldError> {
         self.record_request(&insert.node);
+        self.activity.record_stated_id(insert.login.as_ref(), &insert.node);
         let inserted = self.decide(insert).await?;
+        // The duty's holder may use another replica, so only the log shows whether it has the same login.
+        if let Some(holder) = self.log.record(&insert.duty).and_then(|record| record.holder) {
+            self.activity.record_stated_id(holder.login.as_ref(), &holder.node);
+        }
         let answer = match &inserted {
             InsertOutcome::Granted => "granted",
             InsertOutcome::Held(_) => "held",
@@ -93,7 +98,7 @@ impl SigningService {
                 // This replica has now caught up with the leader's state at the refusal. Its own state therefore shows which node
                 // holds the duty, or why no node may have it.
                 Err(LogError::Refused(HoldRefusal::Held | HoldRefusal::OtherRoot)) => {
-                    if let Some(refusal) = self.leaders_refusal(&hold, &root) {
+                    if let Some(refusal) = self.slot_refusal(&hold, &root) {
                         return Ok(InsertOutcome::Refused(refusal));
                     }
                 }
@@ -136,11 +141,11 @@ impl SigningService {
     /// only one node may build a slot (safety rule R28).
     ///
     /// If the guard also refuses the duty, the guard's refusal is returned instead, because its message names a fix.
-    fn leaders_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
-        let of_quota = self.log.quota_refusal(hold).map(FinalRefusal::of_quota);
-        let of_leader = of_quota.or_else(|| self.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
-        let of_guard = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
-        Some(of_guard.unwrap_or(of_leader))
+    fn slot_refusal(&self, hold: &HoldRequest, root: &SigningRoot) -> Option<FinalRefusal> {
+        let slot_is_full = self.log.quota_refusal(hold).map(FinalRefusal::of_quota);
+        let refusal = slot_is_full.or_else(|| self.log.builder_refusal(hold).as_ref().map(FinalRefusal::of_builder))?;
+        let guard_refusal = self.log.refusal(&hold.duty, root).and_then(|refusal| FinalRefusal::of(&refusal.into()));
+        Some(guard_refusal.unwrap_or(refusal))
     }
 
     /// Checks whether the official node that holds a duty has gone longer than `SILENT_HOLDER_TIMEOUT` without reporting a
