@@ -11,6 +11,7 @@ mod host;
 mod node_urls;
 mod nothing_to_import;
 mod server;
+mod whole_table;
 
 use std::path::Path;
 use std::process::{Command, Output};

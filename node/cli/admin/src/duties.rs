@@ -182,12 +182,21 @@ async fn take_over_table(arguments: &ImportArgs) -> Result<String, CliError> {
     let (table, schema_version) = postgres::preview(url, arguments.rollup).await?;
     let rehearsed = dry_run_import(arguments, &table, chain_id, schema_version).await;
     rehearsed.map_err(|refusal| refusal.with_advice("Nothing was changed in the database"))?;
-    let TableTakeover { table, writers } = postgres::take_over(url, table.rollup).await?;
+    let TableTakeover { table, writers, doubts } = postgres::take_over(url, table.rollup).await?;
     if writers.is_empty() {
         errln!("ollin: this table was locked before. If the nodes still sign, they use another database: do not continue");
     }
     let writers = if writers.is_empty() { "nobody had any".to_owned() } else { writers.join(", ") };
-    errln!("ollin: write privileges on validator_duties are revoked ({writers}): the official signers can no longer sign");
+    errln!(
+        "ollin: write privileges on validator_duties are revoked ({writers}): the nodes that use this table can no longer sign"
+    );
+    for doubt in doubts {
+        errln!("ollin: warning: {doubt}");
+    }
+    errln!(
+        "ollin: the import cannot tell the nodes' database from a restored backup or a promoted standby of it. Check that every \
+         node's VALIDATOR_HA_DATABASE_URL leads to this database"
+    );
     let (file, unproven) = table
         .to_interchange(chain_id)
         .map_err(|fault| invalid_table_refusal(fault).with_advice("Their write privileges stay revoked"))?;

@@ -7,6 +7,8 @@
 //! An official signer must write a row before it signs, so it cannot sign anything that the import did not read. If the
 //! connecting role cannot revoke the privileges, nothing is changed and nothing is read.
 
+mod origin;
+
 use alloy_primitives::Address;
 use ollin_guard::limit::MAX_IMPORTED_DUTIES;
 use ollin_protocol::official::Family;
@@ -20,9 +22,11 @@ use crate::refusal::CliError;
 /// The families of official nodes whose tables can be imported. The columns that the import reads are the same in both.
 const FAMILIES: [Family; 2] = [Family::V4, Family::V5];
 
-/// The SQL that starts each of the import's transactions by setting a lock timeout. The timeout is longer than any statement of
-/// an official node, so writes in progress can finish. Later writes queue behind the import's lock on the table.
-const SET_LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'";
+/// The SQL that starts each of the import's transactions. The lock timeout is longer than any statement of an official node, so
+/// writes in progress can finish. Later writes queue behind the import's lock on the table. With `row_security` off, a query
+/// fails if a policy would hide rows from it, even a policy that is created after the import has checked for one.
+const TRANSACTION_SETTINGS: &str =
+    "SET LOCAL lock_timeout = '30s'; SET LOCAL client_min_messages = 'warning'; SET LOCAL row_security = off";
 
 /// A query for the schema and the owner of the table `validator_duties`, the current role, and whether that role has the owner's
 /// privileges.
@@ -55,6 +59,8 @@ pub(super) struct TableTakeover {
     pub(super) table: OfficialDutyTable,
     /// The names of the roles whose write privileges were revoked, for display to the operator.
     pub(super) writers: Vec<String>,
+    /// The signs that official nodes may write to another table, for display to the operator.
+    pub(super) doubts: Vec<String>,
 }
 
 /// Reads the table `validator_duties` and its schema version, without changing anything. Fails if the connecting role could not
@@ -64,7 +70,7 @@ pub(super) async fn preview(url: &str, rollup: Option<Address>) -> Result<(Offic
         // Read from a single snapshot. Otherwise a row inserted between two queries could have a slot above the stop lines.
         let transaction =
             client.build_transaction().isolation_level(IsolationLevel::RepeatableRead).start().await.map_err(failed)?;
-        transaction.batch_execute(SET_LOCK_TIMEOUT).await.map_err(failed)?;
+        transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
         let (_, family) = check_table_ownership(&transaction).await?;
         Ok((read(&transaction, rollup, family).await?, family.schema_version()))
     })
@@ -85,17 +91,18 @@ async fn in_transaction(client: &mut Client, rollup: Address) -> Result<TableTak
     // that the lock waited for.
     let mut transaction =
         client.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await.map_err(failed)?;
-    transaction.batch_execute(SET_LOCK_TIMEOUT).await.map_err(failed)?;
+    transaction.batch_execute(TRANSACTION_SETTINGS).await.map_err(failed)?;
     let (schema, family) = check_table_ownership(&transaction).await?;
     let writers = lock_out(&transaction, &schema).await?;
     verify_writes_fail(&mut transaction).await?;
     let table = read(&transaction, Some(rollup), family).await?;
+    let doubts = origin::doubts(&transaction).await?;
     transaction.commit().await.map_err(failed)?;
-    Ok(TableTakeover { table, writers })
+    Ok(TableTakeover { table, writers, doubts })
 }
 
-/// Checks that the database has the official table and that the current role may revoke privileges on it. Returns the name of the
-/// table's schema and the family of the nodes that use it.
+/// Checks that the database has the whole official table, and that the current role may revoke privileges on it. Returns the
+/// name of the table's schema and the family of the nodes that use it.
 async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String, Family), CliError> {
     let found = transaction.query_opt(OWNER_QUERY, &[]).await.map_err(failed)?;
     let found = found.ok_or_else(|| refused("there is no table validator_duties in this database's search path".to_owned()))?;
@@ -106,6 +113,7 @@ async fn check_table_ownership(transaction: &Transaction<'_>) -> Result<(String,
              superuser"
         )));
     }
+    origin::require_whole_table(transaction).await?;
     let version = transaction.query_opt("SELECT max(version) FROM schema_version", &[]).await.map_err(failed)?;
     let version: Option<i32> = version.and_then(|row| row.get(0));
     let version = version.ok_or_else(|| {
