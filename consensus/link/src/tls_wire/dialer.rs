@@ -11,7 +11,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use ollin_protocol::units::ReplicaId;
 use parking_lot::Mutex as SyncMutex;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -114,7 +113,7 @@ impl Dialer {
         let replica = target.name;
         let config = self.inner.tls.client(target.fingerprint).map_err(|error| text(&error))?;
         let name = ServerName::try_from(server_name(replica)).map_err(|error| text(&error))?;
-        let stream = TcpStream::connect(&target.address).await.map_err(|error| text(&error))?;
+        let stream = ollin_tcp::connect(&target.address).await.map_err(|error| text(&error))?;
         stream.set_nodelay(true).map_err(|error| text(&error))?;
         let tls = TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|error| text(&error))?;
         let mut builder = Builder::new(TokioExecutor::new());

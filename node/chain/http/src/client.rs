@@ -1,12 +1,17 @@
 //! Creates HTTP clients, and decides which requests go through the proxy that the environment names.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::{Client, ClientBuilder, Proxy};
 use url::{Host, Url};
 
 use crate::redaction::redact;
+
+/// The default timeout for opening a connection. The client tries IPv6 and IPv4 side by side, and divides this time among the
+/// addresses of each version. Without it, a first address that drops packets would use up the whole request's time.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 static PROXIES: LazyLock<Proxies> = LazyLock::new(Proxies::from_environment);
 
@@ -28,7 +33,7 @@ struct NamedProxy {
 pub fn direct_client() -> ClientBuilder {
     // This fails if another part of the process has already installed a crypto provider. That provider works just as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder().no_proxy()
+    Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT)
 }
 
 /// Starts building a client that uses the environment's proxy, except for servers on this host and those in `NO_PROXY`.

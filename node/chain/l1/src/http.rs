@@ -136,5 +136,5 @@ pub(crate) async fn fetch(
 /// Creates the HTTP client for L1 endpoints, beacon nodes and file stores. It does not follow redirects, so requests go only to
 /// the configured URLs.
 pub(crate) fn http_client() -> Result<reqwest::Client, reqwest::Error> {
-    ollin_http::client_with_proxy().redirect(reqwest::redirect::Policy::none()).connect_timeout(Duration::from_secs(5)).build()
+    ollin_http::client_with_proxy().redirect(reqwest::redirect::Policy::none()).build()
 }

@@ -155,5 +155,5 @@ fn connections_to(port: u16) -> io::Result<usize> {
 }
 
 pub(crate) async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
-    timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?
+    timeout(CONNECT_TIMEOUT, ollin_tcp::connect(address)).await?
 }

@@ -80,7 +80,12 @@ struct RemoteSignerRpcError {
 /// Builds the HTTP client that is used for all remote signers. Proxies and redirects are disabled so that requests go only to the
 /// configured URL.
 pub(crate) fn client() -> Client {
-    ollin_http::direct_client().redirect(Policy::none()).build().expect("a TLS provider is installed")
+    // The signer's addresses share the time to connect, so it must be short enough for a second address to get its turn.
+    ollin_http::direct_client()
+        .connect_timeout(HEALTH_CHECK_TIMEOUT)
+        .redirect(Policy::none())
+        .build()
+        .expect("a TLS provider is installed")
 }
 
 impl RemoteSigner {

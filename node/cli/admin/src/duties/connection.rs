@@ -20,6 +20,8 @@ use settings::ConnectionSettings;
 
 /// The total time allowed for connecting to PostgreSQL, including the TLS handshake and the login.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that each of the server's addresses gets to answer before the next is tried, unless the URL sets `connect_timeout`.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Connects to the database, runs `work`, and closes the connection. Error messages never include the URL, because it may contain
 /// a password.
@@ -38,6 +40,9 @@ async fn connect(url: &str) -> Result<(Client, JoinHandle<Result<(), tokio_postg
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let ConnectionSettings { mut config, tls } = ConnectionSettings::read(url, &variable)?;
     let tls = tls.connector()?;
+    if config.get_connect_timeout().is_none() {
+        config.connect_timeout(ADDRESS_TIMEOUT);
+    }
     let (client, connection) = match config.connect(tls.clone()).await {
         // Where TLS is optional the nodes use none, so a server whose TLS is unusable works for them.
         Err(first) if config.get_ssl_mode() == SslMode::Prefer && first.code() != Some(&SqlState::INVALID_PASSWORD) => {

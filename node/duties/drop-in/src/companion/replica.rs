@@ -228,7 +228,7 @@ impl ReplicaClient {
 impl ReplicaEndpoint {
     /// Opens a TCP connection to one of the replica's ports.
     pub(super) async fn connect(&self, port: u16) -> Result<TcpStream, ForwardFailure> {
-        let connected = TcpStream::connect((self.host.to_string(), port)).await.and_then(set_socket_options);
+        let connected = ollin_tcp::connect((self.host.to_string(), port)).await.and_then(set_socket_options);
         connected.map_err(|error| ForwardFailure::broken(format!("cannot connect to port {port}: {error}")))
     }
 }
