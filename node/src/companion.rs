@@ -31,6 +31,7 @@ pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     telemetry::init(&settings.log)?;
+    crate::raise_open_file_limit();
     // One thread is enough. A companion only forwards bytes, which takes less time than waking a second thread.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let ended = runtime.block_on(serve(&settings));

@@ -70,6 +70,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 return Ok(ExitCode::SUCCESS);
             }
             telemetry::init(&config.log)?;
+            raise_open_file_limit();
             let (http, p2p) = (side_runtime("http")?, config.p2p.as_ref().map(|_| side_runtime("p2p")).transpose()?);
             let ended =
                 runtime()?.block_on(start::run(config, http.handle().clone(), p2p.as_ref().map(|p2p| p2p.handle().clone())));
@@ -96,6 +97,14 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Raises the soft limit on open files for a replica or a companion. The usual limit of 1,024 leaves little room for clients, and
+/// slows down reads from a large archive.
+fn raise_open_file_limit() {
+    if let Err(error) = ollin_tcp::open_files::raise_limit() {
+        tracing::warn!(%error, "the limit on open files could not be raised, so the ports keep fewer connections");
+    }
 }
 
 /// Loads a replica's settings, which may include downloading the network's file.

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use ollin_archiver::{Archiver, ArchiverHandle};
 use ollin_builder::BlockPolicy;
 use ollin_clock::{HeadFeed, HeadPoller, HorizonUpdater, Retention};
@@ -62,7 +61,6 @@ impl Engines<'_> {
         let Self { config, log, ref mut tasks, shutdown } = *self;
         let (basics, l1) = (reached.basics.clone(), reached.l1.clone());
         let (head, archiver) = if let (Some(l1), Some((genesis, _))) = (&l1, &reached.to_build) {
-            raise_open_file_limit();
             let directory = config.data_directory.join("archiver");
             ollin_archive_copy::install_checked_copy(&directory);
             let archiver = Archiver::open_with_cache(&directory, l1.clone(), genesis, config.archive_cache_bytes)?
@@ -195,13 +193,5 @@ impl Engines<'_> {
             .with_votes(votes.ready_calls(), timetable.publish_deadline);
         spawn(tasks, "publisher", ok(publisher.run(shutdown.clone())));
         Ok(BlockBuildingHandles { transactions, draft_sender, votes, gossip })
-    }
-}
-
-/// Raises the soft limit on open files to the hard limit. The usual soft limit of 1024 would slow down reads from a large
-/// archive.
-fn raise_open_file_limit() {
-    if let Err(error) = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard)) {
-        tracing::warn!(%error, "the limit on open files could not be raised: an archive above 16 GB may be slow");
     }
 }

@@ -94,9 +94,9 @@ impl HttpPorts {
         let (send, commands) = mpsc::channel(4);
         let admin_views = AdminViews { views: views.clone(), config: admin_config(config, votes), key: self.key, commands: send };
         let public = serve_public(self.public, views, shutdown.clone());
-        tasks.spawn_on(async move { ("public port", public.await.map_err(Into::into)) }, &self.runtime);
+        tasks.spawn_on(async move { ("public port", ok(public).await) }, &self.runtime);
         let admin = serve_admin(self.admin, admin_views, shutdown.clone());
-        tasks.spawn_on(async move { ("admin port", admin.await.map_err(Into::into)) }, &self.runtime);
+        tasks.spawn_on(async move { ("admin port", ok(admin).await) }, &self.runtime);
         spawn(tasks, "upkeep of metrics", ok(upkeep(self.metrics, shutdown.clone())));
         commands
     }

@@ -1,11 +1,8 @@
 //! Accepts TLS connections from other replicas and passes their requests to the `Handler`. Only members' request bodies are read.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +12,7 @@ use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper::{Method, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use parking_lot::Mutex;
+use ollin_tcp::{WaitingConnection, WaitingConnections, open_files};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -34,17 +31,15 @@ const MIN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of authenticated connections. It allows five lanes for each of many members, plus spare capacity for
 /// reconnects.
 const MAX_CONNECTIONS: usize = 128;
-/// The maximum number of unfinished TLS handshakes from one IP address. Handshakes are limited separately from authenticated
-/// connections, so that clients without a certificate cannot lock members out.
-const MAX_HANDSHAKES_PER_ADDRESS: usize = 32;
-const MAX_HANDSHAKES: usize = 512;
 /// The interval at which the listener checks that the peer of each connection is still a member. Connections of non-members are
 /// closed, so that they do not use up the connection limit.
 const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Accepts connections until `stop` is cancelled, then closes them all.
 pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler: Arc<dyn Handler>, stop: CancellationToken) {
-    let (permits, lobby) = (Arc::new(Semaphore::new(MAX_CONNECTIONS)), Arc::new(TlsHandshakes::default()));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    // Unfinished handshakes have a limit of their own, so that clients without a certificate cannot lock members out.
+    let (handshakes, max_handshakes) = (WaitingConnections::default(), open_files::connections_per_listener());
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -52,10 +47,10 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler:
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
-                    let guest = lobby.enter(address.ip());
+                    let waiting = handshakes.admit(address.ip(), max_handshakes);
                     let (acceptor, handler, permits) = (acceptor.clone(), handler.clone(), Arc::clone(&permits));
                     connections.spawn(async move {
-                        let Some(tls) = shake_hands(stream, acceptor, guest).await else { return };
+                        let Some(tls) = shake_hands(stream, acceptor, waiting).await else { return };
                         match permits.try_acquire() {
                             Ok(_place) => serve_connection(tls, handler).await,
                             Err(_) => tracing::warn!("too many connections of replicas: one is dropped"),
@@ -72,56 +67,10 @@ pub(super) async fn serve(listener: TcpListener, acceptor: TlsAcceptor, handler:
     connections.shutdown().await;
 }
 
-/// The incoming connections with an unfinished TLS handshake, in order of arrival. Each connection's task removes its own entry,
-/// so the entries are behind a lock, which is held only briefly.
-#[derive(Default)]
-struct TlsHandshakes {
-    guests: Mutex<BTreeMap<u64, (IpAddr, CancellationToken)>>,
-    came: AtomicU64,
-}
-
-/// An RAII guard that keeps one unfinished TLS handshake registered. Its cancellation token fires if the handshake is evicted to
-/// make room for a newer connection.
-struct TlsHandshakeGuard {
-    lobby: Arc<TlsHandshakes>,
-    number: u64,
-    sent_away: CancellationToken,
-}
-
-impl TlsHandshakes {
-    /// Registers a new TLS handshake, and evicts the oldest if there are too many from its address or in total. The oldest is
-    /// unlikely to be a member's, because a member's handshake takes only milliseconds.
-    fn enter(self: &Arc<Self>, address: IpAddr) -> TlsHandshakeGuard {
-        let mut guests = self.guests.lock();
-        let of_address: Vec<u64> = guests.iter().filter(|(_, (from, _))| *from == address).map(|(number, _)| *number).collect();
-        let oldest = if of_address.len() >= MAX_HANDSHAKES_PER_ADDRESS {
-            of_address.first().copied()
-        } else if guests.len() >= MAX_HANDSHAKES {
-            guests.keys().next().copied()
-        } else {
-            None
-        };
-        if let Some((_, sent_away)) = oldest.and_then(|number| guests.remove(&number)) {
-            tracing::debug!(%address, "too many connections without a certificate: the oldest one is dropped");
-            sent_away.cancel();
-        }
-        let number = self.came.fetch_add(1, Ordering::Relaxed);
-        let sent_away = CancellationToken::new();
-        guests.insert(number, (address, sent_away.clone()));
-        TlsHandshakeGuard { lobby: Arc::clone(self), number, sent_away }
-    }
-}
-
-impl Drop for TlsHandshakeGuard {
-    fn drop(&mut self) {
-        self.lobby.guests.lock().remove(&self.number);
-    }
-}
-
-async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor, guest: TlsHandshakeGuard) -> Option<TlsStream<TcpStream>> {
+async fn shake_hands(stream: TcpStream, acceptor: TlsAcceptor, waiting: WaitingConnection) -> Option<TlsStream<TcpStream>> {
     stream.set_nodelay(true).ok()?;
     let shaken = tokio::select! {
-        () = guest.sent_away.cancelled() => None,
+        () = waiting.evicted() => None,
         shaken = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)) => shaken.ok().and_then(Result::ok),
     };
     if shaken.is_none() {

@@ -38,6 +38,7 @@ mod committee;
 mod envelope;
 #[cfg(test)]
 mod fuzz;
+mod idle_stream;
 mod limit;
 mod listener;
 mod log_filter;

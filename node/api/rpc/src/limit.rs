@@ -13,9 +13,11 @@ pub struct Limits {
     pub body_bytes: usize,
     /// The timeout for receiving a complete request body.
     pub body_timeout: Duration,
-    /// The time without any data sent or received after which a connection is closed.
+    /// The time without any data sent or received after which a connection is closed. It is also the time within which a
+    /// request's head must be complete.
     pub idle_timeout: Duration,
-    /// The maximum number of open connections per port. Further connections wait in the kernel's backlog.
+    /// The maximum number of open connections per port. At the limit, a new connection displaces one that has no
+    /// complete request.
     pub connections: usize,
     /// The time that requests in progress get to finish at shutdown.
     pub drain_timeout: Duration,
@@ -28,7 +30,7 @@ impl Default for Limits {
             body_bytes: 1024 * 1024,
             body_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(75),
-            connections: 256,
+            connections: ollin_tcp::open_files::connections_per_listener(),
             drain_timeout: Duration::from_secs(5),
         }
     }

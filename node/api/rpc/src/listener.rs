@@ -1,136 +1,139 @@
-//! A TCP listener that limits the number of open connections and closes idle ones.
+//! Accepts and serves the connections of an HTTP port, within the limit on open connections.
+//!
+//! A connection is protected only while the server works on a complete request of it. Any other connection may be closed to
+//! make room for a new one, so clients that are silent or slow cannot lock out a health probe.
 
-use std::future::Future;
-use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
+use std::net::IpAddr;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use axum::Router;
+use axum::body::Bytes;
+use hyper::Request;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ollin_tcp::{WaitingConnection, WaitingConnections};
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tower::ServiceExt;
 
+use crate::idle_stream::IdleLimitedStream;
 use crate::limit::Limits;
 
-/// The delay after a failed `accept`. The usual cause is a lack of file descriptors, and one may be free at the next attempt.
+/// The delay after a failed `accept`, and between two attempts to make room while every connection has a request in progress.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 
-/// A TCP listener that accepts a connection only while the number of open connections is below the limit.
-pub(crate) struct BoundedListener {
-    inner: TcpListener,
-    connection_permits: Arc<Semaphore>,
-    idle_timeout: Duration,
-}
-
-impl BoundedListener {
-    pub(crate) fn new(inner: TcpListener, limits: &Limits) -> Self {
-        Self { inner, connection_permits: Arc::new(Semaphore::new(limits.connections)), idle_timeout: limits.idle_timeout }
-    }
-}
-
-impl axum::serve::Listener for BoundedListener {
-    type Io = BoundedStream;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (BoundedStream, SocketAddr) {
+/// Serves `router` until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
+pub(crate) async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: CancellationToken) {
+    let (waiting, mut connections) = (WaitingConnections::default(), JoinSet::new());
+    let accepting = async {
         loop {
-            let Ok(place) = Arc::clone(&self.connection_permits).acquire_owned().await else {
-                // This branch is unreachable, because the semaphore is never closed. If it were, the listener would stop
-                // accepting connections.
-                std::future::pending::<()>().await;
+            let accepted = listener.accept().await.inspect_err(|error| tracing::debug!(%error, "accept failed"));
+            let Ok((stream, client)) = accepted else {
+                sleep(ACCEPT_BACKOFF).await;
                 continue;
             };
-            match self.inner.accept().await {
-                Ok((inner, address)) => return (BoundedStream::new(inner, place, self.idle_timeout), address),
-                Err(error) => {
-                    tracing::debug!(%error, "accept failed");
-                    sleep(ACCEPT_BACKOFF).await;
-                }
+            while connections.try_join_next().is_some() {}
+            while connections.len() >= limits.connections {
+                waiting.evict_one();
+                drop(timeout(ACCEPT_BACKOFF, connections.join_next()).await);
             }
+            let eviction = EvictionState::new(waiting.clone(), client.ip());
+            connections.spawn(serve_connection(stream, eviction, (router.clone(), limits), shutdown.clone()));
         }
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.inner.local_addr()
-    }
+    };
+    shutdown.run_until_cancelled(accepting).await;
+    drop(listener);
+    drop(timeout(limits.drain_timeout, connections.join_all()).await);
 }
 
-/// The first bytes of the HTTP/2 connection preface. No HTTP/1 request starts with them.
-const HTTP_2: &[u8] = b"PRI";
-
-/// A TCP stream that counts towards the connection limit, and fails with `TimedOut` when it has been idle for too long.
-///
-/// The stream also rejects HTTP/2, because each of an HTTP/2 connection's many streams could keep a response in memory
-/// indefinitely.
-pub(crate) struct BoundedStream {
-    inner: TcpStream,
-    /// The number of the connection's first bytes that have matched the HTTP/2 preface so far, or `None` once a byte has
-    /// differed.
-    like_http_2: Option<usize>,
-    idle: Pin<Box<Sleep>>,
-    idle_timeout: Duration,
-    _place: OwnedSemaphorePermit,
-}
-
-impl BoundedStream {
-    fn new(inner: TcpStream, place: OwnedSemaphorePermit, idle_timeout: Duration) -> Self {
-        Self {
-            inner,
-            like_http_2: Some(0),
-            idle: Box::pin(sleep_until(Instant::now() + idle_timeout)),
-            idle_timeout,
-            _place: place,
-        }
-    }
-
-    /// Inspects the first bytes of the connection, and fails if they start the HTTP/2 preface.
-    fn require_http_1(&mut self, read: &[u8]) -> io::Result<()> {
-        for byte in read {
-            let Some(seen) = self.like_http_2 else { break };
-            self.like_http_2 = (HTTP_2.get(seen) == Some(byte)).then_some(seen + 1);
-            if self.like_http_2 == Some(HTTP_2.len()) {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "HTTP/2 is not served"));
+/// Serves one connection. Only HTTP/1 is served, because each of an HTTP/2 connection's many streams could keep a response in
+/// memory indefinitely.
+async fn serve_connection(
+    stream: TcpStream,
+    eviction: Arc<EvictionState>,
+    (router, limits): (Router, Limits),
+    shutdown: CancellationToken,
+) {
+    let service = service_fn(|request: Request<Incoming>| {
+        let (router, eviction) = (router.clone(), Arc::clone(&eviction));
+        async move {
+            if request.body().is_end_stream() {
+                eviction.protect();
             }
+            let response = router.oneshot(request.map(|inner| RequestBody { inner, eviction: Arc::clone(&eviction) })).await;
+            eviction.wait_for_client();
+            response
         }
-        Ok(())
+    });
+    let stream = TokioIo::new(IdleLimitedStream::new(stream, limits.idle_timeout));
+    let mut builder = Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(limits.idle_timeout);
+    let mut serving = pin!(builder.serve_connection(stream, service));
+    tokio::select! {
+        biased;
+        _ = serving.as_mut() => return,
+        () = eviction.evicted.cancelled() => return,
+        () = shutdown.cancelled() => serving.as_mut().graceful_shutdown(),
+    }
+    // An error only means that the client has gone.
+    drop(serving.await);
+}
+
+/// Whether one connection may be closed to make room for another, and the signal that closes it.
+struct EvictionState {
+    list: WaitingConnections,
+    client: IpAddr,
+    evicted: CancellationToken,
+    /// The connection's entry in `list`, or `None` while the server works on a request. The request's body and its handler both
+    /// change it, so it is behind a lock.
+    entry: Mutex<Option<WaitingConnection>>,
+}
+
+impl EvictionState {
+    fn new(list: WaitingConnections, client: IpAddr) -> Arc<Self> {
+        let eviction = Self { list, client, evicted: CancellationToken::new(), entry: Mutex::default() };
+        eviction.wait_for_client();
+        Arc::new(eviction)
     }
 
-    /// Applies the idle timeout to the result of a poll. A ready result restarts the timer, and a pending result becomes
-    /// `TimedOut` once the timer expires.
-    fn apply_idle_timeout<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        match polled {
-            Poll::Ready(outcome) => {
-                self.idle.as_mut().reset(Instant::now() + self.idle_timeout);
-                Poll::Ready(outcome)
-            }
-            Poll::Pending => self.idle.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into())),
-        }
+    /// Protects the connection from eviction.
+    fn protect(&self) {
+        self.entry.lock().take();
+    }
+
+    /// Allows the connection to be evicted, as the newest of the waiting connections.
+    fn wait_for_client(&self) {
+        *self.entry.lock() = Some(self.list.add(self.client, self.evicted.clone()));
     }
 }
 
-impl AsyncRead for BoundedStream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.inner).poll_read(cx, buffer);
-        let polled = polled.map(|read| read.and_then(|()| self.require_http_1(&buffer.filled()[before..])));
-        self.apply_idle_timeout(cx, polled)
-    }
+/// A request's body that protects its connection from eviction once it has arrived completely.
+struct RequestBody {
+    inner: Incoming,
+    eviction: Arc<EvictionState>,
 }
 
-impl AsyncWrite for BoundedStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.inner).poll_write(cx, bytes);
-        self.apply_idle_timeout(cx, polled)
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let frame = ready!(Pin::new(&mut self.inner).poll_frame(cx));
+        if frame.is_none() {
+            self.eviction.protect();
+        }
+        Poll::Ready(frame)
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_shutdown(cx)
+    fn size_hint(&self) -> SizeHint {
+        self.inner.size_hint()
     }
 }

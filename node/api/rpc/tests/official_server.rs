@@ -42,7 +42,7 @@ impl RawHttpResponse {
 struct RpcTestServer {
     address: SocketAddr,
     shutdown: CancellationToken,
-    task: JoinHandle<std::io::Result<()>>,
+    task: JoinHandle<()>,
     _senders: (watch::Sender<L2Tips>, watch::Sender<ClusterStatus>, watch::Sender<bool>),
 }
 
@@ -95,7 +95,7 @@ impl RpcTestServer {
 
     async fn stop(self) {
         self.shutdown.cancel();
-        self.task.await.unwrap().unwrap();
+        self.task.await.unwrap();
     }
 }
 
@@ -562,6 +562,38 @@ async fn a_silent_connection_and_a_slow_body_are_ended() {
     let mut answer = String::new();
     slow.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 500") && answer.contains("request body timed out"), "{answer}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn connections_without_a_complete_request_make_room_for_a_probe() {
+    let server = RpcTestServer::public_with(Limits { connections: 4, ..Limits::default() }).await;
+    let body_missing = format!("POST / HTTP/1.1\r\nhost: x\r\n{JSON}content-length: 9\r\n\r\n{{");
+    for sent in ["", "GET /sta", "GET /status HTTP/1.1\r\nhost: x\r\n\r\n", &body_missing] {
+        let mut idle = Vec::new();
+        for _ in 0..8 {
+            let mut stream = TcpStream::connect(server.address).await.unwrap();
+            stream.write_all(sent.as_bytes()).await.unwrap();
+            idle.push(stream);
+        }
+        let (mut probe, mut answer) = (TcpStream::connect(server.address).await.unwrap(), String::new());
+        probe.write_all(b"GET /status HTTP/1.0\r\n\r\n").await.unwrap();
+        let read = tokio::time::timeout(std::time::Duration::from_secs(10), probe.read_to_string(&mut answer)).await;
+        assert!(read.is_ok() && answer.contains("200 OK"), "beside connections that have sent {sent:?}: {answer}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn single_bytes_do_not_extend_the_time_for_a_requests_head() {
+    let idle_timeout = std::time::Duration::from_millis(500);
+    let server = RpcTestServer::public_with(Limits { idle_timeout, ..Limits::default() }).await;
+    let (mut slow, mut pace) = (TcpStream::connect(server.address).await.unwrap(), tokio::time::interval(idle_timeout / 50));
+    slow.write_all(b"GET /status HTTP/1.1\r\nlong: ").await.unwrap();
+    let deadline = tokio::time::Instant::now() + idle_timeout * 40;
+    while slow.write_all(b"a").await.is_ok() {
+        assert!(pace.tick().await < deadline, "the server still waits for the head");
+    }
     server.stop().await;
 }
 

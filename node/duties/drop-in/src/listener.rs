@@ -1,16 +1,16 @@
 //! A listening socket that can be closed and reopened, with limits on its authenticated and unauthenticated connections.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ollin_tcp::{WaitingConnection, WaitingConnections, open_files};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::TlsAcceptor;
@@ -20,10 +20,6 @@ use crate::secrets::Secrets;
 
 /// The maximum number of authenticated connections per port.
 pub(crate) const MAX_CONNECTIONS: usize = 256;
-/// The maximum number of unauthenticated connections per port. At the limit, the oldest is dropped.
-///
-/// They are counted separately from authenticated connections, so that unknown clients cannot lock the nodes out.
-const MAX_PENDING_LOGINS: usize = 256;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The TCP keep-alive settings. Idle connections are never closed otherwise, so keep-alive is what frees the connections of a
 /// host that has vanished.
@@ -38,8 +34,9 @@ pub(crate) struct PortListener {
     address: Option<SocketAddr>,
     socket: Option<TcpListener>,
     connection_permits: Arc<Semaphore>,
-    /// One sender per unauthenticated connection, oldest first. Dropping a sender aborts that connection's login.
-    pending_logins: VecDeque<oneshot::Sender<()>>,
+    /// The unauthenticated connections. They are counted separately, so that unknown clients cannot lock the nodes out.
+    pending_logins: WaitingConnections,
+    max_pending_logins: usize,
 }
 
 /// The TLS configuration and the secrets that control access to the ports.
@@ -57,7 +54,7 @@ pub(crate) struct AcceptedConnection {
 
 /// A permit for an unauthenticated connection. It expires at the login timeout, or earlier if newer connections displace it.
 pub(crate) struct LoginPermit {
-    displaced: oneshot::Receiver<()>,
+    waiting: WaitingConnection,
     deadline: Instant,
     connection_permits: Arc<Semaphore>,
 }
@@ -73,7 +70,8 @@ impl PortListener {
             address,
             socket: None,
             connection_permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
-            pending_logins: VecDeque::new(),
+            pending_logins: WaitingConnections::default(),
+            max_pending_logins: open_files::connections_per_listener(),
         }
     }
 
@@ -105,22 +103,18 @@ impl PortListener {
         let Some(socket) = &self.socket else { return std::future::pending().await };
         loop {
             match socket.accept().await.and_then(|(stream, peer)| Ok((set_socket_options(stream)?, peer))) {
-                Ok((stream, peer)) => return AcceptedConnection { stream, peer, login_permit: self.issue_login_permit() },
+                Ok((stream, peer)) => {
+                    return AcceptedConnection { stream, peer, login_permit: self.issue_login_permit(peer.ip()) };
+                }
                 Err(error) => tracing::warn!(%error, "cannot accept a connection of an official node"),
             }
             sleep(ACCEPT_BACKOFF).await;
         }
     }
 
-    fn issue_login_permit(&mut self) -> LoginPermit {
-        self.pending_logins.retain(|guest| !guest.is_closed());
-        if self.pending_logins.len() == MAX_PENDING_LOGINS {
-            self.pending_logins.pop_front();
-        }
-        let (stay, sent_away) = oneshot::channel();
-        self.pending_logins.push_back(stay);
+    fn issue_login_permit(&self, client: IpAddr) -> LoginPermit {
         LoginPermit {
-            displaced: sent_away,
+            waiting: self.pending_logins.admit(client, self.max_pending_logins),
             deadline: Instant::now() + LOGIN_TIMEOUT,
             connection_permits: Arc::clone(&self.connection_permits),
         }
@@ -149,7 +143,7 @@ impl LoginPermit {
         tokio::select! {
             biased;
             done = timeout_at(self.deadline, step) => done.ok(),
-            _ = &mut self.displaced => None,
+            () = self.waiting.evicted() => None,
         }
     }
 
@@ -174,12 +168,12 @@ mod tests {
 
     #[tokio::test]
     async fn strangers_crowd_out_the_oldest_stranger_and_take_no_place_of_a_node() {
-        let mut listener = PortListener::new(None);
-        let mut guests: Vec<_> = (0..=MAX_PENDING_LOGINS).map(|_| listener.issue_login_permit()).collect();
+        let (listener, client) = (PortListener::new(None), IpAddr::from([192, 0, 2, 1]));
+        let mut guests: Vec<_> = (0..=listener.max_pending_logins).map(|_| listener.issue_login_permit(client)).collect();
         let mut must_go = |number: usize| guests[number].run_step(std::future::pending::<()>()).now_or_never().is_some();
         assert!(must_go(0) && !must_go(1));
         let seated: Vec<_> =
-            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit().into_connection_permit()).collect();
+            (0..=MAX_CONNECTIONS).filter_map(|_| listener.issue_login_permit(client).into_connection_permit()).collect();
         assert_eq!(seated.len(), MAX_CONNECTIONS);
     }
 }

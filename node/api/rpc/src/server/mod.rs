@@ -4,7 +4,6 @@ pub(crate) mod command;
 pub(crate) mod request;
 pub(crate) mod response;
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ use crate::admin_api::AdminApi;
 use crate::budget::{MemoryBudget, MemoryReservation};
 use crate::envelope::{self, Api, JsonRpcReply, JsonRpcResponse};
 use crate::limit::Limits;
-use crate::listener::BoundedListener;
+use crate::listener;
 use crate::node_api::NodeApi;
 use crate::port::{AdminViews, Views};
 use ollin_schema::AdminCommand;
@@ -39,26 +38,20 @@ const COMPRESS_ABOVE_BYTES: u16 = 1024;
 const MAX_DUTIES_BYTES: usize = 96 << 20;
 
 /// Serves the public port until `shutdown` is cancelled. Requests in progress then get [`Limits::drain_timeout`] to finish.
-///
-/// # Errors
-/// Returns any IO error from the listener.
-pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) -> io::Result<()> {
+pub async fn serve_public(listener: TcpListener, views: Views, shutdown: CancellationToken) {
     let limits = views.limits;
     let served = Arc::new(PortState { version: views.headers(), budget: MemoryBudget::default(), views });
-    serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await
+    serve(listener, Router::new().fallback(public).with_state(served), limits, shutdown).await;
 }
 
 /// Serves the admin port until `shutdown` is cancelled.
-///
-/// # Errors
-/// Returns any IO error from the listener.
-pub async fn serve_admin(listener: TcpListener, views: AdminViews, shutdown: CancellationToken) -> io::Result<()> {
+pub async fn serve_admin(listener: TcpListener, views: AdminViews, shutdown: CancellationToken) {
     let limits = views.views.limits;
     // A connection is idle while its command runs, so the idle timeout must exceed the command timeout.
     let idle_timeout = limits.idle_timeout.max(command::COMMAND_TIMEOUT + Duration::from_secs(20));
     let limits = Limits { idle_timeout, ..limits };
     let served = Arc::new(PortState { version: views.views.headers(), budget: MemoryBudget::default(), views });
-    serve(listener, Router::new().fallback(admin).with_state(served), limits, shutdown).await
+    serve(listener, Router::new().fallback(admin).with_state(served), limits, shutdown).await;
 }
 
 /// The state shared by a port's request handlers: the precomputed version headers, the memory budget and the data sources.
@@ -68,20 +61,11 @@ struct PortState<V> {
     views: V,
 }
 
-async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: CancellationToken) -> io::Result<()> {
+async fn serve(listener: TcpListener, router: Router, limits: Limits, shutdown: CancellationToken) {
     // Use the fastest compression level, because compression runs on the same runtime threads as Raft's heartbeats.
     let compression =
         CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest).compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES));
-    let serving = axum::serve(BoundedListener::new(listener, &limits), router.layer(compression));
-    let serving = serving.with_graceful_shutdown(shutdown.clone().cancelled_owned());
-    let drained = async {
-        shutdown.cancelled().await;
-        tokio::time::sleep(limits.drain_timeout).await;
-    };
-    tokio::select! {
-        ended = serving.into_future() => ended,
-        () = drained => Ok(()),
-    }
+    listener::serve(listener, router.layer(compression), limits, shutdown).await;
 }
 
 async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -> Response {
