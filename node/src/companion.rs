@@ -48,6 +48,7 @@ async fn serve(settings: &CompanionSettings) -> anyhow::Result<()> {
     process.describe();
     let render_metrics = Box::new(move || {
         process.collect();
+        telemetry::collect_metrics();
         metrics.render()
     });
     let companion = Companion::open(config, render_metrics).await?;

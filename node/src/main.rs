@@ -51,10 +51,11 @@ fn main() -> ExitCode {
         Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),
         Some(_) | None => Ok(code),
     });
+    telemetry::flush();
     match outcome {
         Ok(code) => code,
         Err(error) => {
-            errln!("ollin: {}", secret::hide_arguments(&format!("{error:#}")));
+            telemetry::print_last_message(format!("ollin: {}", secret::hide_arguments(&format!("{error:#}"))));
             ExitCode::FAILURE
         }
     }
@@ -77,6 +78,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
             p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
             if ended? == start::ShutdownReason::Restart {
+                telemetry::flush();
                 return Err(restart_process().into());
             }
         }

@@ -76,6 +76,7 @@ impl HttpPorts {
             ready: feeds.ready,
             metrics: Arc::new(move || {
                 process.collect();
+                crate::telemetry::collect_metrics();
                 metrics.render() + &feeds.gauges.render()
             }),
             limits: config.rpc.limits,
