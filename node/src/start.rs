@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin;
 use crate::p2p::P2pStatusView;
-use crate::status::{self, CertificateExpiry, StatusFeed};
+use crate::status::{self, StatusFeed};
 use engines::Engines;
 use http::HttpPorts;
 use official::OfficialPortsHandle;
@@ -207,7 +207,7 @@ impl ReplicaRuntime {
             started_without_l1: config.l1.is_some() && chain.is_none(),
             keystore_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
-            certificates: CertificateExpiry::read_all(config),
+            certificates: status::read_certificate_dates(config),
             streak,
             reports,
             peering: gossip.clone().map(P2pStatusView),

@@ -17,6 +17,7 @@ use alloy_primitives::Address;
 use ollin_archive_copy::CopyStatus;
 use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
 use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
+use ollin_doctor::CertificateValidity;
 use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::list::duty_name;
 use ollin_duty_monitor::streak::StreakFeed;
@@ -36,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::p2p::P2pStatusView;
 use crate::transactions::Transactions;
-pub(crate) use certificates::CertificateExpiry;
+pub(crate) use certificates::read_certificate_dates;
 use failover::FailoverWarnings;
 use gauges::StatusGauges;
 
@@ -70,7 +71,7 @@ pub(crate) struct StatusSources {
     /// are public.
     pub(crate) keystore_warnings: Vec<&'static str>,
     pub(crate) cluster_file: PathBuf,
-    pub(crate) certificates: Vec<CertificateExpiry>,
+    pub(crate) certificates: Vec<CertificateValidity>,
     pub(crate) streak: StreakFeed,
     pub(crate) reports: HealthReports,
     /// The view of the p2p network. `None` unless this replica has joined the network.
@@ -201,6 +202,7 @@ impl StatusFeed {
             status.warnings.extend(official::warnings(section, now_ms()));
         }
         status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
+        status.warnings.extend(certificates::warnings(&self.sources.certificates));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });

@@ -6,11 +6,10 @@
 use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_admin::ClusterHealth;
+use ollin_doctor::CertificateValidity;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
 use ollin_schema::view::ClusterStatus;
 use tokio::sync::watch;
-
-use super::certificates::CertificateExpiry;
 
 const WEI_PER_ETHER: f64 = 1e18;
 
@@ -18,7 +17,7 @@ const WEI_PER_ETHER: f64 = 1e18;
 pub(crate) struct StatusGauges {
     pub(super) status: watch::Receiver<ClusterStatus>,
     pub(super) streak: StreakFeed,
-    pub(super) certificates: Vec<CertificateExpiry>,
+    pub(super) certificates: Vec<CertificateValidity>,
 }
 
 impl StatusGauges {
@@ -33,7 +32,7 @@ impl StatusGauges {
                 let ether = publisher.balance_wei as f64 / WEI_PER_ETHER;
                 gauge!("ollin_publisher_balance_ether", "publisher" => publisher.address.to_string()).set(ether);
             }
-            for CertificateExpiry { name, not_after } in &self.certificates {
+            for CertificateValidity { name, not_after, .. } in &self.certificates {
                 gauge!("ollin_certificate_expiry_timestamp_seconds", "certificate" => *name).set(*not_after as f64);
             }
         });
@@ -81,7 +80,7 @@ mod tests {
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         let (send, status) = watch::channel(troubled);
-        let certificates = vec![CertificateExpiry { name: "replica", not_after: 1_893_456_000 }];
+        let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
         let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates };
         let assert_shows = |present: &[&str], absent: &str| {
             let text = gauges.render();

@@ -113,6 +113,7 @@ diagnoses! {
         Fail NotListed: "set OLLIN_REPLICA_ID and OLLIN_WITNESS as cluster.json has them for this host",
         Fail CertificateForeign: "copy the folder that was made for this OLLIN_REPLICA_ID",
         Fail CertificateInvalid: "copy ca.pem, cert.pem and key.pem again from one folder, and check this host's date",
+        Fail CertificateDates: "check this host's date; if it is right, replace the certificate and restart the replica",
         Warn ClusterKeyExposed: "`chmod 600 key.pem`, and move ca-key.pem to a safe place off the replicas: it may be the only copy",
     }
     "ports" {

@@ -36,6 +36,7 @@ mod report;
 mod rollup;
 mod settings;
 mod stake;
+mod validity;
 mod verifier;
 
 use std::io::{IsTerminal, stdout};
@@ -46,6 +47,7 @@ use ollin_console::{out, secret};
 pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
 pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
+pub use validity::CertificateValidity;
 
 /// The arguments that select the report's output format.
 #[derive(Debug, clap::Args)]
@@ -110,6 +112,7 @@ pub async fn examine(settings: &DoctorSettings) -> DoctorReport {
         }
     }
     lines.extend(settings.ports.as_ref().map(port::check_official_ports));
+    lines.extend(validity::examine(settings));
     let status = replica::fetch_status(port::local(settings.public), settings.replica).await;
     if let Some(cluster) = certificate::examine(settings, &mut lines) {
         lines.extend(port::examine(settings, &cluster, status.as_ref()).await);

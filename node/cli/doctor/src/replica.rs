@@ -84,7 +84,7 @@ fn warning(warning: &Value) -> Option<CheckResult> {
         // Skip these warnings, because the doctor's own checks cover them.
         "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
         "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Diagnosis::Hindered,
-        "missed_duties" | "not_reached" | "secrets_revoked" => Diagnosis::Hindered,
+        "missed_duties" | "not_reached" | "secrets_revoked" | "certificate" => Diagnosis::Hindered,
         _ => Diagnosis::ReplicaWarns,
     };
     Some(diagnosis.with_message(format!("{code}: {message}")))
