@@ -1,4 +1,4 @@
-//! The warnings about the rollup for which a replica builds blocks. They need calls to L1, so a task of their own computes them.
+//! The warnings about the rollup for which a replica signs. They need calls to L1, so a task of their own computes them.
 
 use std::time::Duration;
 
@@ -9,18 +9,22 @@ use ollin_leader_policy::ChainHandles;
 use ollin_schema::view::StatusWarning;
 use tokio::sync::watch;
 
-/// Checks the rollup once per slot, forever, and logs each new warning. Does nothing on a replica that only signs.
+/// Checks the rollup once per slot, forever, and logs each new warning. Does nothing on a replica without L1.
 pub(super) async fn watch(
     chain: Option<ChainHandles>,
     log: SigningLog,
     has_p2p: bool,
     warnings: watch::Sender<Vec<StatusWarning>>,
 ) {
-    let Some(chain @ ChainHandles { l1: Some(l1), archiver: Some(_), .. }) = &chain else { return std::future::pending().await };
+    let Some(chain) = &chain else { return std::future::pending().await };
     // Tests and demonstrations on the development chain run without p2p on purpose, and no stake is at risk there.
-    let lacks_p2p = !has_p2p && !chain.is_witness && chain.rollup.rollup().chain_id != DEVELOPMENT_CHAIN;
+    let lacks_p2p =
+        chain.archiver.is_some() && !has_p2p && !chain.is_witness && chain.rollup.rollup().chain_id != DEVELOPMENT_CHAIN;
     loop {
-        let committee = async { if lacks_p2p { committee_warning(l1, &log).await } else { Ok(None) } };
+        let committee = async {
+            let Some(l1) = chain.l1.as_ref().filter(|_| lacks_p2p) else { return Ok(None) };
+            committee_warning(l1, &log).await
+        };
         // While L1 fails, the earlier warnings stay. The warning `l1_endpoint` reports that failure.
         if let Ok((canonical, committee)) = tokio::try_join!(canonical_warning(chain), committee) {
             let found: Vec<StatusWarning> = canonical.into_iter().chain(committee).collect();
