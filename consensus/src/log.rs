@@ -125,6 +125,19 @@ impl SigningLog {
         self.inner.shared.recovery.demands().record_begun_slot(latest);
     }
 
+    /// Sets the horizon like [`Self::set_slot_horizon`], from a time that may lag behind the true time. Claims are accepted, but no
+    /// slots are closed, because a closing by such a time could miss slots that have begun.
+    pub fn set_slot_horizon_for_claims_only(&self, latest: Slot) {
+        self.inner.horizon.set_for_claims_only(latest);
+        self.inner.shared.recovery.demands().record_begun_slot(latest);
+    }
+
+    /// Returns the lowest horizon under which every duty in this replica's applied state could have been claimed. A clock that
+    /// gives a lower horizon is behind a clock that the cluster has already used.
+    pub fn horizon_of_bound_duties(&self) -> Option<Slot> {
+        self.inner.state.read().horizon_of_bound_duties()
+    }
+
     /// Clears the horizon, for use when the local clock and L1 disagree. No claims are accepted and no slots are closed until it
     /// is set again.
     pub fn forget_slot_horizon(&self) {
@@ -155,7 +168,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`]. Retrying is safe.
     pub async fn record_rollup_parameters(&self, parameters: RollupParameters, deadline: Instant) -> Result<(), CommandError> {
-        if self.rules() < RulesVersion::LOGINS || self.rollup_parameters() == Some(parameters) {
+        if self.rules() < RulesVersion::LOGINS_AND_TIME || self.rollup_parameters() == Some(parameters) {
             return Ok(());
         }
         self.inner.writer.submit(submission::rollup(parameters), deadline).await

@@ -20,7 +20,7 @@ use ollin_drop_in::Ports;
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed::DutyFeeds;
 use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
-use ollin_l1::RollupId;
+use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
 use tokio::runtime::Handle;
@@ -34,7 +34,7 @@ use engines::Engines;
 use http::HttpPorts;
 use official::OfficialPortsHandle;
 use p2p::P2pResources;
-use rollup::{ConnectedRollup, RollupConnector};
+use rollup::{ConnectedRollup, RollupConnector, RollupSource};
 pub(crate) use task::{ShutdownReason, Signals};
 use task::{Tasks, ok, spawn};
 
@@ -138,7 +138,7 @@ impl ReplicaRuntime {
         let ShutdownHandles { leading, serving, restart_needed: to_start_anew } =
             self.start(resources, reached.as_ref(), reports)?;
         // Only a file with which the replica has started may replace the copy.
-        if reached.is_some()
+        if reached.is_some_and(|reached| reached.source == RollupSource::L1)
             && let Err(error) = self.config.network.save_copy()
         {
             tracing::warn!(%error, "cannot save a copy of the network's file in DATA_DIRECTORY: the next start needs the file");
@@ -187,12 +187,11 @@ impl ReplicaRuntime {
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let votes = building.as_ref().map(|building| building.votes.clone());
         let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
-        let serving = ports
-            .zip(chain.as_ref())
-            .zip(reached)
-            .map(|((ports, chain), reached)| self.engines().serve(ports, chain, reached.votes, &leading));
+        let (new_vote_contracts, vote_contracts) = watch::channel(reached.map(|reached| reached.votes).unwrap_or_default());
+        let serving =
+            ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, vote_contracts, &leading));
         let archive_copy = self.engines().spawn_archive_copy(chain.as_ref());
-        let to_start_anew = self.watch_for_restart(chain.as_ref().map(|chain| chain.rollup.rollup()), archive_copy.clone());
+        let to_start_anew = self.watch_for_restart(chain.clone(), new_vote_contracts, archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
         let status = StatusFeed::start(status::StatusSources {
@@ -250,17 +249,18 @@ impl ReplicaRuntime {
     }
 
     /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]), and returns a channel
-    /// whose value then becomes true. `read` is the rollup that this process reads, if any.
+    /// whose value then becomes true. The task also updates `vote_contracts` if L1 answers only after the start.
     fn watch_for_restart(
         &mut self,
-        read: Option<RollupId>,
+        chain: Option<ChainHandles>,
+        vote_contracts: watch::Sender<VoteContracts>,
         mut archive_copy: watch::Receiver<CopyStatus>,
     ) -> watch::Receiver<bool> {
         let (search, log, mut admitted) = (RollupConnector::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);
         let outdated = async move {
             match search {
-                Some(search) => search.wait_until_restart_needed(&log, read).await,
+                Some(search) => search.wait_until_restart_needed(&log, chain.as_ref(), &vote_contracts).await,
                 None => std::future::pending().await,
             }
         };

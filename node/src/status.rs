@@ -2,6 +2,7 @@
 
 mod catch_up;
 mod certificates;
+mod clock;
 mod failover;
 mod gauges;
 mod members;
@@ -65,7 +66,7 @@ pub(crate) struct StatusSources {
     /// The recent activity on the database port and the signer port. `None` if neither is configured.
     pub(crate) activity: Option<PortActivity>,
     pub(crate) signs_only: bool,
-    /// True if L1 is configured but was not usable when this process started.
+    /// True if L1 is configured but was not usable when this process started, and the log did not hold the rollup's parameters.
     pub(crate) started_without_l1: bool,
     /// The codes of the keystore's warnings. Their messages are left out, because they contain file names and the status warnings
     /// are public.
@@ -203,6 +204,7 @@ impl StatusFeed {
         }
         status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
         status.warnings.extend(certificates::warnings(&self.sources.certificates));
+        status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
@@ -364,7 +366,8 @@ impl StatusFeed {
 /// Polls the publishers' balances on L1 forever. Does nothing on a replica that only signs, because such a replica sends no
 /// transactions.
 async fn read_balances(chain: Option<ChainHandles>, balances: watch::Sender<BTreeMap<Address, u128>>) {
-    let Some(ChainHandles { l1: Some(l1), archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
+    let Some(ChainHandles { l1, archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
+    let l1 = l1.wait().await;
     loop {
         for publisher in keystore.publishers() {
             if let Ok(balance) = l1.balance(publisher).await {

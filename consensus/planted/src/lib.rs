@@ -165,6 +165,12 @@ faults! {
     FloorWithoutMargin = "floor-without-margin",
     /// the wall clock is trusted however far it differs from the time of the latest L1 block
     ClockAgainstL1 = "clock-against-l1",
+    /// slots are closed by a time that was borrowed from another replica
+    ClosesByBorrowedTime = "closes-by-borrowed-time",
+    /// slots are closed although an L1 endpoint is more than a slot ahead of the clock
+    ClosesDespiteEndpointAhead = "closes-despite-endpoint-ahead",
+    /// another replica's time is borrowed although it is behind the slots that the log already binds
+    BorrowsPastTime = "borrows-past-time",
 
     /// a second process with the same Raft id is accepted while the first process is still running
     SecondProcessServed = "second-process-served",

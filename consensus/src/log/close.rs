@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use ollin_text::comma_separated;
 use openraft::impls::ProgressResponder;
@@ -30,6 +29,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl SigningLog {
+    /// Checks whether this replica knows of a demand to close slots. No leader grants anything until the demand is settled.
+    pub fn awaits_closing(&self) -> bool {
+        self.closing_is_demanded(&self.inner.state.read())
+    }
+
     /// Checks whether a demand to close slots is still pending. A process makes such a demand if it may have lost claims, and an
     /// applied `Close` command settles it.
     pub(super) fn closing_is_demanded(&self, state: &ReplicatedState) -> bool {
@@ -70,17 +74,13 @@ impl SlotCloser {
     }
 
     async fn propose(&self, term: Term, demands: Vec<Incarnation>) {
-        let highest = {
-            // Applying the `Close` command adds the look-ahead of official nodes. Subtract it from the highest bound slot here,
-            // so that it is not counted twice.
-            let state = self.state.read();
-            state.guard().highest_slot().map(|slot| slot.saturating_sub(state.family().map_or(0, Family::slots_ahead)))
-        };
+        // Applying the `Close` command adds the look-ahead of official nodes, so it must not be counted here too.
+        let highest = self.state.read().horizon_of_bound_duties();
         let begun = self.shared.recovery.demands().begun();
         let Some(slot) = self.horizon.last_slot_to_close(highest, begun, runtime::now()) else {
             if !self.has_warned.swap(true, Ordering::Relaxed) {
                 let own = self.horizon.latest().map(Slot::get);
-                tracing::warn!(demands = demanders(&demands), own, %begun, "waiting to close slots: the clock, L1 and the other replicas do not agree on the current slot");
+                tracing::warn!(demands = demanders(&demands), own, %begun, "waiting to close slots: this needs a time on which the clock, every L1 endpoint and the other replicas agree");
             }
             return;
         };

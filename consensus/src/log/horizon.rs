@@ -17,15 +17,26 @@ const MAX_SLOT_DISAGREEMENT: u64 = 2;
 /// close slots. Each lock is held only for a single read or write.
 #[derive(Debug, Default)]
 pub(super) struct ClaimHorizon {
-    set: RwLock<Option<(Slot, Instant)>>,
+    set: RwLock<Option<Horizon>>,
     /// The slot and arrival time of a claim that was refused for being one slot beyond the horizon, which suggests that clocks
     /// disagree. Only the first such claim is kept, until `take_early` removes it.
     early: Mutex<Option<(Slot, Instant)>>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Horizon {
+    latest: Slot,
+    /// The time at which the horizon was set, or `None` if it may only admit claims and must not be used to close slots.
+    verified_at: Option<Instant>,
+}
+
 impl ClaimHorizon {
     pub(super) fn set(&self, latest: Slot, now: Instant) {
-        *self.set.write() = Some((latest, now));
+        *self.set.write() = Some(Horizon { latest, verified_at: Some(now) });
+    }
+
+    pub(super) fn set_for_claims_only(&self, latest: Slot) {
+        *self.set.write() = Some(Horizon { latest, verified_at: None });
     }
 
     pub(super) fn forget(&self) {
@@ -42,17 +53,17 @@ impl ClaimHorizon {
 
     /// Returns the latest slot for which claims are accepted, however long ago it was set.
     pub(super) fn latest(&self) -> Option<Slot> {
-        self.set.read().map(|(latest, _)| latest)
+        self.set.read().map(|horizon| horizon.latest)
     }
 
     /// Returns the last slot to close so that every slot that may have begun is covered. It is the maximum of the horizon,
     /// `highest_bound` and `begun` (the latest slot known to any replica), plus one slot for clock skew.
     ///
-    /// Returns `None` if the horizon is unset, stale or far behind `begun`. In the last case one of two replicas has the wrong
-    /// time, and closing slots cannot be undone.
+    /// Returns `None` if the horizon is unset, stale, only for claims, or far behind `begun`. In the last case one of two replicas
+    /// has the wrong time, and closing slots cannot be undone.
     pub(super) fn last_slot_to_close(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
-        let (latest, at) = (*self.set.read())?;
-        let is_fresh = now.saturating_duration_since(at) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
+        let Horizon { latest, verified_at } = (*self.set.read())?;
+        let is_fresh = now.saturating_duration_since(verified_at?) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
         let is_present = begun <= latest.saturating_add(MAX_SLOT_DISAGREEMENT) || planted(Fault::ClosesTooLow);
         let highest = [highest_bound, Some(begun)].into_iter().flatten().max().filter(|_| !planted(Fault::ClosesTooLow));
         (is_fresh && is_present).then(|| latest.max(highest.unwrap_or(latest)).saturating_add(1))
@@ -83,5 +94,7 @@ mod tests {
             None,
             "this process was paused, or the clock is not read any more"
         );
+        horizon.set_for_claims_only(Slot::new(10));
+        assert_eq!((horizon.latest(), horizon.last_slot_to_close(None, none, now)), (Some(Slot::new(10)), None));
     }
 }

@@ -48,6 +48,11 @@ impl ReplicatedState {
         if leads { begun.saturating_add(LOOKAHEAD_SLOTS) } else { begun }
     }
 
+    /// Returns the highest bound slot, less the slots by which the cluster's official nodes build ahead of the horizon.
+    pub(crate) fn horizon_of_bound_duties(&self) -> Option<Slot> {
+        self.guard.highest_slot().map(|slot| slot.saturating_sub(self.family.map_or(0, Family::slots_ahead)))
+    }
+
     pub(super) fn declare(&mut self, family: Family) -> Result<(), DropInRefusal> {
         self.admits_family(family)?;
         self.family = Some(family);

@@ -67,7 +67,7 @@ impl AdminContext {
         after.map_or(Ok(()), |stop_line| self.require_recent(stop_line, begun, accept))?;
         let before = after.map_or(SigningHistory::Unknown, SigningHistory::StopLine);
         DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
-            .run(self.chain()?.l1.as_ref(), begun)
+            .run(self.chain()?.l1.get(), begun)
             .await?;
         let (drop_in, floor) = (self.log.drop_in(), begun.max(after.unwrap_or_default()));
         let not_added =

@@ -62,9 +62,22 @@ impl AdminContext {
     /// for official nodes, or if `usage` shows that it is about to.
     pub(super) async fn begun_slot(&self, usage: Usage) -> Result<Slot, CommandRefused> {
         let chain = self.chain()?;
-        let present = chain.horizon.advance().map(|present| present.as_secs());
+        let by_l1 = self.begun_by_l1().await;
+        // Read the clock after L1's head, so that the reading covers that head too.
+        let reading = chain.horizon.read();
+        if !chain.horizon.is_schedule_confirmed() {
+            let message = "this needs a time that this replica has verified against L1, and L1 has not answered since its start: \
+                           repair ETHEREUM_HOSTS, or wait for L1";
+            return Err(refused("l1", message.to_owned()));
+        }
+        if let Some(position) = reading.endpoints_ahead.first() {
+            let endpoint = chain.rollup.endpoints().swap_remove(*position).url_redacted;
+            let remedy = "Set the clock, or remove that endpoint if the clock is right";
+            return Err(refused("clock", format!("the clock is more than a slot behind the head of L1 at {endpoint}. {remedy}")));
+        }
+        let present = reading.undisputed_time().map(|present| present.as_secs());
         let by_present = present.and_then(|now| ollin_clock::last_begun_slot(&chain.rollup.schedule(), now, now));
-        let begun = match (self.begun_by_l1().await, by_present) {
+        let begun = match (by_l1, by_present) {
             (Ok(by_l1), _) => by_l1.max(by_present.unwrap_or_default()),
             // A running cluster keeps signing while L1 is unreachable, so it must also be able to release an attester then.
             (Err(_), Some(by_present)) if self.log.view().phase == SetupPhase::Open => by_present,

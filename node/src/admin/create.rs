@@ -77,7 +77,7 @@ impl AdminContext {
             slots: order.listen_slots,
             gossiped: self.gossiped_attestations(),
         }
-        .run(chain.l1.as_ref(), floor)
+        .run(chain.l1.get(), floor)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
         self.raise_rules(family).await;
@@ -175,7 +175,7 @@ impl AdminContext {
         }
         let before = SigningHistory::Imported(file.duties().clone());
         DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
-            .run(self.chain()?.l1.as_ref(), begun)
+            .run(self.chain()?.l1.get(), begun)
             .await
     }
 

@@ -11,7 +11,8 @@ impl Engines<'_> {
     /// Spawns both ends of the archive's copy, and returns the status of the receiving end. On a replica without an archive it
     /// spawns nothing, and the status never changes.
     pub(super) fn spawn_archive_copy(&mut self, chain: Option<&ChainHandles>) -> watch::Receiver<CopyStatus> {
-        let Some(ChainHandles { archiver: Some(archiver), l1: Some(l1), is_witness: false, .. }) = chain else {
+        let full = chain.filter(|chain| !chain.is_witness);
+        let Some((archiver, l1)) = full.and_then(|chain| chain.archiver.as_ref().zip(chain.l1.get())) else {
             return watch::channel(CopyStatus::default()).1;
         };
         let ((link, requests), limits) = (self.log.link(ARCHIVE_COPY), self.config.archive_limits);

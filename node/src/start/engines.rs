@@ -21,10 +21,11 @@ use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
 use ollin_verifier::Verifier;
 use ollin_votes::Votes;
+use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
 use super::p2p::P2pResources;
-use super::rollup::ConnectedRollup;
+use super::rollup::{ConnectedRollup, RollupSource};
 use super::task::{Tasks, ok, spawn};
 use crate::transactions::Transactions;
 
@@ -73,7 +74,10 @@ impl Engines<'_> {
             spawn(tasks, "watch of L1's head", ok(poll.run(shutdown.clone())));
             (head, None)
         };
-        let horizon = HorizonUpdater::new(log.clone(), head.clone(), basics.schedule());
+        let horizon = match reached.source {
+            RollupSource::L1 => HorizonUpdater::new(log.clone(), basics.clone()),
+            RollupSource::Log => HorizonUpdater::with_stored_schedule(log.clone(), basics.clone()),
+        };
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, basics.rollup().chain_id, basics.rollup().address, outlets));
@@ -81,7 +85,7 @@ impl Engines<'_> {
             rollup: basics,
             head,
             horizon,
-            l1,
+            l1: Arc::new(SetOnce::new_with(l1)),
             archiver,
             keystore,
             is_witness: config.cluster.witness,
@@ -110,22 +114,21 @@ impl Engines<'_> {
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
         spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.rollup.clone()).run(shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
-        let Some(l1) = &chain.l1 else {
+        if !chain.rollup.is_readable() {
             tracing::warn!(
                 "the checkpoints of this rollup cannot be read: foreign signatures of our attesters are not looked for"
             );
             return Ok((missed, None));
+        }
+        let (log, l1, head, stop) = (log.clone(), Arc::clone(&chain.l1), chain.head.clone(), shutdown.clone());
+        let scan = async move {
+            if let Some(l1) = stop.run_until_cancelled(l1.wait()).await {
+                EvidenceScan::new(log, l1.clone(), head).run(stop.clone()).await;
+            }
         };
-        let scan = EvidenceScan::new(log.clone(), l1.clone(), chain.head.clone());
-        spawn(tasks, "scan of L1 for foreign signatures", ok(scan.run(shutdown.clone())));
-        Ok((
-            missed,
-            chain
-                .archiver
-                .as_ref()
-                .map(|archiver| self.spawn_building_tasks(chain, (l1, archiver), reports, p2p, verifier))
-                .transpose()?,
-        ))
+        spawn(tasks, "scan of L1 for foreign signatures", ok(scan));
+        let building = chain.l1.get().zip(chain.archiver.as_ref());
+        Ok((missed, building.map(|sources| self.spawn_building_tasks(chain, sources, reports, p2p, verifier)).transpose()?))
     }
 
     fn spawn_building_tasks(

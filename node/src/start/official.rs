@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ollin_drop_in::{Ports, PortsContext};
 use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::engines::Engines;
@@ -33,7 +33,7 @@ impl Engines<'_> {
         &mut self,
         ports: Ports,
         chain: &ChainHandles,
-        votes: VoteContracts,
+        vote_contracts: watch::Receiver<VoteContracts>,
         leading: &LeaderPolicyHandle,
     ) -> OfficialPortsHandle {
         let (horizon, leadership) = (chain.horizon.clone(), leading.view());
@@ -42,8 +42,7 @@ impl Engines<'_> {
             timers: self.config.cluster.timers,
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
-            slashing_proposer: votes.slashing,
-            governance_proposer: votes.governance,
+            vote_contracts,
             current_time: Box::new(move || horizon.advance()),
             draining: Box::new(move || leadership.borrow().draining),
         };

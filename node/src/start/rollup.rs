@@ -1,13 +1,17 @@
 //! Connects to L1 and selects the rollup to read. The settings name the rollup until the signing log is bound to one, and from
 //! then on the log's binding decides.
 
+mod stored;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use ollin_config::{L1Config, NodeConfig, is_public_chain};
 use ollin_consensus::{SigningLog, Usage};
 use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContracts};
+use ollin_leader_policy::ChainHandles;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
+use tokio::sync::watch;
 
 /// The time allowed for one attempt to connect to L1 at startup. It is limited so that an unreachable L1 does not keep this
 /// replica from voting, which the other replicas may need for a quorum.
@@ -30,7 +34,7 @@ pub(super) struct RollupConnector {
     has_signer_port: bool,
 }
 
-/// A connection to L1, with the constants of the rollup that was found there.
+/// A connection to L1, with the parameters of the rollup that was found there.
 pub(super) struct ConnectedRollup {
     pub(super) basics: RollupBasics,
     /// The client that reads the rollup's checkpoints. `None` if the rollup's release is not 4.1.2.
@@ -39,6 +43,15 @@ pub(super) struct ConnectedRollup {
     pub(super) to_build: Option<(Genesis, RelatedContracts)>,
     /// The addresses of the governance and slashing vote contracts. They are read only if the signer port is enabled.
     pub(super) votes: VoteContracts,
+    pub(super) source: RollupSource,
+}
+
+/// The place from which a replica has read the rollup's parameters at its start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RollupSource {
+    L1,
+    /// L1 was not usable, so the parameters are those that a leader has recorded in the signing log.
+    Log,
 }
 
 impl RollupConnector {
@@ -53,15 +66,24 @@ impl RollupConnector {
         })
     }
 
-    /// Makes the first attempt to connect to L1, using the rollup that `log` is bound to, if any. Returns `None` if L1 is not
-    /// configured or not usable yet. The replica then only votes, like a witness, and restarts itself once L1 is usable.
+    /// Makes the first attempt to connect to L1, using the rollup that `log` is bound to, if any. If L1 is not usable yet, a
+    /// replica that only signs takes the rollup's parameters from the log.
+    ///
+    /// Returns `None` if L1 is not configured, or if neither source has the parameters. The replica then only votes, like a
+    /// witness, and restarts itself once L1 is usable.
     ///
     /// # Errors
     /// Returns the errors that waiting cannot fix, such as a wrong setting.
     pub(super) async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<ConnectedRollup>> {
         let Some(search) = Self::of(config) else { return Ok(None) };
-        let warn = |reason: &String| tracing::warn!(reason, "L1 is not usable yet: until it is, this replica only votes");
-        Ok(search.try_to_reach(log).await?.inspect_err(warn).ok())
+        let reason = match search.try_to_reach(log).await? {
+            Ok(connected) => return Ok(Some(connected)),
+            Err(reason) => reason,
+        };
+        let stored = log.map(|log| search.read_stored(log)).transpose()?.flatten();
+        let does = if stored.is_some() { "signs only while another replica lends it the time" } else { "only votes" };
+        tracing::warn!(reason, "L1 is not usable yet: until it is, this replica {does}");
+        Ok(stored)
     }
 
     /// Tries once to connect to L1. The inner error is a reason that may be temporary, such as an L1 node that has just started
@@ -82,36 +104,50 @@ impl RollupConnector {
     }
 
     /// Waits until the process must restart, which is the only way to change its rollup because it selects one only at startup.
-    /// `read` is the rollup that it selected, or `None` if L1 was not usable then. With `None`, this returns once L1 is usable.
-    /// Otherwise it returns only if the signing log turns out to be bound to a different rollup.
-    pub(super) async fn wait_until_restart_needed(&self, log: &SigningLog, read: Option<RollupId>) {
-        let Some(read) = read else { return self.until_l1_answers(log).await };
+    /// `chain` holds the rollup that it selected, and is `None` if it has none. With `None`, this returns once L1 is usable.
+    /// Otherwise it returns only if that rollup turns out to differ from the log's binding or from L1.
+    ///
+    /// Meanwhile it keeps the rollup's parameters in the log, and replaces `votes` once L1 has confirmed stored parameters.
+    pub(super) async fn wait_until_restart_needed(
+        &self,
+        log: &SigningLog,
+        chain: Option<&ChainHandles>,
+        votes: &watch::Sender<VoteContracts>,
+    ) {
+        let Some(chain) = chain else {
+            self.until_l1_answers(log, L1_SUCCESSES_BEFORE_RESTART).await;
+            return tracing::info!("L1 is usable now: restarting to use it");
+        };
         // Wait for the binding, because a replica that joins a cluster receives it only through replication.
-        let mut applied = log.applied();
+        let (mut applied, read) = (log.applied(), chain.rollup.rollup());
         while bound(log).is_none() && applied.changed().await.is_ok() {}
-        match bound(log).filter(|bound| *bound != read) {
-            Some(bound) => {
-                tracing::warn!(bound = %bound.address, read = %read.address, "the cluster is bound to another rollup: restarting to read it")
-            }
-            None => std::future::pending().await,
+        if let Some(bound) = bound(log).filter(|bound| *bound != read) {
+            return tracing::warn!(bound = %bound.address, read = %read.address, "the cluster is bound to another rollup: restarting to read it");
         }
+        if !chain.horizon.is_schedule_confirmed() && !self.confirm_stored(log, chain, votes).await {
+            return tracing::warn!("L1 contradicts the rollup's parameters in the signing log: restarting to use those of L1");
+        }
+        let votes = self.has_signer_port.then(|| *votes.borrow());
+        match stored::keep_recorded(log, &chain.rollup, votes).await {}
     }
 
-    async fn until_l1_answers(&self, log: &SigningLog) {
+    /// Waits until connecting to L1 has succeeded `successes` times in a row, and returns the last connection.
+    async fn until_l1_answers(&self, log: &SigningLog, successes: u32) -> ConnectedRollup {
         let (mut answers, mut said_at) = (0, Instant::now());
-        while answers < L1_SUCCESSES_BEFORE_RESTART {
+        loop {
             tokio::time::sleep(L1_RETRY_INTERVAL).await;
-            let Err(reason) = self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format!("{error:#}"))) else {
-                answers += 1;
-                continue;
-            };
-            answers = 0;
-            if said_at.elapsed() >= L1_WARNING_INTERVAL {
-                tracing::warn!(reason, "L1 is still not usable");
-                said_at = Instant::now();
+            match self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format!("{error:#}"))) {
+                Ok(connected) if answers + 1 >= successes => return connected,
+                Ok(_) => answers += 1,
+                Err(reason) => {
+                    answers = 0;
+                    if said_at.elapsed() >= L1_WARNING_INTERVAL {
+                        tracing::warn!(reason, "L1 is still not usable");
+                        said_at = Instant::now();
+                    }
+                }
             }
         }
-        tracing::info!("L1 is usable now: restarting to use it");
     }
 
     async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<ConnectedRollup> {
@@ -132,19 +168,7 @@ impl RollupConnector {
         if !self.signs_only {
             basics.require_readable()?;
         }
-        let (slot_s, l1_slot_s) = (basics.schedule().slot_duration, self.config.slot_duration_s);
-        if !slot_s.is_multiple_of(l1_slot_s) {
-            bail!(
-                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
-                 between L1 blocks (1 on the development L1, 12 on Ethereum)"
-            );
-        }
-        if chain_id == MAINNET.0 && l1_slot_s != MAINNET.1 {
-            bail!(
-                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and Ethereum's blocks come every {} s: remove the setting",
-                MAINNET.1
-            );
-        }
+        self.check_slot_duration(basics.schedule().slot_duration)?;
         let votes = if self.has_signer_port {
             basics.vote_contracts().await.context("the contracts that count votes")?
         } else {
@@ -160,11 +184,29 @@ impl RollupConnector {
             );
         }
         if self.signs_only && !basics.is_readable() {
-            return Ok(ConnectedRollup { basics, l1: None, to_build: None, votes });
+            return Ok(ConnectedRollup { basics, l1: None, to_build: None, votes, source: RollupSource::L1 });
         }
         let l1 = L1::from_basics(basics.clone()).await.context("L1")?;
         let to_build = if self.signs_only { None } else { Some(self.to_build(&l1).await?) };
-        Ok(ConnectedRollup { basics, l1: Some(l1), to_build, votes })
+        Ok(ConnectedRollup { basics, l1: Some(l1), to_build, votes, source: RollupSource::L1 })
+    }
+
+    /// Checks `ETHEREUM_SLOT_DURATION` against the chain, and against a rollup whose slots last `slot_s` seconds.
+    fn check_slot_duration(&self, slot_s: u64) -> anyhow::Result<()> {
+        let (chain_id, l1_slot_s) = (self.config.chain_id, self.config.slot_duration_s);
+        if !slot_s.is_multiple_of(l1_slot_s) {
+            bail!(
+                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
+                 between L1 blocks (1 on the development L1, 12 on Ethereum)"
+            );
+        }
+        if chain_id == MAINNET.0 && l1_slot_s != MAINNET.1 {
+            bail!(
+                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and Ethereum's blocks come every {} s: remove the setting",
+                MAINNET.1
+            );
+        }
+        Ok(())
     }
 
     async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, RelatedContracts)> {

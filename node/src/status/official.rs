@@ -61,7 +61,7 @@ pub(super) fn section(
         nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
         refusals: refusals.into_iter().map(refusal).collect(),
         asked_early_ms: asked_early.map(millis),
-        looks_for_foreign: chain.is_some_and(|chain| chain.l1.is_some()),
+        looks_for_foreign: chain.is_some_and(|chain| chain.l1.initialized()),
         advice: advice(family.map(|_| log.rules()), exposed_logins.len()),
     })
 }
@@ -69,7 +69,7 @@ pub(super) fn section(
 /// Returns the advice for a cluster that signs for official nodes under the version `rules`. `exposed_secrets` is the number of
 /// secrets that nodes have used in their signer's URL.
 fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarning> {
-    let needed = RulesVersion::LOGINS;
+    let needed = RulesVersion::LOGINS_AND_TIME;
     let upgrade = rules.filter(|version| *version < needed).map(|version| {
         let message = format!(
             "version {version} of the rules is in force. Until `ollin cluster upgrade` has reached version {needed}, a node can \
@@ -79,8 +79,8 @@ fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarn
     });
     let exposed = (exposed_secrets > 0).then(|| {
         let message = format!(
-            "{exposed_secrets} of the nodes' secrets stand in a signer's URL, which an official node logs, so a reader of that log \
-             can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
+            "{exposed_secrets} of the nodes' secrets appear in a signer's URL, which an official node logs, so a reader of that \
+             log can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
         );
         ("secret_in_url", message)
     });

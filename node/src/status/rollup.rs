@@ -22,7 +22,7 @@ pub(super) async fn watch(
         chain.archiver.is_some() && !has_p2p && !chain.is_witness && chain.rollup.rollup().chain_id != DEVELOPMENT_CHAIN;
     loop {
         let committee = async {
-            let Some(l1) = chain.l1.as_ref().filter(|_| lacks_p2p) else { return Ok(None) };
+            let Some(l1) = chain.l1.get().filter(|_| lacks_p2p) else { return Ok(None) };
             committee_warning(l1, &log).await
         };
         // While L1 fails, the earlier warnings stay. The warning `l1_endpoint` reports that failure.

@@ -15,10 +15,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A handle for reading the latest L1 block. It is cheap to clone.
 #[derive(Clone, Debug)]
-pub struct HeadFeed(pub(crate) HeadSource);
+pub struct HeadFeed(HeadSource);
 
 #[derive(Clone, Debug)]
-pub(crate) enum HeadSource {
+enum HeadSource {
     Archiver(watch::Receiver<Arc<ArchiverView>>),
     Poll(watch::Receiver<Option<L1Block>>),
 }

@@ -4,63 +4,102 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::SigningLog;
-use ollin_protocol::schedule::Schedule;
+use ollin_l1::RollupBasics;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::head::HeadFeed;
-use crate::verified_clock::VerifiedClock;
+use crate::lending::exchange_time;
+use crate::verified_clock::{ClockReading, VerifiedClock};
 
 /// The interval at which the signing log's horizon is recomputed from the clock.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A task that tracks the current time, verified against L1, and sets the signing log's horizon from it. Clones share the same
-/// clock state.
+/// A task that tracks the verified time and sets the signing log's horizon from it. Clones share the same clock state.
 #[derive(Clone)]
 pub struct HorizonUpdater {
-    log: SigningLog,
-    head: HeadFeed,
-    schedule: Schedule,
-    /// The clock verified against L1. The lock is held while the time is read and the horizon is set, so that an older reading
-    /// never overwrites a newer one.
+    pub(crate) log: SigningLog,
+    l1: RollupBasics,
+    /// The verified clock. The lock is held while the time is read and the horizon is set, so that an older reading never
+    /// overwrites a newer one.
     clock: Arc<Mutex<VerifiedClock>>,
 }
 
 impl HorizonUpdater {
-    /// Creates the task that sets the horizon of `log` from this host's clocks and the L1 head.
-    pub fn new(log: SigningLog, head: impl Into<HeadFeed>, schedule: Schedule) -> Self {
-        Self { log, head: head.into(), schedule, clock: Arc::new(Mutex::new(VerifiedClock::new(schedule))) }
+    /// Creates the task that sets the horizon of `log` from this host's clocks and the heads of the L1 endpoints.
+    pub fn new(log: SigningLog, l1: RollupBasics) -> Self {
+        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::new(l1.schedule()))), l1 }
     }
 
-    /// Updates the horizon periodically until `shutdown` is cancelled.
+    /// Creates the task for a replica that has taken the rollup's schedule from the signing log. It can only borrow another
+    /// replica's time until [`Self::confirm_schedule`] is called.
+    pub fn with_stored_schedule(log: SigningLog, l1: RollupBasics) -> Self {
+        Self { log, clock: Arc::new(Mutex::new(VerifiedClock::with_stored_schedule(l1.schedule()))), l1 }
+    }
+
+    /// Records that L1 has confirmed the stored schedule. All endpoints are asked first, so that the quickest endpoint does not
+    /// verify a time that a slower endpoint contradicts.
+    pub async fn confirm_schedule(&self) {
+        self.l1.probe_all().await;
+        self.clock.lock().confirm_schedule();
+    }
+
+    /// Checks whether this process has read the rollup's schedule from L1.
+    pub fn is_schedule_confirmed(&self) -> bool {
+        self.clock.lock().is_schedule_confirmed()
+    }
+
+    /// Updates the horizon periodically, and exchanges the time with other replicas, until `shutdown` is cancelled.
     ///
     /// This is a task of its own, so slow work on a slot cannot delay it. It also runs on followers, because a newly elected
     /// leader may need the horizon to close the slots that have begun.
     pub async fn run(self, shutdown: CancellationToken) {
-        let mut was_known = false;
-        while !shutdown.is_cancelled() {
-            let is_known = self.advance().is_some();
-            match (was_known, is_known) {
-                (true, false) => tracing::warn!("clock and L1 are more than a slot apart: no claims until they agree again"),
-                (false, true) => tracing::info!("clock and L1 agree"),
-                (true, true) | (false, false) => {}
+        let updating = async {
+            let mut before = ClockReading::default();
+            while !shutdown.is_cancelled() {
+                let reading = self.read();
+                self.log_changes(&before, &reading);
+                before = reading;
+                tokio::time::sleep(UPDATE_INTERVAL).await;
             }
-            was_known = is_known;
-            tokio::time::sleep(UPDATE_INTERVAL).await;
+        };
+        tokio::select! {
+            () = updating => {}
+            never = exchange_time(&self) => match never {},
         }
     }
 
-    /// Reads the clock and sets the log's horizon to the slot of the next L1 block. No other code admits claims based on a clock.
-    ///
-    /// Returns the verified time since the Unix epoch. If the time cannot be verified, it clears the horizon and returns `None`.
+    /// Updates the log's horizon, and returns the time since the Unix epoch up to which claims are admitted, if it is known.
     pub fn advance(&self) -> Option<Duration> {
-        let mut looks = self.clock.lock();
-        let present = looks.read(crate::now(), Instant::now(), self.head.latest().map(|head| head.timestamp));
-        match present.and_then(|present| self.schedule.slot_of_next_block(present.as_secs())) {
-            Some(latest) => self.log.set_slot_horizon(latest),
-            None => self.log.forget_slot_horizon(),
+        self.read().time
+    }
+
+    /// Reads the clock and updates the log's horizon. If the time holds although some L1 endpoints are ahead of it, requests pass
+    /// those endpoints over.
+    pub fn read(&self) -> ClockReading {
+        let mut clock = self.clock.lock();
+        let reading = clock.read(crate::now(), Instant::now(), &self.l1.head_times());
+        reading.set_horizon(&self.log, &self.l1.schedule());
+        self.l1.pass_over(if reading.time.is_some() { &reading.endpoints_ahead } else { &[] });
+        reading
+    }
+
+    pub(crate) fn borrow(&self, lent: Duration) {
+        let required_horizon = self.log.horizon_of_bound_duties();
+        self.clock.lock().borrow(lent, (crate::now(), Instant::now()), required_horizon);
+    }
+
+    fn log_changes(&self, before: &ClockReading, now: &ClockReading) {
+        let is_borrowed = |reading: &ClockReading| reading.time.map(|_| reading.is_borrowed);
+        match is_borrowed(now) {
+            unchanged if unchanged == is_borrowed(before) => {}
+            None => tracing::warn!("clock and L1 are more than a slot apart: no claims until they agree again"),
+            Some(true) => tracing::info!("L1 does not confirm the time, so it is taken from another replica"),
+            Some(false) => tracing::info!("clock and L1 agree"),
         }
-        present
+        for position in now.endpoints_ahead.iter().filter(|position| !before.endpoints_ahead.contains(position)) {
+            let endpoint = self.l1.endpoints().swap_remove(*position).url_redacted;
+            tracing::warn!(%endpoint, "this L1 endpoint's newest block is more than a slot ahead of the clock");
+        }
     }
 }
 
@@ -68,16 +107,41 @@ impl HorizonUpdater {
 mod tests {
     use std::net::TcpListener;
 
+    use axum::{Json, Router};
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
-    use ollin_l1::L1Block;
+    use ollin_l1::{L1ClientConfig, RollupId};
     use ollin_protocol::official::HashForm;
     use ollin_protocol::payload::{DutyPayload, OpaquePayload};
-    use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
+    use ollin_protocol::schedule::Schedule;
+    use ollin_protocol::units::{ReplicaId, Slot};
+    use serde_json::json;
     use tokio::sync::watch;
 
     use super::*;
-    use crate::head::HeadSource;
+
+    /// Starts an L1 endpoint that answers only probes, with the timestamp in `head`, and returns a client for it.
+    async fn endpoint(head: watch::Receiver<u64>, schedule: Schedule) -> RollupBasics {
+        let answer = move || {
+            let block = json!({"number": "0x1", "timestamp": format!("{:#x}", *head.borrow())});
+            std::future::ready(Json(json!({"jsonrpc": "2.0", "id": 0, "result": block})))
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let config = L1ClientConfig {
+            rpc_urls: vec![format!("http://{}", listener.local_addr().unwrap()).parse().unwrap()],
+            trace_urls: Vec::new(),
+            consensus_urls: Vec::new(),
+            blob_file_store_urls: Vec::new(),
+            registry: Default::default(),
+            rollup_version: None,
+            expected_chain_id: None,
+            ethereum_slot_duration: 1,
+            request_timeout: Duration::from_secs(10),
+        };
+        tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+        let rollup = RollupId { chain_id: 1, address: Default::default() };
+        RollupBasics::of_known_rollup(config, rollup, schedule, Default::default()).unwrap()
+    }
 
     /// Returns the log's horizon, taken from the refusal of a claim for a slot far in the future.
     async fn horizon_of(log: &SigningLog) -> Option<u64> {
@@ -97,14 +161,12 @@ mod tests {
         let log = SigningLog::open(ConsensusConfig::new(files.join("store"), files, replica, listen)).await.unwrap();
         let genesis_time = crate::now().as_secs();
         let schedule = Schedule { genesis_time, slot_duration: 3600, epoch_duration: 32, ethereum_slot_duration: 12 };
-        let ((head, feed), shutdown) = (watch::channel(None), CancellationToken::new());
-        let task =
-            tokio::spawn(HorizonUpdater::new(log.clone(), HeadFeed(HeadSource::Poll(feed)), schedule).run(shutdown.clone()));
+        let ((head, feed), shutdown) = (watch::channel(genesis_time), CancellationToken::new());
+        let task = tokio::spawn(HorizonUpdater::new(log.clone(), endpoint(feed, schedule).await).run(shutdown.clone()));
 
         let (mut tick, deadline) = (tokio::time::interval(UPDATE_INTERVAL), Instant::now() + Duration::from_secs(60));
         for (after_s, expected) in [(0, Some(0)), (3590, Some(1)), (36_000, None), (3591, Some(1))] {
-            let timestamp = genesis_time + after_s;
-            head.send_replace(Some(L1Block { number: L1BlockNumber::new(after_s), hash: Default::default(), timestamp }));
+            head.send_replace(genesis_time + after_s);
             while horizon_of(&log).await != expected {
                 assert!(tick.tick().await.into_std() < deadline, "a head {after_s} s after genesis: expected {expected:?}");
             }

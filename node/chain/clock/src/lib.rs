@@ -4,12 +4,13 @@
 //! build blocks and on replicas that only sign. A new L1 block has these effects:
 //!
 //! 1. [`HeadFeed`] delivers the new L1 head.
-//! 2. [`HorizonUpdater`] compares the head's timestamp with the wall clock. If they agree, it updates the horizon, the latest
-//!    slot for which the log admits claims (rule R7).
+//! 2. [`HorizonUpdater`] compares every endpoint's head with the wall clock, through a [`VerifiedClock`]. If they agree, it updates
+//!    the horizon, the latest slot for which the log admits claims (rule R7). Without L1 it borrows another replica's time.
 //! 3. [`Retention`] raises the watermark, below which the log drops its records, once old slots are final on L1.
 
 mod head;
 mod horizon;
+mod lending;
 mod retention;
 mod verified_clock;
 
@@ -21,7 +22,9 @@ use ollin_protocol::units::Slot;
 
 pub use head::{HeadFeed, HeadPoller};
 pub use horizon::HorizonUpdater;
+pub use ollin_l1::HeadTime;
 pub use retention::Retention;
+pub use verified_clock::{ClockReading, VerifiedClock};
 
 /// Returns this host's wall-clock time since the Unix epoch.
 pub fn now() -> Duration {

@@ -1,50 +1,174 @@
-//! Computes the verified current time that safety rule R7 relies on. It takes the last time at which the wall clock and L1
-//! agreed, and advances it with the monotonic clock. This module does no IO.
+//! Computes the verified current time that safety rule R7 relies on. It takes the last time at which the wall clock agreed with
+//! L1 or with another replica, and advances it with the monotonic clock. This module does no IO.
 //!
 //! The time stays valid while L1 does not respond. Official nodes use their own L1 endpoints, so an outage of ours must not stop
 //! their signing.
+//!
+//! A time that lags only refuses more claims, but it would close too few slots after a restore. Two kinds of time therefore admit
+//! claims and do nothing else:
+//!
+//! - A time that was borrowed from another replica.
+//! - Any time while an L1 endpoint is more than a slot ahead of it. If hosts are restored from a snapshot with their clocks and
+//!   their own L1 nodes, the one endpoint that is ahead is the honest one.
 
 use std::time::{Duration, Instant};
 
+use ollin_consensus::SigningLog;
+use ollin_l1::HeadTime;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
+use ollin_protocol::units::Slot;
 
 /// A clock that reports the time only while the wall clock, the monotonic clock and L1 are consistent.
 #[derive(Debug)]
-pub(crate) struct VerifiedClock {
+pub struct VerifiedClock {
     schedule: Schedule,
-    /// The timestamp of the latest L1 block when the clock was last read, in Unix seconds.
-    head: Option<u64>,
-    /// The time that the last call to `read` returned, paired with the monotonic clock's value at that call.
-    known: Option<(Duration, Instant)>,
+    /// False while the schedule comes from the signing log and L1 has not confirmed it. Until then, L1's heads can contradict the
+    /// time but cannot verify it.
+    is_schedule_confirmed: bool,
+    endpoints: Vec<EndpointHead>,
+    known: Option<KnownTime>,
+}
+
+/// The result of reading a [`VerifiedClock`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClockReading {
+    /// The time since the Unix epoch up to which claims are admitted, or `None` if it is unknown.
+    pub time: Option<Duration>,
+    /// True if the time came from another replica, and L1 has not confirmed it since.
+    pub is_borrowed: bool,
+    /// The positions of the L1 endpoints whose newest block is more than a slot ahead of the clock.
+    pub endpoints_ahead: Vec<usize>,
+}
+
+/// The newest block of one L1 endpoint at the last reading.
+#[derive(Clone, Copy, Debug, Default)]
+struct EndpointHead {
+    /// The block's timestamp, in Unix seconds.
+    timestamp: Option<u64>,
+    /// The last time at which the endpoint replaced its newest block with a later block.
+    advanced_at: Option<Instant>,
+}
+
+/// A time since the Unix epoch, paired with the monotonic clock's value at that time.
+#[derive(Clone, Copy, Debug)]
+struct KnownTime {
+    time: Duration,
+    at: Instant,
+    is_borrowed: bool,
 }
 
 impl VerifiedClock {
-    pub(crate) const fn new(schedule: Schedule) -> Self {
-        Self { schedule, head: None, known: None }
+    /// Creates a clock for a schedule that was read from L1.
+    pub const fn new(schedule: Schedule) -> Self {
+        Self { schedule, is_schedule_confirmed: true, endpoints: Vec::new(), known: None }
     }
 
-    /// Returns the verified time since the Unix epoch, given the wall clock, the monotonic clock and the L1 head's timestamp.
-    /// Once the clocks disagree, it returns `None` until a new head agrees with the wall clock.
-    pub(crate) fn read(&mut self, wall: Duration, now: Instant, head: Option<u64>) -> Option<Duration> {
+    /// Creates a clock for a schedule that was read from the signing log. It can only borrow a time until
+    /// [`Self::confirm_schedule`] is called.
+    pub const fn with_stored_schedule(schedule: Schedule) -> Self {
+        Self { schedule, is_schedule_confirmed: false, endpoints: Vec::new(), known: None }
+    }
+
+    /// Records that L1 has confirmed the schedule. The heads of the next reading count as new.
+    pub fn confirm_schedule(&mut self) {
+        self.is_schedule_confirmed = true;
+        self.endpoints.iter_mut().for_each(|endpoint| endpoint.timestamp = None);
+    }
+
+    pub(crate) const fn is_schedule_confirmed(&self) -> bool {
+        self.is_schedule_confirmed
+    }
+
+    /// Reads the time, given the wall clock, the monotonic clock and the timestamp of each L1 endpoint's newest block. Once they
+    /// disagree, the time is unknown until a new block agrees with the wall clock or a time is borrowed.
+    pub fn read(&mut self, wall: Duration, now: Instant, heads: &[HeadTime]) -> ClockReading {
+        let (slot, continued) = (self.schedule.slot_duration, self.extrapolate(wall, now));
         // Only a new head can confirm the time. If L1 stalls and the wall clock is set back, the clock would wrongly agree with
         // the old head.
-        let new_head = head.filter(|_| head != self.head);
-        self.head = head;
-        let present = new_head.and_then(|head| agreed_time(&self.schedule, wall, head)).or_else(|| self.extrapolate(wall, now));
-        self.known = present.map(|present| (present, now));
-        present
+        let new_heads = self.update_endpoints(now, heads);
+        let agreed = |head: &u64| agreed_time(&self.schedule, wall, *head);
+        let is_verified = self.is_schedule_confirmed && new_heads.iter().any(|head| agreed(head).is_some());
+        let verified = heads.iter().filter_map(|head| agreed(head.timestamp.as_ref()?)).max().filter(|_| is_verified);
+        let reference = verified.or(continued.map(|known| known.time)).map_or(wall, |time| time.max(wall)).as_secs();
+        let is_ahead = |head: u64| head > reference.saturating_add(slot);
+        let endpoints_ahead: Vec<usize> =
+            (0..heads.len()).filter(|position| heads[*position].timestamp.is_some_and(is_ahead)).collect();
+        // An endpoint that is down still rules out a closing, but its last head must not stop claims for ever.
+        let contradicting = endpoints_ahead.iter().filter(|position| !heads[**position].is_down).count();
+        let is_contradicted = contradicting > 0 && self.count_agreeing(reference, now) <= contradicting;
+        let verified = verified.map(|time| KnownTime { time, at: now, is_borrowed: false });
+        self.known = verified.or(continued).filter(|_| !is_contradicted);
+        let is_borrowed = self.known.is_some_and(|known| known.is_borrowed);
+        ClockReading { time: self.known.map(|known| known.time), is_borrowed, endpoints_ahead }
     }
 
-    fn extrapolate(&self, wall: Duration, now: Instant) -> Option<Duration> {
-        let (known, at) = self.known?;
-        let (slot, passed) = (self.schedule.slot_duration, now.saturating_duration_since(at));
-        let present = known.saturating_add(passed);
-        let is_head_ahead = self.head.is_some_and(|head| head > present.as_secs().saturating_add(slot));
+    /// Continues from the time `lent` of another replica, if this clock has no time of its own. `required_horizon` is
+    /// [`SigningLog::horizon_of_bound_duties`].
+    ///
+    /// The time must be within a slot of the wall clock, and must not be behind a slot that the log already binds.
+    pub fn borrow(&mut self, lent: Duration, (wall, now): (Duration, Instant), required_horizon: Option<Slot>) {
+        let agrees_with_clock = wall.abs_diff(lent).as_secs() <= self.schedule.slot_duration;
+        let covers_bound_duties =
+            self.schedule.slot_of_next_block(lent.as_secs()) >= required_horizon || planted(Fault::BorrowsPastTime);
+        if self.known.is_none() && agrees_with_clock && covers_bound_duties {
+            self.known = Some(KnownTime { time: lent, at: now, is_borrowed: true });
+        }
+    }
+
+    /// Stores the endpoints' heads, and returns those that have changed since the last reading.
+    fn update_endpoints(&mut self, now: Instant, heads: &[HeadTime]) -> Vec<u64> {
+        self.endpoints.resize(heads.len(), EndpointHead::default());
+        let mut changed = Vec::new();
+        let heads = heads.iter().map(|head| head.timestamp);
+        for (endpoint, head) in self.endpoints.iter_mut().zip(heads).filter(|(endpoint, head)| endpoint.timestamp != *head) {
+            if endpoint.timestamp.is_some() && endpoint.timestamp < head {
+                endpoint.advanced_at = Some(now);
+            }
+            endpoint.timestamp = head;
+            changed.extend(head);
+        }
+        changed
+    }
+
+    /// Counts the endpoints that have delivered a new block within the last slot, and are within a slot of `reference`.
+    fn count_agreeing(&self, reference: u64, now: Instant) -> usize {
+        let slot = self.schedule.slot_duration;
+        let agrees = |endpoint: &&EndpointHead| {
+            endpoint.timestamp.is_some_and(|head| head.abs_diff(reference) <= slot)
+                && endpoint.advanced_at.is_some_and(|at| now.saturating_duration_since(at).as_secs() <= slot)
+        };
+        self.endpoints.iter().filter(agrees).count()
+    }
+
+    fn extrapolate(&self, wall: Duration, now: Instant) -> Option<KnownTime> {
+        let known = self.known?;
+        let passed = now.saturating_duration_since(known.at);
+        let time = known.time.saturating_add(passed);
         // This is called many times a second. A gap of more than a slot means that the machine was paused or that both of its
         // clocks jumped.
-        let has_jumped = wall.abs_diff(present).max(passed).as_secs() > slot;
-        (!is_head_ahead && !has_jumped).then_some(present)
+        let has_jumped = wall.abs_diff(time).max(passed).as_secs() > self.schedule.slot_duration;
+        (!has_jumped).then_some(KnownTime { time, at: now, ..known })
+    }
+}
+
+impl ClockReading {
+    /// Returns the time if it may also be used for a closing, a floor or a release. That needs a time that this process has
+    /// verified against L1, and that no endpoint is ahead of.
+    pub fn undisputed_time(&self) -> Option<Duration> {
+        let is_own = !self.is_borrowed || planted(Fault::ClosesByBorrowedTime);
+        let is_undisputed = self.endpoints_ahead.is_empty() || planted(Fault::ClosesDespiteEndpointAhead);
+        self.time.filter(|_| is_own && is_undisputed)
+    }
+
+    /// Sets the horizon of `log` to the slot of the next L1 block, or clears it if the time is unknown. No other code admits
+    /// claims based on a clock.
+    pub fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
+        match self.time.and_then(|time| schedule.slot_of_next_block(time.as_secs())) {
+            Some(latest) if self.undisputed_time().is_some() => log.set_slot_horizon(latest),
+            Some(latest) => log.set_slot_horizon_for_claims_only(latest),
+            None => log.forget_slot_horizon(),
+        }
     }
 }
 
@@ -56,50 +180,4 @@ pub(crate) fn agreed_time(schedule: &Schedule, wall: Duration, head: u64) -> Opt
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Sets up a `VerifiedClock` that has seen no new L1 block for ten slots, since a block with timestamp 1000. The returned
-    /// closure reads the clock, given the seconds since the test's start, the wall clock and the latest L1 block's timestamp.
-    fn after_silence() -> impl FnMut(u64, u64, u64) -> Option<u64> {
-        let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
-        let (mut present, start) = (VerifiedClock::new(schedule), Instant::now());
-        assert_eq!(present.read(Duration::from_secs(1000), start, None), None, "L1 has never answered");
-        let mut look = move |passed, wall, head| {
-            present
-                .read(Duration::from_secs(wall), start + Duration::from_secs(passed), Some(head))
-                .map(|present| present.as_secs())
-        };
-        for passed in 0..=720 {
-            assert_eq!(look(passed, 1000 + passed, 1000), Some(1000 + passed));
-        }
-        look
-    }
-
-    #[test]
-    fn the_present_follows_the_monotonic_clock_while_l1_is_silent_or_catches_up() {
-        let mut look = after_silence();
-        assert_eq!(look(721, 1700, 1000), Some(1721));
-        assert_eq!(look(722, 1701, 1200), Some(1722));
-        assert_eq!(look(723, 1702, 1692), Some(1702), "clock and L1 agree anew");
-    }
-
-    #[test]
-    fn a_head_more_than_a_slot_ahead_ends_the_present() {
-        assert_eq!(after_silence()(720, 1720, 1792), Some(1792));
-        assert_eq!(after_silence()(720, 1720, 1793), None);
-    }
-
-    #[test]
-    fn a_wall_clock_that_jumps_ends_the_present_until_a_new_head_agrees() {
-        for wall in [1000, 1647, 1793] {
-            let mut look = after_silence();
-            assert_eq!([look(720, wall, 1000), look(721, 1721, 1000), look(722, 1722, 1716)], [None, None, Some(1722)], "{wall}");
-        }
-    }
-
-    #[test]
-    fn both_clocks_jumping_together_are_not_believed() {
-        assert_eq!(after_silence()(7920, 8920, 1716), None);
-    }
-}
+mod tests;

@@ -24,12 +24,21 @@ pub(crate) const MAX_LAG_BLOCKS: u64 = 4;
 /// because blocks reach endpoints at different times. Two are not, because a new L2 slot can begin within two blocks.
 const SLOW_CHAIN_LAG_THRESHOLD: (u64, u64) = (2, 20);
 
+/// The time of the newest block that one endpoint has reported.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HeadTime {
+    /// The block's timestamp in Unix seconds, or `None` if the endpoint has never answered or serves another chain.
+    pub timestamp: Option<u64>,
+    /// True if the endpoint has failed since it reported the block.
+    pub is_down: bool,
+}
+
 /// The status of an endpoint, as the status page shows it. It contains no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct EndpointStatus {
     /// The endpoint's scheme, host and port. The user, path and query are left out.
     pub url_redacted: String,
-    /// True if the endpoint responds, serves the expected chain and does not lag behind the other endpoints.
+    /// True if the endpoint responds, serves the expected chain, and is neither behind the other endpoints nor in the future.
     pub healthy: bool,
     /// The reason why the endpoint is unhealthy, or else its most recent failure.
     pub last_error: Option<String>,
@@ -53,6 +62,10 @@ pub(crate) struct EndpointHealth {
     paused_until: Option<Instant>,
     last_error: Option<String>,
     head: Option<EndpointHead>,
+    /// The timestamp of the newest block in the endpoint's latest response, whether to a probe or to any other request.
+    pub(crate) head_time: Option<u64>,
+    /// True while the endpoint is passed over because its blocks are more than a slot ahead of the verified time.
+    pub(crate) is_ahead: bool,
     /// The result of checking the endpoint's chain id, or `None` until the endpoint has reported its chain id.
     chain: Option<ChainIdCheck>,
 }
@@ -169,9 +182,12 @@ impl PoolEndpoint {
         let behind = health.head.zip(best).and_then(|(head, best)| lag(head, best, slot_duration));
         EndpointStatus {
             url_redacted: self.redacted.clone(),
-            healthy: !health.is_down() && !health.is_wrong_chain() && behind.is_none(),
+            healthy: !health.is_down() && !health.is_wrong_chain() && !health.is_ahead && behind.is_none(),
             last_error: match (health.chain, behind) {
                 (Some(ChainIdCheck::Other { found, expected }), _) => Some(format!("serves chain {found}, expected {expected}")),
+                _ if health.is_ahead => {
+                    Some("its blocks are more than a slot ahead of the clock and the other endpoints".to_owned())
+                }
                 (_, Some(blocks)) if !health.is_down() => Some(format!("{blocks} blocks behind the best endpoint")),
                 _ => health.last_error.clone(),
             },

@@ -64,7 +64,7 @@ pub use compatibility::{Incompatible, Mismatch, check_compatibility};
 pub use config::{BeaconEndpoint, L1ClientConfig};
 pub use discovery::{RelatedContracts, RollupConstants, RollupContracts};
 pub use each_endpoint::EndpointResponse;
-pub use endpoint::EndpointStatus;
+pub use endpoint::{EndpointStatus, HeadTime};
 pub use error::L1Error;
 pub use governance::GovernanceRules;
 pub use logs::{FoundEvents, LogCheck};

@@ -23,13 +23,14 @@ use url::Url;
 
 use crate::endpoint::{EndpointHead, EndpointStatus, PoolEndpoint, lag};
 use crate::http::{HttpError, read_body, requested_backoff, status_error, with_timeout};
+use crate::probe::head_of;
 
 /// The maximum size of a JSON-RPC response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// The JSON-RPC error code for a contract revert.
 const REVERTED: i64 = 3;
-/// The sort rank of an endpoint that serves another chain, which puts it after all other endpoints.
-const WRONG_CHAIN_RANK: u8 = 3;
+/// The sort rank of an endpoint that serves another chain or whose blocks lie in the future. It comes after all other endpoints.
+const UNUSABLE_RANK: u8 = 3;
 /// The JSON-RPC error code for "limit exceeded" (EIP-1474). It usually means a rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
 /// The RPC method that sends a transaction. Unlike other methods, it is sent even to an endpoint that has requested a pause
@@ -128,14 +129,14 @@ impl EndpointPool {
     pub(crate) fn best_head(&self) -> Option<EndpointHead> {
         let heads = self.endpoints().iter().filter_map(|endpoint| {
             let health = endpoint.health.lock();
-            health.head().filter(|_| !health.is_down() && !health.is_wrong_chain())
+            health.head().filter(|_| !health.is_down() && !health.is_wrong_chain() && !health.is_ahead)
         });
         heads.max_by_key(|head| head.number)
     }
 
     /// Returns the endpoints in the order in which to try them: healthy, then lagging, then down. Endpoints that are down are
-    /// included, because trying them is better than failing outright. Endpoints of another chain are included only if there are
-    /// no others, so that their responses reveal the misconfiguration.
+    /// included, because trying them is better than failing outright. Endpoints of another chain or time are included only if
+    /// there are no others, so that their responses reveal the misconfiguration.
     pub(crate) fn order(&self) -> Vec<&Arc<PoolEndpoint>> {
         let best = self.best_head();
         let slot_duration = self.slot_duration();
@@ -146,12 +147,12 @@ impl EndpointPool {
                 let health = endpoint.health.lock();
                 let behind = health.head().zip(best).is_some_and(|(head, best)| lag(head, best, slot_duration).is_some());
                 let rank = if health.is_down() { 2 } else { u8::from(behind) };
-                (if health.is_wrong_chain() { WRONG_CHAIN_RANK } else { rank }, endpoint)
+                (if health.is_wrong_chain() || health.is_ahead { UNUSABLE_RANK } else { rank }, endpoint)
             })
             .collect();
         ordered.sort_by_key(|(rank, _)| *rank);
-        if ordered.first().is_some_and(|(rank, _)| *rank < WRONG_CHAIN_RANK) {
-            ordered.retain(|(rank, _)| *rank < WRONG_CHAIN_RANK);
+        if ordered.first().is_some_and(|(rank, _)| *rank < UNUSABLE_RANK) {
+            ordered.retain(|(rank, _)| *rank < UNUSABLE_RANK);
         }
         ordered.into_iter().map(|(_, endpoint)| endpoint).collect()
     }
@@ -192,7 +193,10 @@ impl EndpointPool {
         }
         let answer = with_timeout(&endpoint.url, self.inner.request_timeout, self.exchange(endpoint, packet)).await;
         match &answer {
-            Ok(_) => {
+            Ok(answer) => {
+                if let Some(head) = Some(answer).filter(|_| asks_for_head(packet)).and_then(head_of) {
+                    endpoint.health.lock().head_time = Some(head.timestamp);
+                }
                 if endpoint.health.lock().record_success() {
                     tracing::info!(endpoint = %endpoint.redacted, "L1 endpoint answers again");
                 }
@@ -233,6 +237,12 @@ impl EndpointPool {
         }
         Ok(answer)
     }
+}
+
+/// Checks whether the packet is a single request for the newest block.
+fn asks_for_head(packet: &RequestPacket) -> bool {
+    let RequestPacket::Single(request) = packet else { return false };
+    request.method() == "eth_getBlockByNumber" && request.params().is_some_and(|params| params.get().starts_with(r#"["latest""#))
 }
 
 /// Checks whether a response is final, so that no other endpoint needs to be tried. A result and a contract revert are both

@@ -43,7 +43,7 @@ pub(crate) async fn probe_due(pool: &EndpointPool) {
     futures::future::join_all(due.map(|endpoint| probe(pool, endpoint))).await;
 }
 
-async fn probe(pool: &EndpointPool, endpoint: &PoolEndpoint) {
+pub(crate) async fn probe(pool: &EndpointPool, endpoint: &PoolEndpoint) {
     if let Some(expected) = pool.chain_id() {
         let is_known = endpoint.health.lock().is_chain_known();
         if !is_known && let Some(packet) = request("eth_chainId", ()) {

@@ -13,11 +13,11 @@ use ollin_protocol::tx::{PROTOCOL_CONTRACTS_HASH, VK_TREE_ROOT};
 
 use crate::config::L1ClientConfig;
 use crate::contract::IRollup;
-use crate::endpoint::{EndpointHead, EndpointStatus};
+use crate::endpoint::{EndpointHead, EndpointStatus, HeadTime};
 use crate::error::L1Error;
 use crate::http::http_client;
 use crate::pool::EndpointPool;
-use crate::probe::{Prober, probe_due};
+use crate::probe::{Prober, probe, probe_due};
 use crate::reader::{ContractReader, L1Block, name_call_error, to_u64};
 use crate::registry::{self, RollupId};
 use crate::release::{OtherRelease, later_release};
@@ -60,11 +60,7 @@ impl RollupBasics {
     /// # Errors
     /// The same as for [`Self::connect`].
     pub async fn connect_to(config: L1ClientConfig, bound: Option<RollupId>, named: Option<Address>) -> Result<Self, L1Error> {
-        if config.rpc_urls.is_empty() {
-            return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
-        }
-        let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
-        let pool = EndpointPool::new(config.rpc_urls.clone(), http.clone(), config.request_timeout, config.expected_chain_id);
+        let (http, pool) = open_pool(&config)?;
         probe_due(&pool).await;
         let reader = ContractReader::new(pool.clone());
         require_synced(pool.best_head())?;
@@ -74,10 +70,38 @@ impl RollupBasics {
             read_storage_word(&reader, rollup.address, 3),
             read_storage_word(&reader, rollup.address, 4),
         )?;
-        pool.set_slot_duration(schedule.slot_duration);
-        let prober = Arc::new(Prober::start(pool, Duration::from_secs(config.ethereum_slot_duration.clamp(1, 12))));
-        let circuits = [vk_tree_root, protocol_contracts_hash];
-        Ok(Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule })
+        Ok(Self::assemble(config, (http, reader), rollup, (schedule, [vk_tree_root, protocol_contracts_hash])))
+    }
+
+    /// Creates a handle for a rollup whose schedule and circuits are already known, without waiting for L1.
+    ///
+    /// # Errors
+    /// [`L1Error::Setup`] if no endpoint is configured.
+    pub fn of_known_rollup(
+        config: L1ClientConfig,
+        rollup: RollupId,
+        schedule: Schedule,
+        circuits: [B256; 2],
+    ) -> Result<Self, L1Error> {
+        let (http, pool) = open_pool(&config)?;
+        Ok(Self::assemble(config, (http, ContractReader::new(pool)), rollup, (schedule, circuits)))
+    }
+
+    fn assemble(
+        config: L1ClientConfig,
+        (http, reader): (reqwest::Client, ContractReader),
+        rollup: RollupId,
+        (schedule, circuits): (Schedule, [B256; 2]),
+    ) -> Self {
+        reader.pool.set_slot_duration(schedule.slot_duration);
+        let interval = Duration::from_secs(config.ethereum_slot_duration.clamp(1, 12));
+        let prober = Arc::new(Prober::start(reader.pool.clone(), interval));
+        Self { reader, http, config: Arc::new(config), prober, circuits, rollup, schedule }
+    }
+
+    /// Returns the rollup's verification key tree root and protocol contracts hash.
+    pub const fn circuits(&self) -> [B256; 2] {
+        self.circuits
     }
 
     pub const fn rollup(&self) -> RollupId {
@@ -120,6 +144,30 @@ impl RollupBasics {
         self.reader.pool.status()
     }
 
+    /// Returns the time of the newest block that each endpoint has last reported, in the configured order.
+    pub fn head_times(&self) -> Vec<HeadTime> {
+        let healths = self.reader.pool.endpoints().iter().map(|endpoint| endpoint.health.lock());
+        healths
+            .map(|health| HeadTime {
+                timestamp: health.head_time.filter(|_| !health.is_wrong_chain()),
+                is_down: health.is_down(),
+            })
+            .collect()
+    }
+
+    /// Stops sending requests other than probes to the endpoints at the positions `ahead`, and uses all other endpoints again.
+    pub fn pass_over(&self, ahead: &[usize]) {
+        for (position, endpoint) in self.reader.pool.endpoints().iter().enumerate() {
+            endpoint.health.lock().is_ahead = ahead.contains(&position);
+        }
+    }
+
+    /// Asks every endpoint for its newest block now, even an endpoint that has failed recently.
+    pub async fn probe_all(&self) {
+        let pool = &self.reader.pool;
+        futures::future::join_all(pool.endpoints().iter().map(|endpoint| probe(pool, endpoint))).await;
+    }
+
     /// Fetches the newest L1 block.
     ///
     /// # Errors
@@ -140,6 +188,15 @@ impl RollupBasics {
         let block = self.reader.block(id).await?;
         block.ok_or_else(|| L1Error::Malformed { call: "eth_getBlockByNumber", reason: format!("no {id} block") })
     }
+}
+
+fn open_pool(config: &L1ClientConfig) -> Result<(reqwest::Client, EndpointPool), L1Error> {
+    if config.rpc_urls.is_empty() {
+        return Err(L1Error::Setup { reason: "no L1 endpoint is configured (ETHEREUM_HOSTS)".to_owned() });
+    }
+    let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
+    let pool = EndpointPool::new(config.rpc_urls.clone(), http.clone(), config.request_timeout, config.expected_chain_id);
+    Ok((http, pool))
 }
 
 async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {

@@ -79,6 +79,6 @@ async fn execute(service: &SigningService, call: SignerCall) -> Result<Value, Si
 }
 
 fn domains(service: &SigningService) -> Result<Domains, SignRequestError> {
-    let (family, chain, parts) = (service.log.require_family()?, service.chain()?, &service.parts);
-    Ok(Domains { family, chain, slashing_proposer: parts.slashing_proposer, governance_proposer: parts.governance_proposer })
+    let (family, chain, votes) = (service.log.require_family()?, service.chain()?, *service.parts.vote_contracts.borrow());
+    Ok(Domains { family, chain, slashing_proposer: votes.slashing, governance_proposer: votes.governance })
 }

@@ -18,10 +18,11 @@ use ollin_consensus::{
     RaftTimers, Refusal, SigningLog, UnrecordedSignature,
 };
 use ollin_keystore::Keystore;
+use ollin_l1::VoteContracts;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -47,10 +48,8 @@ pub struct PortsContext {
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
     pub schedule: Schedule,
-    /// The only contract for which a slashing `Vote` is signed.
-    pub slashing_proposer: Option<Address>,
-    /// The only contract for which a governance `Signal` is signed.
-    pub governance_proposer: Option<Address>,
+    /// The only contracts for which a slashing `Vote` and a governance `Signal` are signed.
+    pub vote_contracts: watch::Receiver<VoteContracts>,
     /// A function that returns the current time since the Unix epoch, from the clock that also determines the horizon and
     /// closings (safety rule R7). It returns `None` while the local clock and L1 disagree.
     pub current_time: Box<dyn Fn() -> Option<Duration> + Send + Sync>,

@@ -269,7 +269,7 @@ impl MissedDutyRecorder {
             official.extend(missed);
             last_facts = Some(facts);
         }
-        let native = match chain.l1.filter(|_| chain.archiver.is_some()) {
+        let native = match chain.l1.get().cloned().filter(|_| chain.archiver.is_some()) {
             Some(l1) if first >= alone_from => {
                 let facts = self.read_native_slot(&l1, first).await?;
                 let missed = missed_native_duties(&facts);
@@ -308,7 +308,7 @@ impl MissedDutyRecorder {
     /// closed if L1 cannot tell.
     async fn is_hatch_open(&self, slot: Slot) -> bool {
         let ChainHandles { l1, head, .. } = &self.sources.chain;
-        let Some((l1, head)) = l1.as_ref().zip(head.latest()) else { return false };
+        let Some((l1, head)) = l1.get().zip(head.latest()) else { return false };
         l1.escape_hatch_open(head.hash, l1.schedule().epoch_of(slot)).await.unwrap_or(false)
     }
 

@@ -7,7 +7,7 @@ use ollin_archiver::ArchiverHandle;
 use ollin_clock::{HeadFeed, HorizonUpdater};
 use ollin_keystore::Keystore;
 use ollin_l1::{L1, RollupBasics};
-use tokio::sync::watch;
+use tokio::sync::{SetOnce, watch};
 
 /// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
@@ -18,9 +18,9 @@ pub struct ChainHandles {
     pub head: HeadFeed,
     /// The source of the current time, verified against L1. It also sets the log's horizon.
     pub horizon: HorizonUpdater,
-    /// The L1 client that can also decode checkpoints. It is `None` if the rollup is not release 4.1.2, the only release that
-    /// Ollin can decode.
-    pub l1: Option<L1>,
+    /// The L1 client that can also decode checkpoints. It stays unset if the rollup is not release 4.1.2, the only release
+    /// that Ollin can decode. A replica that only signs and has started without L1 sets it once L1 answers.
+    pub l1: Arc<SetOnce<L1>>,
     /// The archiver, or `None` on a replica that only signs and builds no blocks.
     pub archiver: Option<ArchiverHandle>,
     /// The keystore, which may be empty.

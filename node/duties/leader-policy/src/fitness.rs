@@ -42,7 +42,8 @@ const CLOCK_UNABLE_MS: u64 = 6_000;
 /// The health measurements that a replica sends to the other replicas. They contain no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthReport {
-    /// True if the replica can issue grants. It must not be halted or recovering, and its clock must be verified against L1.
+    /// True if the replica can issue grants. It must not be halted or recovering, and it needs a verified time. While slots
+    /// must be closed, that time must be good enough to close them.
     pub can_grant: bool,
     /// The replica's intent to give up leadership, because it is drained or stopping.
     pub leaving: LeaveIntent,
@@ -134,8 +135,8 @@ impl fmt::Display for FitnessClass {
 /// A problem that lowers a replica's fitness to lead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FitnessProblem {
-    /// The replica cannot issue grants. It is halted or recovering, its clock is not verified against L1, or every attester is
-    /// frozen.
+    /// The replica cannot issue grants. It is halted or recovering, it lacks the verified time that it needs, or every
+    /// attester is frozen.
     #[error("it does not grant")]
     NoGrants,
     /// None of the replica's signers responds, or its keystore belongs to another cluster.
@@ -246,7 +247,9 @@ impl Assessment {
     pub fn of(report: &HealthReport, reference: &ClusterBaseline) -> Self {
         let mut found: Vec<(FitnessClass, FitnessProblem)> = Vec::new();
         found.extend(service(report));
-        let worst = if reference.only_signs && report.l1_head.is_some() { FitnessClass::Degraded } else { FitnessClass::Unable };
+        // A replica that has never read L1 can still sign with a borrowed time. One that only votes reports no endpoints.
+        let has_time = report.l1_head.is_some() || (report.can_grant && report.l1_endpoints > 0);
+        let worst = if reference.only_signs && has_time { FitnessClass::Degraded } else { FitnessClass::Unable };
         let of_l1 = l1(report, reference).into_iter().chain(archiver(report, reference));
         found.extend(of_l1.map(|(class, reason)| (class.max(worst), reason)));
         found.extend(disk(report, reference));

@@ -60,8 +60,8 @@ impl HealthCollector {
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
         HealthReport {
-            // A missing L1 head is reported as a separate problem, so it does not count here.
-            can_grant: head.is_none() || chain.horizon.advance().is_some(),
+            // For a replica that builds blocks, a missing L1 head is reported as a separate problem, so it does not count here.
+            can_grant: (head.is_none() && view.is_some()) || chain.horizon.advance().is_some(),
             signs: SigningFaults::of(&self.log, chain).signs(),
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),

@@ -317,7 +317,9 @@ fn a_leader_that_only_signs_needs_the_present_and_no_answer_of_l1() {
     let silent =
         HealthReport { can_grant: true, l1_endpoints: 2, l1_head: Some(40), archiver_block: Some(40), ..HealthReport::default() };
     assert_eq!([class(&silent, false), class(&silent, true)], [FitnessClass::Unable, FitnessClass::Degraded]);
-    assert_eq!(class(&HealthReport { l1_head: None, ..silent.clone() }, true), FitnessClass::Unable);
+    let borrowing = HealthReport { l1_head: None, ..silent.clone() };
+    assert_eq!([class(&borrowing, false), class(&borrowing, true)], [FitnessClass::Unable, FitnessClass::Degraded]);
+    assert_eq!(class(&HealthReport { l1_endpoints: 0, ..borrowing }, true), FitnessClass::Unable, "it only votes");
     assert_eq!(class(&HealthReport { can_grant: false, ..silent }, true), FitnessClass::Unable);
 }
 

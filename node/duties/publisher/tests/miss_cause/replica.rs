@@ -93,7 +93,8 @@ impl Drop for TestSequencerNode {
 impl TestSequencerNode {
     pub(crate) async fn start(dev: &DevL1, manner: ReplicaSetup) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let l1 = L1::connect(l1_config(dev)).await.unwrap();
+        let basics = ollin_l1::RollupBasics::connect(l1_config(dev), None).await.unwrap();
+        let l1 = L1::from_basics(basics.clone()).await.unwrap();
         let archiver = Archiver::open(&directory.path().join("archiver"), l1.clone(), &Genesis::default()).unwrap();
         let (view, shutdown) = (archiver.handle(), CancellationToken::new());
         tokio::spawn(archiver.run(shutdown.clone()));
@@ -135,7 +136,7 @@ impl TestSequencerNode {
             config,
             to_sequencer,
         );
-        let horizon = HorizonUpdater::new(log.clone(), view.clone(), l1.schedule());
+        let horizon = HorizonUpdater::new(log.clone(), basics);
         tokio::spawn(horizon.clone().run(shutdown.clone()));
         tokio::spawn(engine.run(horizon, shutdown.clone()));
         let config = PublisherConfig { caps: manner.caps, stall: 3, max_attempts: 4, claim_timeout: Duration::from_secs(2) };
