@@ -7,6 +7,7 @@ mod failover;
 mod gauges;
 mod members;
 mod official;
+mod readiness;
 mod rollup;
 mod warnings;
 
@@ -41,6 +42,7 @@ use crate::transactions::Transactions;
 pub(crate) use certificates::read_certificate_dates;
 use failover::FailoverWarnings;
 use gauges::StatusGauges;
+pub(crate) use readiness::unready_because;
 
 /// The interval at which the status is gathered.
 const GATHER_INTERVAL: Duration = Duration::from_millis(250);

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::task::{Tasks, ok, spawn};
 use crate::p2p::P2pStatusView;
-use crate::status::Feeds;
+use crate::status::{Feeds, unready_because};
 use crate::transactions::Transactions;
 
 /// The version of the official node that this node reports to clients.
@@ -67,6 +67,7 @@ impl HttpPorts {
         let (metrics, process) = (self.metrics.clone(), metrics_process::Collector::default());
         process.describe();
         let (node, chain) = node.map(|(node, transactions)| (node, transactions.api)).unzip();
+        let status = feeds.cluster.clone();
         Views {
             l2_tips: feeds.l2_tips,
             cluster: feeds.cluster,
@@ -74,6 +75,7 @@ impl HttpPorts {
             chain,
             p2p: peering.map(|peering| Arc::new(peering) as Arc<dyn P2pView>),
             ready: feeds.ready,
+            unready_because: Arc::new(move || unready_because(&status.borrow())),
             metrics: Arc::new(move || {
                 process.collect();
                 crate::telemetry::collect_metrics();

@@ -41,10 +41,8 @@ impl StatusGauges {
 }
 
 fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
-    let health = ClusterHealth::from_status(status);
-    gauge!("ollin_health").set(health.exit_code());
-    let has_quorum = !matches!(health, ClusterHealth::NoQuorum(_)) && status.leader.is_some() && status.halted.is_none();
-    gauge!("ollin_quorum").set(u8::from(has_quorum));
+    gauge!("ollin_health").set(ClusterHealth::from_status(status).exit_code());
+    gauge!("ollin_quorum").set(u8::from(super::readiness::has_quorum(status)));
     for warning in &status.warnings {
         gauge!("ollin_warning", "code" => warning.code.clone()).set(1);
     }

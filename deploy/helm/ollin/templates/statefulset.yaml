@@ -84,20 +84,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           # A replica is ready if it is part of a quorum and has no fault of its own. The loss of another replica does not count.
-          # The image has no HTTP client, so bash sends the request.
           readinessProbe:
-            exec:
-              command:
-                - bash
-                - -ec
-                - |
-                  exec 3<> /dev/tcp/127.0.0.1/8080
-                  printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
-                  awk '/^ollin_quorum 1/ { has_quorum = 1 }
-                    /^ollin_warning.*"(recovering|not_reached|clock_skew|l1_missing|archiver|catching_up|signer|ports_closed)"/ {
-                      print; has_fault = 1
-                    }
-                    END { if (!has_quorum) print "no quorum"; exit !has_quorum || has_fault }' <&3
+            httpGet: {path: /ready, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}

@@ -26,6 +26,8 @@ pub struct Views {
     pub p2p: Option<Arc<dyn P2pView>>,
     /// The value that `node_isReady` returns.
     pub ready: watch::Receiver<bool>,
+    /// A function that returns the codes of the reasons why `/ready` fails. The list is empty while the replica is ready.
+    pub unready_because: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// A function that renders the metrics in Prometheus' text format.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
     pub limits: Limits,

@@ -153,7 +153,8 @@ fn views(limits: Limits) -> (Views, Senders) {
     };
     let metrics = Arc::new(|| "# TYPE ollin_test counter\nollin_test 1\n".to_owned());
     let node = Some(NodeDescription { info: Arc::new(node_info), version });
-    let views = Views { l2_tips, cluster, node, chain: None, p2p: None, ready, metrics, limits };
+    let views =
+        Views { l2_tips, cluster, node, chain: None, p2p: None, ready, unready_because: Arc::new(Vec::new), metrics, limits };
     (views, (tips_in, cluster_in, ready_in))
 }
 

@@ -73,6 +73,7 @@ async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -
     let mut response = match HttpRoute::of(&request, HttpRoute::PUBLIC) {
         Ok(HttpRoute::JsonRpc) => json_rpc(&NodeApi(views), &views.limits, served.budget.new_reservation(), request).await,
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
+        Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
@@ -100,6 +101,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
             json_rpc(&AdminApi(&served.views), &views.limits, served.budget.new_reservation(), request).await
         }
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
+        Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
@@ -112,6 +114,14 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
     };
     response.headers_mut().extend(served.version.clone());
     response
+}
+
+/// Answers a readiness probe. A replica that is not ready responds with status 503 and the reasons' codes.
+fn readiness(views: &Views) -> Response {
+    match (views.unready_because)().as_slice() {
+        [] => response::text(StatusCode::OK, "OK"),
+        reasons => response::text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}", reasons.join(", "))),
+    }
 }
 
 async fn json_rpc<A: Api>(api: &A, limits: &Limits, mut share: MemoryReservation, request: Request<Body>) -> Response {

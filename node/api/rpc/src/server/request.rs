@@ -30,6 +30,7 @@ const JSON_TYPES: [&str; 5] = [
 pub(crate) enum HttpRoute {
     JsonRpc,
     Status,
+    Ready,
     Metrics,
     ClusterStatus,
     ClusterPage,
@@ -42,10 +43,11 @@ pub(crate) enum HttpRoute {
 
 impl HttpRoute {
     pub(super) const PUBLIC: &'static [Self] =
-        &[Self::JsonRpc, Self::Status, Self::Metrics, Self::ClusterStatus, Self::ClusterPage];
+        &[Self::JsonRpc, Self::Status, Self::Ready, Self::Metrics, Self::ClusterStatus, Self::ClusterPage];
     pub(super) const ADMIN: &'static [Self] = &[
         Self::JsonRpc,
         Self::Status,
+        Self::Ready,
         Self::Metrics,
         Self::ClusterStatus,
         Self::ClusterPage,
@@ -81,6 +83,7 @@ impl HttpRoute {
         Some(match path {
             "/" => Self::JsonRpc,
             "/status" | "/status/" => Self::Status,
+            "/ready" | "/ready/" => Self::Ready,
             "/metrics" | "/metrics/" => Self::Metrics,
             "/cluster/status" | "/cluster/status/" => Self::ClusterStatus,
             "/cluster" | "/cluster/" => Self::ClusterPage,
@@ -101,7 +104,7 @@ impl HttpRoute {
             | Self::Duties
             | Self::ClusterMembers
             | Self::ClusterUpgrade => &[Method::POST],
-            Self::Status | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => &[Method::HEAD, Method::GET],
+            Self::Status | Self::Ready | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => &[Method::HEAD, Method::GET],
         }
     }
 
@@ -113,7 +116,7 @@ impl HttpRoute {
             | Self::Duties
             | Self::ClusterMembers
             | Self::ClusterUpgrade => "POST",
-            Self::Status | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => "HEAD, GET",
+            Self::Status | Self::Ready | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => "HEAD, GET",
         }
     }
 }

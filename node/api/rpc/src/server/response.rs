@@ -21,8 +21,8 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const KNOWN_METHODS: [Method; 7] =
     [Method::HEAD, Method::OPTIONS, Method::GET, Method::PUT, Method::PATCH, Method::POST, Method::DELETE];
 
-pub(super) fn text(status: StatusCode, text: &'static str) -> Response {
-    with_cors(plain(status, TEXT, Body::from(text)))
+pub(super) fn text(status: StatusCode, text: impl Into<Body>) -> Response {
+    with_cors(plain(status, TEXT, text.into()))
 }
 
 /// Builds an HTML response. It has no CORS headers, because the page is meant for this origin only.
