@@ -207,3 +207,64 @@ tests:
             exp_annotations:
               summary: The ports certificate of one expires within 30 days.
               runbook: docs/trouble.md#a-certificate-expires
+
+  - name: a cluster that vanishes from service discovery pages, also beside another cluster
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ollin", cluster="gone", instance="a"}', values: 1x10 stale}
+      - {series: 'up{job="ollin", cluster="moved", instance="b"}', values: 1x10 stale}
+      - {series: 'up{job="ollin", cluster="moved", instance="c"}', values: _x11 1x20}
+    alert_rule_test:
+      - {alertname: OllinClusterVanished, eval_time: 10m}
+      - alertname: OllinClusterVanished
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: gone}
+            exp_annotations: &vanished
+              summary: Prometheus knows no replica of this cluster, so no other alert can fire.
+              runbook: docs/trouble.md#no-quorum
+
+  - name: a Prometheus that has never seen a replica pages
+    interval: 1m
+    input_series:
+      - {series: 'up{job="other"}', values: 1x5}
+    alert_rule_test:
+      - alertname: OllinClusterVanished
+        eval_time: 3m
+        exp_alerts: [{exp_labels: {severity: critical, job: ollin}, exp_annotations: *vanished}]
+
+  - name: one refusal of an unknown attester pages
+    interval: 1m
+    input_series:
+      - {series: 'ollin_official_refusals_total{instance="one", reason="unbound"}', values: 0x4 1x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="OllinUnknownAttester"})', eval_time: 4m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="OllinUnknownAttester", alertstate="firing"})', eval_time: 6m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS{alertname="OllinUnknownAttester"})', eval_time: 70m, exp_samples: []}
+
+  - name: causes that replicas share are reported before they stop the signing, and a sound replica is not reported
+    interval: 1m
+    input_series:
+      - {series: 'ollin_disk_free_bytes{instance="filling"}', values: 20000000000-10000000x120}
+      - {series: 'ollin_disk_free_bytes{instance="full"}', values: 200000000x120}
+      - {series: 'ollin_disk_free_bytes{instance="sound"}', values: 20000000000-100000x120}
+      - {series: 'ollin_l1_head_age_seconds{instance="behind"}', values: -10x120}
+      - {series: 'ollin_l1_head_age_seconds{instance="ahead"}', values: 30x120}
+      - {series: 'ollin_l1_head_age_seconds{instance="sound"}', values: 2x50 30x5 2x65}
+      - {series: 'ollin_log_live_duties{instance="flooded"}', values: 0+3000x120}
+      - {series: 'ollin_log_lines_dropped_total{instance="unread"}', values: 0x110 5x10}
+      - {series: 'ollin_warning{instance="one", code="signer"}', values: _x115 1x5}
+      - {series: 'ollin_warning{instance="two", code="signer"}', values: _x115 1x5}
+      - {series: 'ollin_warning{instance="one", code="certificate"}', values: _x115 1x5}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing", alertname!="OllinClusterVanished"}[2h]))
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{alertname="OllinDiskFills", instance="filling"}', value: 1}
+          - {labels: '{alertname="OllinDiskFills", instance="full"}', value: 1}
+          - {labels: '{alertname="OllinDiskNearlyFull", instance="full"}', value: 1}
+          - {labels: '{alertname="OllinClockDrifts", instance="behind"}', value: 1}
+          - {labels: '{alertname="OllinClockDrifts", instance="ahead"}', value: 1}
+          - {labels: '{alertname="OllinLogFills"}', value: 1}
+          - {labels: '{alertname="OllinLogLinesDropped", instance="unread"}', value: 1}
+          - {labels: '{alertname="OllinMostReplicasCannotSign"}', value: 1}

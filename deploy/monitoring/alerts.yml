@@ -14,6 +14,17 @@ groups:
           summary: No replica reports a leader with a quorum, so nothing is signed.
           runbook: docs/trouble.md#no-quorum
 
+      # Deleted pods leave no target that could be down. The first line finds one vanished cluster among several, for a day.
+      - alert: OllinClusterVanished
+        expr: |
+          count by (cluster) (last_over_time(up{job="ollin"}[1d])) unless on (cluster) up{job="ollin"}
+          or (absent(up{job="ollin"}) unless on () last_over_time(up{job="ollin"}[1d]))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus knows no replica of this cluster, so no other alert can fire.
+          runbook: docs/trouble.md#no-quorum
+
       - alert: OllinDutiesMissedInARow
         expr: max by (cluster, reason) (ollin_duties_missed_in_a_row) >= 3
         labels: {severity: critical}
@@ -47,6 +58,23 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No replica serves the official nodes.
+          runbook: docs/trouble.md#warnings
+
+      # These causes keep a replica from signing although its ports are open, and replicas usually share them.
+      - alert: OllinMostReplicasCannotSign
+        expr: count by (cluster, code) (ollin_warning{code=~"signer|certificate|secrets_revoked"}) >= 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas show the warning {{ $labels.code }}."
+          runbook: docs/trouble.md#warnings
+
+      # An attester's duties may be hours apart, so a single refusal counts.
+      - alert: OllinUnknownAttester
+        expr: sum by (cluster) (increase(ollin_official_refusals_total{reason="unbound"}[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A node was refused a duty of an attester that was never added. `ollin status` names it.
           runbook: docs/trouble.md#warnings
 
       - alert: OllinReplicaDown
@@ -90,6 +118,47 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is behind L1."
           runbook: docs/trouble.md#a-replica-lags
+
+      # Signing stops when a clock is a slot away from L1. A block is never younger than 0 s, and a new one comes every 12 s.
+      - alert: OllinClockDrifts
+        expr: min_over_time(ollin_l1_head_age_seconds[10m]) < -3 or min_over_time(ollin_l1_head_age_seconds[10m]) > 20 < 60
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.instance }} minus the time of L1 is about {{ $value }} s.
+          runbook: docs/reliability.md#causes-that-all-replicas-share
+
+      # The replicas store the same log, so equal disks fill up together.
+      - alert: OllinDiskFills
+        expr: ollin_disk_free_bytes < 2^30 or predict_linear(ollin_disk_free_bytes[6h], 2 * 86400) < 0 and ollin_disk_free_bytes offset 1h
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has less than 1 GiB free, or will be full within two days.
+          runbook: docs/reliability.md#causes-that-all-replicas-share
+
+      - alert: OllinDiskNearlyFull
+        expr: ollin_disk_free_bytes < 256 * 2^20
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has less than 256 MiB free. A replica stops when it cannot write.
+          runbook: docs/reliability.md#causes-that-all-replicas-share
+
+      # The log refuses new duties at 1,048,576, and deletes old ones only as their slots become final on L1.
+      - alert: OllinLogFills
+        expr: max by (cluster) (ollin_log_live_duties) > 250000
+        labels: {severity: critical}
+        annotations:
+          summary: The signing log holds {{ $value }} duties. Check that L1 answers and finalizes blocks.
+          runbook: docs/reliability.md#causes-that-all-replicas-share
+
+      - alert: OllinLogLinesDropped
+        expr: increase(ollin_log_lines_dropped_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops log lines, because their reader does not take them."
+          runbook: docs/reliability.md#causes-that-all-replicas-share
 
       - alert: OllinSlotsUnprotected
         expr: sum by (cluster) (increase(ollin_slots_unprotected_total[6h])) > 2.5

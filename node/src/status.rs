@@ -125,6 +125,7 @@ impl StatusFeed {
             status: cluster_view.clone(),
             streak: sources.streak.clone(),
             certificates: sources.certificates.clone(),
+            reads_l1_since: (sources.chain.is_some() || sources.started_without_l1).then(Instant::now),
         };
         let mut feed = Self {
             sources,
@@ -210,6 +211,7 @@ impl StatusFeed {
         let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
         let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
         metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
+        metrics::gauge!("ollin_log_live_duties").set(self.sources.log.live_duties() as f64);
         self.l2_tips.send_replace(status.l2_tips);
         self.ready.send_replace(ready);
         self.cluster.send_replace(status);

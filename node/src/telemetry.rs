@@ -2,11 +2,14 @@
 
 mod log_queue;
 
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::panic::PanicHookInfo;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use anyhow::Context;
-use ollin_config::LogConfig;
+use ollin_config::{LogConfig, NodeConfig};
 use ollin_console::errln;
 use tracing_subscriber::EnvFilter;
 
@@ -25,6 +28,8 @@ const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The queue of this process's log lines. Only a replica and a companion have one.
 static QUEUE: OnceLock<LogQueue> = OnceLock::new();
+/// True while an earlier message waits for the reader of standard error. Later messages are then dropped without a wait.
+static IS_STDERR_BLOCKED: AtomicBool = AtomicBool::new(false);
 
 /// Starts logging to standard output as configured. Lines are dropped and counted while the reader does not take them.
 ///
@@ -36,10 +41,36 @@ pub(crate) fn init(config: &LogConfig) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&directives).with_context(|| format!("log filter {directives}"))?;
     let queue = LogQueue::start(std::io::stdout()).context("the thread that writes the log")?;
     let queue = QUEUE.get_or_init(|| queue);
+    // The default hook would block a panicking task while standard error has no reader, and the process would then never end.
+    std::panic::set_hook(Box::new(|panic| print_last_message(describe_panic(panic))));
     // The library would report its own errors with `eprintln!`, which panics or blocks if standard error has no reader.
     let builder = tracing_subscriber::fmt().log_internal_errors(false).with_env_filter(filter).with_writer(queue.clone());
     let started = if config.json { builder.json().try_init() } else { builder.with_ansi(false).try_init() };
     started.map_err(|error| anyhow::anyhow!("logging cannot be started: {error}"))
+}
+
+fn describe_panic(panic: &PanicHookInfo<'_>) -> String {
+    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let message = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+    if backtrace.status() == BacktraceStatus::Captured { format!("{message}\n{backtrace}") } else { message }
+}
+
+/// Exports the series that the alert rules need, before any event has created them. Prometheus sees no increase in a counter that
+/// first appears with the value 1.
+pub(crate) fn register_alert_metrics(config: &NodeConfig) {
+    for kind in ["proposal", "attestation"] {
+        for result in ["done", "missed"] {
+            metrics::counter!("ollin_duties_total", "kind" => kind, "result" => result).increment(0);
+        }
+    }
+    if config.ports.is_some() {
+        metrics::gauge!("ollin_ports_open").set(0);
+        metrics::counter!("ollin_official_refusals_total", "reason" => "unbound").increment(0);
+    }
+    if config.l1.is_some() && !config.signs_only {
+        metrics::gauge!("ollin_archiver_l1_block").set(0);
+        metrics::counter!("ollin_slots_unprotected_total").increment(0);
+    }
 }
 
 /// Brings the metric of dropped log lines up to date. Call it before the metrics are rendered.
@@ -52,17 +83,23 @@ pub(crate) fn flush() {
     QUEUE.get().into_iter().for_each(LogQueue::flush);
 }
 
-/// Prints the error with which the process ends. A replica or a companion waits only briefly for the reader, because its
-/// supervisor can restart it only after it has exited.
+/// Prints a panic, or the error with which the process ends. A replica or a companion waits only briefly for the reader,
+/// because its supervisor can restart it only after it has exited.
 pub(crate) fn print_last_message(message: String) {
     if QUEUE.get().is_none() {
         return errln!("{message}");
     }
+    if IS_STDERR_BLOCKED.load(Ordering::Relaxed) {
+        return;
+    }
     let (printing, printed) = mpsc::sync_channel::<()>(0);
-    std::thread::spawn(move || {
+    // If no thread can be started, the message is lost. A panic here would abort the process.
+    drop(std::thread::Builder::new().spawn(move || {
         errln!("{message}");
+        IS_STDERR_BLOCKED.store(false, Ordering::Relaxed);
         drop(printing);
-    });
-    // The wait ends with an error both when the message is printed and when the time is up.
-    let _ = printed.recv_timeout(LAST_MESSAGE_TIMEOUT);
+    }));
+    if printed.recv_timeout(LAST_MESSAGE_TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
+        IS_STDERR_BLOCKED.store(true, Ordering::Relaxed);
+    }
 }

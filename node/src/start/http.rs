@@ -42,6 +42,7 @@ pub(super) struct HttpPorts {
 impl HttpPorts {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
+        crate::telemetry::register_alert_metrics(config);
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
         // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
         // fails.

@@ -3,6 +3,8 @@
 //! They are computed anew for each scrape. The process-wide recorder cannot remove a series, so it would keep reporting a warning
 //! that has ended, or the lag of a follower after this replica has stopped leading.
 
+use std::time::Instant;
+
 use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_admin::ClusterHealth;
@@ -18,6 +20,8 @@ pub(crate) struct StatusGauges {
     pub(super) status: watch::Receiver<ClusterStatus>,
     pub(super) streak: StreakFeed,
     pub(super) certificates: Vec<CertificateValidity>,
+    /// The time at which this process began to wait for an L1 head, or `None` if it has no L1 settings.
+    pub(super) reads_l1_since: Option<Instant>,
 }
 
 impl StatusGauges {
@@ -28,6 +32,9 @@ impl StatusGauges {
         metrics::with_local_recorder(&recorder, || {
             set_health(&status, streak);
             set_lag(&status);
+            if let Some(since) = self.reads_l1_since {
+                set_l1_head(&status, since);
+            }
             for publisher in &status.publishers {
                 let ether = publisher.balance_wei as f64 / WEI_PER_ETHER;
                 gauge!("ollin_publisher_balance_ether", "publisher" => publisher.address.to_string()).set(ether);
@@ -57,10 +64,13 @@ fn set_lag(status: &ClusterStatus) {
             gauge!("ollin_member_lag_entries", "member" => member.id.to_string()).set(lag as f64);
         }
     }
-    if let Some((head, age_s)) = status.l1.head.zip(status.l1.clock_skew_s) {
-        gauge!("ollin_l1_head_block").set(head.get() as f64);
-        gauge!("ollin_l1_head_age_seconds").set(age_s as f64);
-    }
+}
+
+/// Sets the gauges of L1's head. Until L1 has answered, the block is 0 and its age is the time since `waits_since`, so that the
+/// alert on the age also covers an L1 that never answers.
+fn set_l1_head(status: &ClusterStatus, waits_since: Instant) {
+    gauge!("ollin_l1_head_block").set(status.l1.head.map_or(0.0, |head| head.get() as f64));
+    gauge!("ollin_l1_head_age_seconds").set(status.l1.clock_skew_s.map_or(waits_since.elapsed().as_secs_f64(), |age| age as f64));
 }
 
 #[cfg(test)]
@@ -79,7 +89,7 @@ mod tests {
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         let (send, status) = watch::channel(troubled);
         let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
-        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates };
+        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, reads_l1_since: None };
         let assert_shows = |present: &[&str], absent: &str| {
             let text = gauges.render();
             assert!(present.iter().all(|wanted| text.lines().any(|line| line == *wanted)) && !text.contains(absent), "{text}");

@@ -22,13 +22,14 @@ pub(super) struct HealthCollector {
     head: Option<u64>,
     head_delay_ms: Option<i64>,
     disk_free: Option<u64>,
-    disk_read: Option<Instant>,
+    disk_read: Instant,
 }
 
 impl HealthCollector {
     pub(super) fn new(log: &SigningLog, chain: Option<&ChainHandles>, directory: PathBuf) -> Self {
         let (log, chain) = (log.clone(), chain.cloned());
-        Self { chain, log, directory, head: None, head_delay_ms: None, disk_free: None, disk_read: None }
+        let disk_free = measure_free_bytes(&directory);
+        Self { chain, log, directory, head: None, head_delay_ms: None, disk_free, disk_read: Instant::now() }
     }
 
     /// Waits for the next update of the L1 head feed.
@@ -41,9 +42,9 @@ impl HealthCollector {
 
     /// Builds a health report from the current measurements.
     pub(super) fn report(&mut self, leaving: LeaveIntent) -> HealthReport {
-        if self.disk_read.is_none_or(|read| read.elapsed() >= DISK_POLL_INTERVAL) {
-            self.disk_read = Some(Instant::now());
-            self.disk_free = free_bytes(&self.directory);
+        if self.disk_read.elapsed() >= DISK_POLL_INTERVAL {
+            self.disk_read = Instant::now();
+            self.disk_free = measure_free_bytes(&self.directory);
         }
         let own = HealthReport { can_grant: true, leaving, disk_free: self.disk_free, ..HealthReport::default() };
         let Some(chain) = &self.chain else { return own };
@@ -59,9 +60,12 @@ impl HealthCollector {
         }
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
+        // A leader grants nothing until it has closed the slots that are demanded, which needs more than a time for claims.
+        let clock = chain.horizon.read();
+        let needed_time = if self.log.awaits_closing() { clock.undisputed_time() } else { clock.time };
         HealthReport {
             // For a replica that builds blocks, a missing L1 head is reported as a separate problem, so it does not count here.
-            can_grant: (head.is_none() && view.is_some()) || chain.horizon.advance().is_some(),
+            can_grant: (head.is_none() && view.is_some()) || needed_time.is_some(),
             signs: SigningFaults::of(&self.log, chain).signs(),
             l1_endpoints: count(endpoints.len()),
             l1_endpoints_up: count(endpoints.iter().filter(|endpoint| endpoint.healthy).count()),
@@ -81,7 +85,10 @@ fn delay_ms(timestamp_s: u64) -> i64 {
     i64::try_from(now).unwrap_or(i64::MAX).saturating_sub_unsigned(timestamp_s.saturating_mul(1000))
 }
 
-fn free_bytes(directory: &PathBuf) -> Option<u64> {
+/// Returns the free space of the file system that holds `directory`, and exports it as a metric.
+fn measure_free_bytes(directory: &PathBuf) -> Option<u64> {
     let stat = statvfs(directory).inspect_err(|error| tracing::warn!(%error, "free disk space cannot be read")).ok()?;
-    Some(stat.blocks_available().saturating_mul(stat.fragment_size()))
+    let free = stat.blocks_available().saturating_mul(stat.fragment_size());
+    metrics::gauge!("ollin_disk_free_bytes").set(free as f64);
+    Some(free)
 }
