@@ -5,6 +5,8 @@
 //! payload building are simulated. The seed determines the entire run, and [`run`] checks the result.
 
 mod cluster;
+#[cfg(test)]
+mod drop_in;
 mod duties;
 mod evidence;
 mod fault;

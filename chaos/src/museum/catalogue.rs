@@ -289,6 +289,17 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
         Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
     ] },
+    Exhibit { fault: Switch(Fault::ClosesByBorrowedTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
+        Test(Clock, "verified_clock::tests::a_borrowed_time_admits_claims_only_until_l1_verifies_it", "slots are closed by a borrowed time"),
+        Test(Chaos, "simulation::drop_in::signing_outlasts_faults_of_l1_and_no_duty_has_two_roots_or_two_builders", "two roots"),
+    ] },
+    Exhibit { fault: Switch(Fault::ClosesDespiteEndpointAhead), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
+        Test(Clock, "verified_clock::tests::an_endpoint_ahead_is_passed_over_for_claims_only_while_more_endpoints_deliver_blocks_that_agree", "slots are closed beside"),
+        Test(Chaos, "simulation::drop_in::signing_outlasts_faults_of_l1_and_no_duty_has_two_roots_or_two_builders", "two roots"),
+    ] },
+    Exhibit { fault: Switch(Fault::BorrowsPastTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
+        Test(Clock, "verified_clock::tests::no_time_is_borrowed_that_contradicts_the_wall_clock_the_log_or_l1", "the time is behind the log"),
+    ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address", "right: Other"),
     ] },
@@ -493,6 +504,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::SecondBuilder), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0", "a second builder"),
         Test(Consensus, "log::tests::drop_in::the_leader_lets_no_second_node_build_a_slot", "a second builder"),
+    ] },
+    Exhibit { fault: Switch(Fault::LoginIgnored), rule: "R28", place: "consensus/src/state/holder.rs", catchers: &[
+        Test(Consensus, "state::one_builder::tests::a_node_that_states_the_builders_id_or_lock_token_with_another_login_is_refused", "another login continues"),
+        Test(Chaos, "simulation::drop_in::signing_outlasts_faults_of_l1_and_no_duty_has_two_roots_or_two_builders", "TwoBuilders"),
     ] },
     Exhibit { fault: Switch(Fault::BlockAfterCheckpoint), rule: "R28", place: "consensus/src/state/one_builder.rs", catchers: &[
         Test(Consensus, "state::one_builder::tests::no_new_block_follows_the_checkpoint", "a block after the checkpoint"),

@@ -1,0 +1,70 @@
+//! Simulates replicas that only sign, with the real signing log and the real verified clock (safety rules R7 and R28).
+//!
+//! Two official nodes with different logins state the same id, and race for every duty. Each run goes through the same faults,
+//! and its seed decides all timing:
+//!
+//! 1. L1 is down while the replicas restart one at a time.
+//! 2. One of three L1 endpoints is an hour ahead.
+//! 3. All hosts are restored from a snapshot, with their clocks, their nodes and their own two L1 nodes. Only a third endpoint,
+//!    which one replica reaches, shows the true time.
+
+mod cluster;
+mod nodes;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::invariant::{NodeSignature, one_builder};
+use cluster::{L1Condition, SigningCluster};
+use nodes::GrantedDuty;
+
+const SEEDS: Range<u64> = 0..6;
+
+/// The duties that one run has granted, and the periods in which its faults must not have stopped the signing.
+struct DropInRun {
+    granted: Vec<GrantedDuty>,
+    must_sign: Vec<(&'static str, Range<Duration>)>,
+}
+
+fn run(seed: u64) -> DropInRun {
+    let (mut cluster, mut must_sign) = (SigningCluster::start(seed), Vec::new());
+    cluster.run_for(8);
+
+    cluster.l1 = L1Condition::Down;
+    for position in 0..3 {
+        cluster.restart(position);
+        cluster.run_for(2);
+    }
+    must_sign.push(("after a rolling restart without L1", cluster.run_for(4)));
+    let snapshot = cluster.snapshot();
+
+    cluster.l1 = L1Condition::FirstEndpointAhead;
+    cluster.run_for(4);
+    must_sign.push(("beside an endpoint that is ahead", cluster.run_for(4)));
+    cluster.l1 = L1Condition::Sound;
+    cluster.run_for(8);
+
+    cluster.restore(snapshot);
+    cluster.run_for(14);
+    cluster.repair_clocks();
+    cluster.run_for(10);
+    must_sign.push(("once the clocks are right again", cluster.run_for(4)));
+    DropInRun { granted: cluster.finish(), must_sign }
+}
+
+#[test]
+fn signing_outlasts_faults_of_l1_and_no_duty_has_two_roots_or_two_builders() {
+    for seed in SEEDS {
+        let DropInRun { granted, must_sign } = run(seed);
+        let mut roots = BTreeMap::new();
+        for GrantedDuty { duty, root, .. } in &granted {
+            assert_eq!(roots.entry(duty).or_insert(root), &root, "seed {seed}: two roots for {duty}");
+        }
+        let signatures: Vec<_> = granted.iter().map(|one| NodeSignature { node: one.login.to_owned(), duty: one.duty }).collect();
+        assert_eq!(one_builder(&signatures), [], "seed {seed}");
+        for (when, period) in must_sign {
+            assert!(granted.iter().any(|one| period.contains(&one.at)), "seed {seed}: nothing was granted {when}");
+        }
+    }
+}
