@@ -41,6 +41,8 @@ pub enum L1ProxyMode {
     AllFinal,
     /// The proxy reports block timestamps two minutes too late.
     FutureTimestamps,
+    /// The proxy reports that the registry names another rollup as canonical.
+    RollupReplaced,
     /// The proxy acknowledges submitted transactions but does not forward them.
     DropSends,
     /// The proxy rejects every submitted transaction as an underpriced replacement.
@@ -62,6 +64,9 @@ impl L1ProxyMode {
         match (self, method) {
             (Self::NoLogs, "eth_getLogs") => Some(json!({"result": []})),
             (Self::NoTransactions, "eth_getTransactionReceipt" | "eth_getTransactionByHash") => Some(json!({"result": null})),
+            (Self::RollupReplaced, "eth_call") if request["params"].to_string().contains(&canonical_rollup_selector()) => {
+                Some(json!({"result": alloy::primitives::Address::repeat_byte(0x77).into_word()}))
+            }
             (Self::DropSends, "eth_sendRawTransaction") => Some(json!({"result": hash_of(&raw())})),
             (Self::Underpriced, "eth_sendRawTransaction") => Some(error("replacement transaction underpriced")),
             (Self::AlreadyKnown, "eth_sendRawTransaction") => Some(error("already known")),
@@ -214,6 +219,10 @@ impl L1ProxyState {
     async fn ask(&self, request: &Value) -> Result<Value> {
         Ok(self.client.post(&self.target).json(request).send().await?.json().await?)
     }
+}
+
+fn canonical_rollup_selector() -> String {
+    alloy::hex::encode_prefixed(&alloy::primitives::keccak256("getCanonicalRollup()")[..4])
 }
 
 /// Returns the transaction hash of a hex-encoded raw transaction.

@@ -96,6 +96,11 @@ impl ReplicaProcess {
         Self { prefix, ..self }
     }
 
+    /// Adds words to the prefix. They come directly in front of the program, from the next start on.
+    pub fn extend_prefix(&mut self, words: impl IntoIterator<Item = OsString>) {
+        self.prefix.extend(words);
+    }
+
     pub const fn id(&self) -> u64 {
         self.id
     }

@@ -34,6 +34,10 @@ pub struct SignerClient {
     pub family: Family,
     /// The chain id and the contract addresses that go into the EIP-712 data that the client signs.
     pub rollup: TypedDataContracts,
+    /// The id that the client states for itself. It is the database user unless a test changes it.
+    pub node_id: String,
+    /// The path in the signer's URL. It is the secret unless a test changes it.
+    pub signer_path: String,
     access: NodeAccess,
     connection: Option<PgTestClient>,
     http: reqwest::Client,
@@ -67,7 +71,15 @@ impl SignerClient {
             .pool_idle_timeout(Duration::from_secs(4))
             .tls_backend_preconfigured(access.tls()?)
             .build()?;
-        Ok(Self { family, rollup, access, connection: None, http })
+        Ok(Self {
+            family,
+            rollup,
+            node_id: access.user.clone(),
+            signer_path: access.secret.clone(),
+            access,
+            connection: None,
+            http,
+        })
     }
 
     /// Sends the SQL statements that an official node sends at start-up. These check the schema version and delete outdated
@@ -77,7 +89,7 @@ impl SignerClient {
         let rows = self.query(statement::VERSION, &[]).await?.rows;
         ensure!(rows.len() == 1 && rows[0]["version"] == expected, "the schema has {rows:?}, expected version {expected}");
         self.query(statement::DELETE_OTHER_ROLLUPS, &[format!("{:#x}", self.rollup.address)]).await?;
-        self.query(statement::DELETE_STUCK, &[self.access.user.clone(), "144000".into()]).await?;
+        self.query(statement::DELETE_STUCK, &[self.node_id.clone(), "144000".into()]).await?;
         self.query(statement::DELETE_OLD_SIGNED, &["86400000".into()]).await?;
         if self.family == Family::V5 {
             self.query(statement::DELETE_OLD, &["86400000".into()]).await?;
@@ -150,7 +162,7 @@ impl SignerClient {
             ("block_index_within_checkpoint", index),
             ("duty_type", kind),
             ("message_hash", duty.hash(self.family, &self.rollup).to_string()),
-            ("node_id", self.access.user.clone()),
+            ("node_id", self.node_id.clone()),
             ("lock_token", token),
         ]);
         columns
@@ -214,7 +226,7 @@ impl SignerClient {
 
     /// Posts an arbitrary body to the signer's URL.
     pub async fn post(&self, body: String) -> Result<reqwest::Response> {
-        let url = self.signer_url(&format!("/{}", self.access.secret))?;
+        let url = self.signer_url(&format!("/{}", self.signer_path))?;
         Ok(self.http.post(url).header("content-type", "application/json").body(body).send().await?)
     }
 

@@ -2,7 +2,7 @@
 //! different addresses.
 
 use std::fs::Permissions;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +18,8 @@ use tempfile::TempDir;
 use super::access::{HOST_NAME, NodeAccess};
 use super::site::{STEP_TIMEOUT, TestChain};
 use crate::child::run;
+use crate::l1_proxy::L1Proxy;
+use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
 use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::wait::until;
@@ -42,6 +44,14 @@ pub struct DropInCluster {
     anchors: TempDir,
 }
 
+/// The way in which the replicas reach each other.
+#[derive(Clone, Copy)]
+enum Placement<'a> {
+    Loopback,
+    LoopbackByName,
+    Namespaces(&'a VirtualNetwork),
+}
+
 #[derive(Debug)]
 pub struct CommandOutput {
     /// The exit code, or `None` if a signal ended the command.
@@ -56,7 +66,13 @@ impl DropInCluster {
     /// Writes the cluster's certificates, secrets and a keystore with `keys`, but starts nothing. If `keys` is empty, the
     /// replicas get no signer port.
     pub async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<Self> {
-        Self::prepare_on(site, name, keys, None).await
+        Self::prepare_on(site, name, keys, Placement::Loopback).await
+    }
+
+    /// Writes the cluster's files like `prepare`, but lists the replicas under [`HOST_NAME`]. The caller must make that name resolve
+    /// to 127.0.0.1.
+    pub async fn prepare_with_host_name(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<Self> {
+        Self::prepare_on(site, name, keys, Placement::LoopbackByName).await
     }
 
     /// Writes the cluster's files like `prepare`, and gives each replica its own network namespace.
@@ -69,10 +85,11 @@ impl DropInCluster {
         for id in 1..=3 {
             network.add_host(id).await?;
         }
-        Self::prepare_on(site, name, keys, Some(network)).await
+        Self::prepare_on(site, name, keys, Placement::Namespaces(network)).await
     }
 
-    async fn prepare_on(site: &TestChain, name: &str, keys: &[DevAccount], network: Option<&VirtualNetwork>) -> Result<Self> {
+    async fn prepare_on(site: &TestChain, name: &str, keys: &[DevAccount], placement: Placement<'_>) -> Result<Self> {
+        let network = if let Placement::Namespaces(network) = placement { Some(network) } else { None };
         let hosts: Vec<Ipv4Addr> = match network {
             Some(_) => (1..=3).map(VirtualNetwork::address).collect::<Result<_>>()?,
             None => (11..=13).map(|last| Ipv4Addr::new(127, 0, 0, last)).collect(),
@@ -110,7 +127,9 @@ impl DropInCluster {
                 p2p: free[2],
                 cluster: free[3],
             };
-            words.extend(["--replica".into(), format!("{id}={}:{}", ports.host, ports.cluster)]);
+            let listed =
+                if matches!(placement, Placement::LoopbackByName) { HOST_NAME.to_owned() } else { ports.host.to_string() };
+            words.extend(["--replica".into(), format!("{id}={listed}:{}", ports.cluster)]);
             let mut replica = prepare_member(id, &directory, ports, &environment)?;
             replica.set_arguments(&["start", "--node"]);
             replica.set_env("OLLIN_PORTS_LISTEN_ADDRESS", host.to_string());
@@ -250,6 +269,52 @@ impl DropInCluster {
         *(1..).zip(&self.hosts).find(|(own, _)| *own == id).expect("an id from 1 to 3").1
     }
 
+    /// Returns the addresses of a replica's public, admin, cluster, database and signer ports.
+    pub fn addresses(&self, id: u64) -> Vec<SocketAddr> {
+        let ports = self.replica(id).ports();
+        let own = [ports.public, ports.admin, ports.cluster].map(|port| (ports.host, port));
+        let for_nodes = [Some(self.database_port), self.signer_port].into_iter().flatten().map(|port| (self.host(id), port));
+        own.into_iter().chain(for_nodes).map(SocketAddr::from).collect()
+    }
+
+    /// Puts three proxies between the replicas and L1 from the replicas' next start on, and returns them. The replicas reach the
+    /// proxies at the address `host`.
+    pub async fn use_l1_proxies(&mut self, site: &TestChain, host: Ipv4Addr) -> Result<[L1Proxy; 3]> {
+        let start = || L1Proxy::start(site.l1_info().rpc_url.as_str());
+        let proxies = [start().await?, start().await?, start().await?];
+        let urls = proxies.each_ref().map(|proxy| format!("http://{host}:{}", proxy.port())).join(",");
+        self.replicas.iter_mut().for_each(|replica| replica.set_env("ETHEREUM_HOSTS", &urls));
+        Ok(proxies)
+    }
+
+    /// Sends each replica's output through a collector from its next start on, and returns the collectors.
+    pub fn use_log_collectors(&mut self) -> Result<Vec<LogCollector>> {
+        let collect = |replica: &mut ReplicaProcess| {
+            let collector = LogCollector::start(&replica.log_path())?;
+            replica.extend_prefix(collector.prefix()?);
+            Ok(collector)
+        };
+        self.replicas.iter_mut().map(collect).collect()
+    }
+
+    /// Waits until every replica shows the warning `code`, and returns the last replica's message.
+    pub async fn wait_for_warning(&self, code: &str) -> Result<String> {
+        let mut message = None;
+        for id in 1..=3 {
+            message = warning(&self.wait_for_status(id, code, |status| warning(status, code).is_some()).await?, code);
+        }
+        message.context("the warning has no message")
+    }
+
+    /// Waits until no replica shows the warning `code`.
+    pub async fn wait_for_end_of_warning(&self, code: &str) -> Result<()> {
+        let what = format!("the end of {code}");
+        for id in 1..=3 {
+            self.wait_for_status(id, &what, |status| status.is_object() && warning(status, code).is_none()).await?;
+        }
+        Ok(())
+    }
+
     /// Makes the replicas use the named timer profile instead of the tests' own Raft timers, from their next start on.
     pub fn use_timer_profile(&mut self, profile: &str) {
         for replica in &mut self.replicas {
@@ -293,6 +358,11 @@ pub fn attester(number: usize) -> DevAccount {
 pub fn keystore(keys: &[DevAccount]) -> Value {
     let keys: Vec<_> = keys.iter().map(|account| account.private_key).collect();
     json!({"schemaVersion": 1, "validators": [{"attester": keys, "feeRecipient": format!("{:#066x}", 0)}]})
+}
+
+/// Returns the message of the warning `code` in a status.
+fn warning(status: &Value, code: &str) -> Option<String> {
+    Some(status["warnings"].as_array()?.iter().find(|warning| warning["code"] == code)?["message"].as_str()?.to_owned())
 }
 
 fn secret(node: &str) -> String {

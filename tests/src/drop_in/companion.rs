@@ -1,6 +1,7 @@
 //! Runs an `ollin companion` process with the settings given in the manual.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
@@ -11,6 +12,7 @@ use super::access::NodeAccess;
 use super::manual::ManualSection;
 use super::site::STEP_TIMEOUT;
 use crate::child::{Child, ProcessSpec};
+use crate::log_collector::LogCollector;
 use crate::network::which;
 use crate::port;
 use crate::wait::until;
@@ -39,6 +41,17 @@ impl CompanionProcess {
         Ok(companion)
     }
 
+    /// Starts a companion like [`Self::start`], with its output going through a collector that the caller can make hang.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub async fn start_with_collector(replicas: &NodeAccess, directory: &Path) -> Result<(Self, LogCollector)> {
+        let (settings, collector) = (Self::prepare(replicas, directory)?, LogCollector::start(&directory.join("log"))?);
+        let companion = Self::launch_with_prefix(replicas, directory, settings, collector.prefix()?)?;
+        companion.wait_for_replicas().await?;
+        Ok((companion, collector))
+    }
+
     /// Writes a companion's files into `directory`. Returns the settings from the manual, with its example values replaced by
     /// those in `replicas`.
     ///
@@ -62,7 +75,16 @@ impl CompanionProcess {
     ///
     /// # Errors
     /// When the program cannot be started.
-    pub fn launch(replicas: &NodeAccess, directory: &Path, mut settings: BTreeMap<String, String>) -> Result<Self> {
+    pub fn launch(replicas: &NodeAccess, directory: &Path, settings: BTreeMap<String, String>) -> Result<Self> {
+        Self::launch_with_prefix(replicas, directory, settings, Vec::new())
+    }
+
+    fn launch_with_prefix(
+        replicas: &NodeAccess,
+        directory: &Path,
+        mut settings: BTreeMap<String, String>,
+        prefix: Vec<OsString>,
+    ) -> Result<Self> {
         let mut ports = port::free(3)?;
         for (name, port) in ["OLLIN_DATABASE_PORT", "OLLIN_SIGNER_PORT", "AZTEC_PORT"].into_iter().zip(&mut ports) {
             *port = settings.entry(name.to_owned()).or_insert_with(|| port.to_string()).parse()?;
@@ -70,7 +92,8 @@ impl CompanionProcess {
         let child = Child::start(ProcessSpec {
             name: format!("companion of {}", replicas.user),
             program: which("env")?,
-            arguments: vec!["--chdir".into(), directory.into(), program("ollin")?.into(), "companion".into()],
+            arguments: [vec!["--chdir".into(), directory.into()], prefix, vec![program("ollin")?.into(), "companion".into()]]
+                .concat(),
             environment: settings,
             log: directory.join("log"),
         })?;

@@ -2,6 +2,7 @@
 //! same setup share one `World`, which is a test cluster with its L1.
 
 mod address_change;
+mod alert_metrics;
 mod blocks;
 mod bytecode;
 mod certificates;
@@ -52,6 +53,8 @@ mod real;
 mod reorg;
 mod restored_stores;
 mod rolling;
+mod second_signer;
+mod shared_causes;
 mod silent_signer;
 mod slots;
 mod start_refusals;
@@ -240,6 +243,12 @@ pub enum ScenarioName {
     OfficialSigner,
     /// The database and signer ports are used while replicas lag, die, have a wrong clock or lose their disk.
     PortFaults,
+    /// A second client states the builder's id, reads a signer's URL, claims blocks without end, or uses a revoked secret.
+    SecondSigner,
+    /// An L1 outage, a wrong L1 endpoint, idle clients and a log reader that hangs each hit all replicas at once.
+    SharedCauses,
+    /// DNS, the clocks, the certificates, a remote signer and the disks each fail at all replicas at once.
+    SharedServices,
     /// Official nodes form a committee. Two of them are a high-availability pair whose keys are in our cluster.
     OfficialNodes,
     /// A high-availability pair of official nodes moves from PostgreSQL to our cluster and back, following the manual.
@@ -326,6 +335,9 @@ impl ScenarioName {
             | Self::Ports
             | Self::OfficialSigner
             | Self::PortFaults
+            | Self::SecondSigner
+            | Self::SharedCauses
+            | Self::SharedServices
             | Self::Companion
             | Self::OfficialMove
             | Self::RestoredStores
@@ -387,10 +399,10 @@ impl ScenarioName {
     }
 
     /// Checks whether this scenario runs for every commit, even when `--sample` selects only a tenth of the scenarios. Such
-    /// scenarios test Ollin's main promises: a failover signs nothing twice and keeps the slot, and an official node agrees with
-    /// our chain.
+    /// scenarios test Ollin's main promises: a failover signs nothing twice and keeps the slot, an official node agrees with our
+    /// chain, no second signer gets a duty, and no single cause stops all replicas.
     pub const fn is_always_run(self) -> bool {
-        matches!(self, Self::Failover | Self::Follower | Self::Peer)
+        matches!(self, Self::Failover | Self::Follower | Self::Peer | Self::SecondSigner | Self::SharedCauses)
     }
 
     /// Checks whether this scenario is always left out when `--sample` selects a tenth of the scenarios. Such a scenario runs
@@ -437,6 +449,9 @@ impl ScenarioName {
             Self::OfficialSigner => |site, request| Box::pin(official_signer::run_scenario(site, request.form)),
             Self::OfficialHealth => |site, _| Box::pin(health::run_official(site)),
             Self::PortFaults => |site, _| Box::pin(port_faults::run_scenario(site)),
+            Self::SecondSigner => |site, _| Box::pin(second_signer::run_scenario(site)),
+            Self::SharedCauses => |site, _| Box::pin(shared_causes::run_scenario(site)),
+            Self::SharedServices => |site, _| Box::pin(shared_causes::run_on_shared_services(site)),
             Self::OfficialNodes => |site, request| Box::pin(official_nodes::run_scenario(site, request.form)),
             Self::OfficialMove => |site, _| Box::pin(official_move::run_scenario(site)),
             Self::DropInMigration => |site, _| Box::pin(drop_in_migration::run_scenario(site)),
@@ -515,6 +530,9 @@ impl ScenarioName {
             | Self::OfficialSigner
             | Self::OfficialHealth
             | Self::PortFaults
+            | Self::SecondSigner
+            | Self::SharedCauses
+            | Self::SharedServices
             | Self::OfficialNodes
             | Self::OfficialMove
             | Self::DropInMigration

@@ -95,4 +95,9 @@ pub(super) async fn certificates(patient @ DoctorFixture { host, .. }: &DoctorFi
         .expect_diagnoses(&foreign, &[Diagnosis::CertificateInvalid, Diagnosis::ClusterKeyExposed, Diagnosis::PeerForeign])
         .await;
     found.assert_contains("not valid under ca.pem").assert_contains("not the one in cluster.json");
+
+    let mut future = rcgen::CertificateParams::new(Vec::new()).unwrap();
+    future.not_before = rcgen::date_time_ymd(4000, 1, 1);
+    host.write("foreign/replica-1/cert.pem", future.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem());
+    patient.expect_diagnoses(&foreign, &[Diagnosis::CertificateDates]).await.assert_contains("valid from 4000-01-01");
 }

@@ -55,13 +55,14 @@ pub(super) async fn at_work(
 }
 
 /// Tests the doctor's check that the members run compatible versions. Only one build of `ollin` is available, so a mock server
-/// serves a copy of the replica's real status with the versions changed.
+/// serves a copy of the replica's real status with the versions changed, and with advice for official nodes.
 async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture) {
     let status: Value = reqwest::get(format!("{}/cluster/status", cluster.url(1, PUBLIC))).await.unwrap().json().await.unwrap();
     let host = host.with("ETHEREUM_HOSTS", cluster.url(1, UNUSED));
     let members_at = async |version: &Value| {
         let mut status = status.clone();
         status["members"].as_array_mut().unwrap().iter_mut().for_each(|member| member["version"] = version.clone());
+        status["official_nodes"] = json!({"advice": [{"code": "secret_in_url", "message": "use a signer token"}]});
         let port = relay::documents(json!({"/cluster/status": status})).await;
         host.with("OLLIN_LISTEN_ADDRESS", "127.0.0.1").with("AZTEC_PORT", port).with("P2P_IP", "127.0.0.1")
     };
@@ -69,6 +70,6 @@ async fn versions(patient @ DoctorFixture { host, cluster, .. }: &DoctorFixture)
         .expect_diagnoses(&members_at(&json!("0.0.1")).await, &[Diagnosis::VersionsDiffer])
         .await
         .assert_contains("replica 2 0.0.1");
-    patient.expect_diagnoses(&members_at(&Value::Null).await, &[Diagnosis::VersionsUntold]).await;
+    patient.expect_diagnoses(&members_at(&Value::Null).await, &[Diagnosis::VersionsUntold, Diagnosis::SaferSetup]).await;
     members_at(&status["version"]).await.run("doctor").await.assert_contains("ok    versions");
 }

@@ -1,0 +1,85 @@
+//! The causes that come from the replicas' clients, and from the reader of their log.
+
+use anyhow::Result;
+use ollin_protocol::official::Family;
+
+use super::{OPEN_FILES, SharedCauseScenario};
+use crate::drop_in::{
+    CompanionProcess, STEP_TIMEOUT, SignerClient, SigningOutcome, TestDuty, TestDutyKind, attester, new_lock_token,
+};
+use crate::idle_clients::IdleClients;
+use crate::log_collector::LogCollector;
+use crate::rpc::Rpc;
+use crate::scenario::alert_metrics::check_companion_metrics;
+use crate::wait::until;
+
+const IDLE_CLIENTS_PER_PORT: usize = 220;
+/// The number of log lines that a replica is made to write between two looks at its count of dropped lines.
+const LINES_PER_ROUND: usize = 500;
+
+impl SharedCauseScenario<'_> {
+    pub(super) async fn idle_connections(&mut self) -> Result<()> {
+        let addresses: Vec<_> = (1..=3).flat_map(|id| self.cluster.addresses(id)).collect();
+        let _idle = IdleClients::connect(&addresses, IDLE_CLIENTS_PER_PORT).await?;
+        for id in 1..=3 {
+            let is_live = Rpc::new(self.cluster.replica(id).public().url())?.text("/status").await.is_ok();
+            let (open, limit) = (self.metric(id, "process_open_fds").await, self.metric(id, "process_max_fds").await);
+            let has_room = limit == Some(OPEN_FILES[1].into()) && open.is_some_and(|open| open < 0.75 * f64::from(OPEN_FILES[1]));
+            self.outcome
+                .check(format!("replica {id} answers a probe, with {open:?} of {limit:?} files open"), is_live && has_room);
+        }
+        self.cluster.restart(3).await?;
+        self.check_all_sign("while idle clients fill all their ports, and after one of them has restarted").await
+    }
+
+    pub(super) async fn log_reader_hangs(&mut self, collectors: &[LogCollector]) -> Result<()> {
+        let (access, directory) = (self.cluster.access("node-2", &[1, 2, 3]), self.site.directory.join("companion"));
+        let (companion, its_collector) = CompanionProcess::start_with_collector(&access, &directory).await?;
+        check_companion_metrics(&companion, &mut self.outcome).await?;
+        collectors.iter().chain([&its_collector]).try_for_each(LogCollector::hang)?;
+        // A restart makes every replica and the companion log, and must not wait for the reader either.
+        self.cluster.restart(self.cluster.leader().await?).await?;
+        self.check_all_sign("while nobody reads their log").await?;
+        companion.wait_for_replicas().await?;
+        let mut node = SignerClient::new(companion.access.clone(), Family::V5, self.site.rollup)?;
+        let signed = node.sign(&self.duty(TestDutyKind::Attestation)).await?;
+        self.outcome.check("the companion serves its node while nobody reads its log", signed == SigningOutcome::Signed);
+
+        // Each request without the admin key is logged.
+        let stranger = Rpc::new(self.cluster.replica(1).admin().url())?;
+        let dropped = || async {
+            for _ in 0..LINES_PER_ROUND {
+                drop(stranger.text("/cluster/status").await);
+            }
+            self.metric(1, "ollin_log_lines_dropped_total").await.filter(|lines| *lines > 0.0)
+        };
+        until("dropped lines", STEP_TIMEOUT, dropped).await?;
+        collectors.iter().try_for_each(LogCollector::resume)?;
+        let is_reported =
+            || std::future::ready(self.cluster.replica(1).log_tail(50).contains("log lines were dropped").then_some(()));
+        let reported = until("the report of dropped lines", STEP_TIMEOUT, is_reported).await;
+        self.outcome.check("dropped lines are counted, and reported when the reader is back", reported.is_ok());
+        Ok(())
+    }
+
+    /// Sends claims at the limits of their types to one leader after another, as a client that retries would.
+    pub(super) async fn requests_that_reach_each_leader(&mut self) -> Result<()> {
+        for _ in 0..2 {
+            let leader = self.cluster.leader().await?;
+            let (mut node, sound) = (self.node(leader % 3 + 1)?, self.duty(TestDutyKind::Attestation));
+            node.node_id = "n".repeat(255);
+            let unknown = TestDuty { attester: attester(9), ..sound.clone() };
+            let far_ahead = TestDuty { slot: i64::MAX.unsigned_abs(), ..sound.clone() };
+            let mut granted = 0;
+            for duty in [unknown, far_ahead, TestDuty { slot: 0, ..sound }, self.duty(TestDutyKind::Block(u16::MAX))] {
+                granted += usize::from(node.insert(&duty, &new_lock_token()).await.is_ok_and(|row| row["is_new"] == "t"));
+            }
+            let text = self.cluster.replica(leader % 3 + 1).public().text("/metrics").await?;
+            let is_counted = text.contains(r#"ollin_official_refusals_total{reason="unbound"} 1"#);
+            self.outcome.check(format!("leader {leader} grants none of four extreme claims"), granted == 0 && is_counted);
+            self.cluster.restart(leader % 3 + 1).await?;
+            self.cluster.restart(leader).await?;
+        }
+        self.check_all_sign("after two leaders have handled those claims").await
+    }
+}
