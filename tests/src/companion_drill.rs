@@ -1,5 +1,5 @@
 //! The companion drill, in which official signers work through a steady stream of duties while replicas are killed, paused,
-//! unplugged and restarted.
+//! unplugged and restarted, and while causes that they share hit all of them.
 //!
 //! Two pairs of test nodes run the signer code of the official node 4.1.2 through the same faults. One pair has companions and
 //! must lose no duty. The other pair connects directly to the replicas, as a control that shows that the faults do cost duties.
@@ -25,7 +25,7 @@ use rand::seq::SliceRandom;
 
 use crate::drill::PROFILE;
 use crate::drop_in::{CompanionProcess, DropInCluster, SigningSetup, TestChain, attester};
-use crate::network::VirtualNetwork;
+use crate::network::{self, VirtualNetwork};
 use crate::report::ScenarioOutcome;
 use fault::{CompanionDrillFault, FaultInjector};
 use stream::{DutyTally, SignerPair};
@@ -46,6 +46,10 @@ pub struct CompanionDrillPlan {
     /// The number of rolling restarts. Each restarts all three replicas, one after the other.
     #[arg(long, default_value_t = 20)]
     rolling_restarts: usize,
+    /// The number of times that each cause hits all replicas at once: an L1 outage with a rolling restart, an L1 endpoint in the
+    /// future, a log reader that hangs, and idle connections.
+    #[arg(long, default_value_t = 5)]
+    shared_causes: usize,
     /// The timer profile of the replicas (`OLLIN_TIMER_PROFILE`).
     #[arg(long, default_value = "shared-hosts", value_parser = ["shared-hosts", "one-region", "multi-region"])]
     timers: String,
@@ -70,14 +74,15 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     let attesters = [attester(0), attester(1)];
     let mut cluster = DropInCluster::prepare_in_namespaces(&site, "cluster", &attesters, &mut network).await?;
     cluster.use_timer_profile(&plan.timers);
+    let (endpoints, mut collectors) = (cluster.use_l1_proxies(&site, network::L1).await?, cluster.use_log_collectors()?);
     cluster.start().await?;
     let floor = cluster.create(Family::V4, &attesters).await?;
 
     let replicas = [cluster.access("node-1", &[1, 2, 3]), cluster.access("node-2", &[2, 3, 1])];
-    let companions = [
-        CompanionProcess::start(&replicas[0], &directory.join("companion-1")).await?,
-        CompanionProcess::start(&replicas[1], &directory.join("companion-2")).await?,
-    ];
+    let (first, first_collector) = CompanionProcess::start_with_collector(&replicas[0], &directory.join("companion-1")).await?;
+    let (second, second_collector) = CompanionProcess::start_with_collector(&replicas[1], &directory.join("companion-2")).await?;
+    let companions = [first, second];
+    collectors.extend([first_collector, second_collector]);
     let publisher = &site.l1_info().publisher_keys[0];
     let behind_companion = |node: usize| SigningSetup::on_companion(&companions[node].access, &attesters[..1], publisher);
     let direct = |node: usize| SigningSetup::on_ollin(&replicas[node], &attesters[1..], publisher);
@@ -88,7 +93,7 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     site.wait_for_slot(floor + 1).await?;
 
     let (is_over, steps) = (Cell::new(false), [Cell::new(0), Cell::new(0)]);
-    let mut hosts = FaultInjector { cluster, network, companions: &companions, steps: &steps[0] };
+    let mut hosts = FaultInjector { cluster, network, endpoints, collectors, companions: &companions, steps: &steps[0] };
     let faults = async {
         let rounds = inject_faults(&mut hosts, &plan.faults(seed)).await;
         is_over.set(true);
@@ -102,6 +107,7 @@ impl CompanionDrillPlan {
     /// Returns all faults to inject, shuffled with `seed`.
     fn faults(&self, seed: u64) -> Vec<CompanionDrillFault> {
         let counts = [self.kills, self.freezes, self.vanished_hosts, self.rolling_restarts];
+        let counts = counts.into_iter().chain(std::iter::repeat(self.shared_causes));
         let mut faults: Vec<CompanionDrillFault> =
             CompanionDrillFault::ALL.into_iter().zip(counts).flat_map(|(fault, count)| vec![fault; count]).collect();
         faults.shuffle(&mut StdRng::seed_from_u64(seed));

@@ -9,6 +9,9 @@ use nix::sys::signal::Signal::{SIGCONT, SIGSTOP};
 use tokio::time::{Instant, sleep};
 
 use crate::drop_in::{CompanionProcess, DropInCluster, STEP_TIMEOUT};
+use crate::idle_clients::IdleClients;
+use crate::l1_proxy::{L1Proxy, L1ProxyMode};
+use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
 use crate::wait::until;
 
@@ -20,6 +23,8 @@ const VANISH_DURATION: Duration = Duration::from_secs(6);
 /// The number of duties that the drill lets the nodes with companions attempt before it continues. It waits for that many while a
 /// killed replica is down, and again after each recovery.
 const STEPS_TO_AWAIT: u64 = 3;
+/// The number of idle clients at each port of each replica. It is more than a port keeps.
+const IDLE_CLIENTS_PER_PORT: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CompanionDrillFault {
@@ -27,6 +32,14 @@ pub(super) enum CompanionDrillFault {
     Freeze,
     VanishedHost,
     RollingRestart,
+    /// All L1 endpoints fail, and the replicas are restarted one at a time meanwhile.
+    L1Outage,
+    /// The first L1 endpoint reports blocks from the future, and a replica is restarted meanwhile.
+    EndpointAhead,
+    /// Nobody reads the logs of the replicas and the companions, and a replica is restarted so that all of them log.
+    HangingLogReader,
+    /// Clients that never log in fill all ports of all replicas, and a replica is restarted so that the others must connect anew.
+    IdleConnections,
 }
 
 /// The handles that the companion drill needs to inject a fault into a replica or the network, and to see when the signing nodes
@@ -34,13 +47,25 @@ pub(super) enum CompanionDrillFault {
 pub(super) struct FaultInjector<'a> {
     pub(super) cluster: DropInCluster,
     pub(super) network: VirtualNetwork,
+    pub(super) endpoints: [L1Proxy; 3],
+    /// The readers of the logs of the replicas and the companions.
+    pub(super) collectors: Vec<LogCollector>,
     pub(super) companions: &'a [CompanionProcess; 2],
     /// The number of duties, signed or not, that the two official signers that use companions have attempted so far.
     pub(super) steps: &'a Cell<u64>,
 }
 
 impl CompanionDrillFault {
-    pub(super) const ALL: [Self; 4] = [Self::Kill, Self::Freeze, Self::VanishedHost, Self::RollingRestart];
+    pub(super) const ALL: [Self; 8] = [
+        Self::Kill,
+        Self::Freeze,
+        Self::VanishedHost,
+        Self::RollingRestart,
+        Self::L1Outage,
+        Self::EndpointAhead,
+        Self::HangingLogReader,
+        Self::IdleConnections,
+    ];
 }
 
 impl fmt::Display for CompanionDrillFault {
@@ -50,6 +75,10 @@ impl fmt::Display for CompanionDrillFault {
             Self::Freeze => "freeze",
             Self::VanishedHost => "vanished host",
             Self::RollingRestart => "rolling restart",
+            Self::L1Outage => "L1 outage with a rolling restart",
+            Self::EndpointAhead => "wrong L1 endpoint with a restart",
+            Self::HangingLogReader => "hanging log reader with a restart",
+            Self::IdleConnections => "idle connections with a restart",
         })
     }
 }
@@ -81,13 +110,41 @@ impl FaultInjector<'_> {
                 sleep(VANISH_DURATION).await;
                 self.network.plug_in(victim)?;
             }
-            CompanionDrillFault::RollingRestart => {
-                for id in DropInCluster::ids_starting_with(victim) {
-                    self.cluster.restart(id).await?;
-                }
+            CompanionDrillFault::RollingRestart => self.restart(&DropInCluster::ids_starting_with(victim)).await?,
+            CompanionDrillFault::L1Outage => {
+                self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Down));
+                self.restart(&DropInCluster::ids_starting_with(victim)).await?;
+                self.cluster.wait_for_warning("l1_missing").await?;
+                self.endpoints.iter().for_each(|endpoint| endpoint.set(L1ProxyMode::Honest));
+                self.cluster.wait_for_end_of_warning("l1_missing").await?;
+            }
+            CompanionDrillFault::EndpointAhead => {
+                self.endpoints[0].set(L1ProxyMode::FutureTimestamps);
+                self.cluster.wait_for_warning("l1_endpoint_ahead").await?;
+                self.restart(&[victim]).await?;
+                self.endpoints[0].set(L1ProxyMode::Honest);
+                self.cluster.wait_for_end_of_warning("l1_endpoint_ahead").await?;
+            }
+            CompanionDrillFault::HangingLogReader => {
+                self.collectors.iter().try_for_each(LogCollector::hang)?;
+                self.restart(&[victim]).await?;
+                self.collectors.iter().try_for_each(LogCollector::resume)?;
+            }
+            CompanionDrillFault::IdleConnections => {
+                let addresses: Vec<_> = (1..=3).flat_map(|id| self.cluster.addresses(id)).collect();
+                let _idle = IdleClients::connect(&addresses, IDLE_CLIENTS_PER_PORT).await?;
+                self.restart(&[victim]).await?;
             }
         }
         self.recover().await?;
+        self.await_steps().await
+    }
+
+    /// Restarts the replicas gracefully, one at a time, and lets the nodes attempt some duties afterwards.
+    async fn restart(&mut self, replicas: &[u64]) -> Result<()> {
+        for id in replicas {
+            self.cluster.restart(*id).await?;
+        }
         self.await_steps().await
     }
 
