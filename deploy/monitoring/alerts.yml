@@ -119,7 +119,7 @@ groups:
           summary: "{{ $labels.instance }} is behind L1."
           runbook: docs/trouble.md#a-replica-lags
 
-      # Signing stops when a clock is a slot away from L1. A block is never younger than 0 s, and a new one comes every 12 s.
+      # Signing stops when a clock is a slot behind L1. A block is never younger than 0 s, and a new one comes every 12 s.
       - alert: OllinClockDrifts
         expr: min_over_time(ollin_l1_head_age_seconds[10m]) < -3 or min_over_time(ollin_l1_head_age_seconds[10m]) > 20 < 60
         for: 15m

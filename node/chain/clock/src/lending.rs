@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::horizon::HorizonUpdater;
 
 /// The service between replicas. A request is a random number. The response repeats it, and adds the time since the Unix epoch if
-/// the replica has a verified time.
+/// the replica has a time that admits claims. That time may itself be borrowed.
 const TIME: Service = Service { number: 8, version: 1, audience: Audience::FullMembers, queue: 16 };
 /// The time after which a response is discarded, because the time in it would be too old.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -60,7 +60,7 @@ impl HealthCollector {
         }
         let (endpoints, l1_head) = (chain.rollup.endpoints(), head.map(|head| head.number.get()));
         let count = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
-        // A leader grants nothing until it has closed the slots that are demanded, which needs more than a time for claims.
+        // While a closing is pending, a leader can grant only if its time is undisputed, because it must close the slots first.
         let clock = chain.horizon.read();
         let needed_time = if self.log.awaits_closing() { clock.undisputed_time() } else { clock.time };
         HealthReport {
