@@ -1,15 +1,15 @@
 //! Tests that this program opens the stores that three replicas of the first release wrote, finds all their data, and continues
 //! from them.
 //!
-//! The module `rules_2` does the same with the stores of a later version. `fixtures/README.md` describes what each cluster had
-//! done.
+//! The module `later_releases` does the same with the stores of later versions. `fixtures/README.md` describes what each cluster
+//! had done.
 
 #![allow(clippy::unwrap_used, reason = "tests, helpers included")]
 
 mod cluster;
 mod fixture;
 mod l1;
-mod rules_2;
+mod later_releases;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

@@ -1,0 +1,305 @@
+//! Tests that the stores of clusters under rules versions 2 and 4, with transactions and a drop-in attester, open with all
+//! their contents.
+//!
+//! An unreadable archive or pool is silently replaced by an empty one. The tests therefore compare both with the responses that
+//! the leader gave before it stopped. Neither could be refilled during a test, because the archiver never runs and the pool has
+//! no other replica to fetch from.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::time::Duration;
+
+use alloy_primitives::{Address, address, keccak256};
+use ollin_archiver::{Archiver, ArchiverHandle, LogTopic, StoredBlock, TxPosition};
+use ollin_consensus::{Duty, DutyKind, OfflineLog, RecoveryStatus, Refusal, RulesVersion, SigningLog, SupportedRules};
+use ollin_guard::interchange::Interchange;
+use ollin_l1::L1;
+use ollin_mempool::{Pool, PoolConfig};
+use ollin_protocol::attestations::attestations_and_signers_message;
+use ollin_protocol::blob::TxEffect;
+use ollin_protocol::field::Fr;
+use ollin_protocol::genesis::{Genesis, GenesisSettings};
+use ollin_protocol::payload::{AttestationPayload, DutyPayload};
+use ollin_protocol::signature::eip191;
+use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::units::{BlockNumber, CheckpointNumber, ReplicaId, Slot};
+use ollin_schema::view::{DutyList, MissReason, MissedDuties};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::cluster::{LoopbackCluster, WAIT_TIMEOUT};
+use crate::fixture::{REPLICAS, UnpackedFixture};
+use crate::{ATTESTER, PUBLISHER, duties, l1, ollin};
+
+/// The replicas whose archive and pool the fixture holds: the last leader and a follower.
+const WITH_CHAIN: [ReplicaId; 2] = [REPLICAS[0], REPLICAS[1]];
+const DROP_IN_ATTESTER: Address = address!("00000000000000000000000000000000000000a1");
+const DUTIES: usize = 20;
+const AUDIT_RECORDS: u64 = 25;
+
+/// A fixture, with the facts in which it differs from the other fixtures.
+struct StoredCluster {
+    file: &'static str,
+    rules: RulesVersion,
+    floor: Slot,
+    /// The index of the last entry in the log that every replica knew to be committed. That entry claims the first block of the
+    /// slot after the last published checkpoint.
+    last_index: u64,
+    audit_head: &'static str,
+    /// The first and the last slot that replicas 2 and 3 had judged for missed duties.
+    judged: [[u64; 2]; 2],
+    /// The number of mined transactions whose bodies are in the pool, for each replica in [`WITH_CHAIN`]. Of the 18 mined
+    /// transactions, replica 1 had stored only a part.
+    mined_bodies: [usize; 2],
+}
+
+const FIXTURES: [StoredCluster; 2] = [
+    StoredCluster {
+        file: "rules-2.tar.gz",
+        rules: RulesVersion::DROP_IN,
+        floor: Slot::new(441),
+        last_index: 62,
+        audit_head: "057b9b124cf82d7dda2a73b5f1e0d3fffe1aa7d80d1f92cfb8bd255d3fd1bad2",
+        judged: [[441, 444], [441, 444]],
+        mined_bodies: [15, 18],
+    },
+    StoredCluster {
+        file: "rules-4.tar.gz",
+        rules: RulesVersion::VOTES,
+        floor: Slot::new(1633),
+        last_index: 64,
+        audit_head: "72ba2a67a5e46c408d36687225be7cdfcb4ddf0c5119b3803fe61785f606e341",
+        judged: [[1634, 1636], [1634, 1637]],
+        mined_bodies: [16, 18],
+    },
+];
+
+impl StoredCluster {
+    /// Returns the slot of the last checkpoint that the cluster published to L1. Each of the four slots above the floor has one.
+    fn last_landed(&self) -> Slot {
+        self.floor.saturating_add(4)
+    }
+}
+
+/// Unpacks one fixture after the other, and prints its name so that a failure shows which fixture it concerns.
+fn fixtures() -> impl Iterator<Item = (StoredCluster, UnpackedFixture)> {
+    FIXTURES.into_iter().map(|stored| {
+        println!("{}", stored.file);
+        let kept = UnpackedFixture::unpack_from(stored.file);
+        (stored, kept)
+    })
+}
+
+#[test]
+fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
+    for (stored, kept) in fixtures() {
+        // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
+        // log, so do the same here.
+        let mut exported = kept.exported();
+        exported.raise_stop_lines(stored.last_landed().saturating_add(1));
+        for replica in REPLICAS {
+            let directory = kept.data(replica);
+            let list: DutyList = serde_json::from_str(&duties("list", &directory, &["--json"])).unwrap();
+            assert_eq!((list.replica, list.total, list.phase.as_str()), (replica, DUTIES, "open"));
+            assert_eq!(
+                (list.floor, list.watermark, list.closed),
+                (Some(stored.floor), Some(stored.floor.saturating_sub(60)), None)
+            );
+            assert_eq!((list.audit.records, list.audit.hash.as_str()), (AUDIT_RECORDS, stored.audit_head));
+            let attesters: Vec<_> = list.attesters.iter().map(|attester| (attester.address, attester.drop_in)).collect();
+            assert_eq!(attesters, [(DROP_IN_ATTESTER, true), (ATTESTER, false)]);
+            assert_eq!(Interchange::parse(duties("export", &directory, &[]).as_bytes()).unwrap(), exported);
+
+            let log = OfflineLog::read(&directory.join("consensus")).unwrap();
+            assert_eq!(log.state().rules(), stored.rules);
+            assert_eq!(log.state().attempts().publisher(PUBLISHER).next_nonce, Some(4), "each checkpoint spent one nonce");
+        }
+    }
+}
+
+#[test]
+fn the_audits_agree_and_end_where_the_log_says() {
+    for (stored, kept) in fixtures() {
+        let directories = REPLICAS.map(|replica| kept.data(replica));
+        let mut arguments = ["duties", "verify", "--json", "--head", stored.audit_head].map(OsStr::new).to_vec();
+        arguments.extend(directories.iter().map(|directory| directory.as_os_str()));
+        let verified: Value = serde_json::from_str(&ollin(&arguments)).unwrap();
+        let is_whole = |report: &&Value| report["records"] == AUDIT_RECORDS && report["duties"] == DUTIES;
+        assert_eq!(verified["reports"].as_array().unwrap().iter().filter(is_whole).count(), REPLICAS.len(), "{verified}");
+    }
+}
+
+#[test]
+fn the_records_of_missed_duties_hold_what_each_replica_had_judged() {
+    for (stored, kept) in fixtures() {
+        let read = |replica| serde_json::from_str::<MissedDuties>(&duties("missed", &kept.data(replica), &["--json"])).unwrap();
+        let [restarted, others @ ..] = REPLICAS.map(read);
+        assert_eq!((restarted.since, restarted.missed), (None, Vec::new()), "replica 1 had judged no slot");
+        for (record, judged) in others.into_iter().zip(stored.judged) {
+            assert_eq!([record.since, record.until], judged.map(|slot| Some(Slot::new(slot))));
+            let missed: Vec<_> = record.missed.iter().map(|missed| (missed.slot, missed.reason)).collect();
+            let at_floor = (record.since == Some(stored.floor)).then_some((stored.floor, MissReason::Floor));
+            assert_eq!(missed, at_floor.as_slice());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_replicas_go_on_and_keep_their_duties_when_the_rules_are_raised() {
+    for (stored, kept) in fixtures() {
+        kept.adapt_to_this_host();
+        let cluster = LoopbackCluster::open(&kept).await;
+        for log in &cluster.logs {
+            let mut applied = log.applied();
+            let whole = applied.wait_for(|applied| *applied >= stored.last_index);
+            tokio::time::timeout(WAIT_TIMEOUT, whole).await.expect("the log is shorter than the one that was stored").unwrap();
+            assert_eq!(*log.recovery_status().borrow(), RecoveryStatus::Whole);
+            assert!(log.is_drop_in(&DROP_IN_ATTESTER) && log.view().family.is_some());
+        }
+        cluster.allow_elections();
+        tokio::time::timeout(WAIT_TIMEOUT, raise_to_newest_rules(&cluster.logs[0])).await.expect("the rules are not raised");
+
+        let duty = Duty { attester: ATTESTER, slot: stored.last_landed(), kind: DutyKind::Attestation };
+        let (root, payload) = (kept.exported().duties()[&duty], cluster.logs[0].bound(&duty).unwrap().payload.unwrap());
+        assert_eq!(payload.signing_root(), root);
+        let (_, granted) = cluster.claim(duty, &payload).await;
+        assert!(granted.is_ok(), "{granted:?}");
+
+        let DutyPayload::Attestation(attested) = payload else { panic!("the payload is of another kind: {payload:?}") };
+        let other = DutyPayload::Attestation(AttestationPayload { archive: Fr::from_u64(1), ..attested });
+        let (_, refused) = cluster.claim(duty, &other).await;
+        assert!(matches!(refused, Err(Refusal::Conflict { bound, .. }) if bound == root), "{refused:?}");
+        cluster.shutdown().await;
+    }
+}
+
+#[tokio::test]
+async fn the_archives_hold_every_checkpoint_block_and_transaction() {
+    for (stored, kept) in fixtures() {
+        let answers: Vec<Value> = read_json(&kept, "blocks.json");
+        for replica in WITH_CHAIN {
+            let (_, archive) = open_archive(&kept, replica).await;
+            let tip = archive.view().borrow().tip.clone();
+            assert_eq!(
+                (tip.checkpoint, tip.slot),
+                (CheckpointNumber::new(4), Some(stored.last_landed())),
+                "the archive was begun anew"
+            );
+
+            let log = OfflineLog::read(&kept.data(replica).join("consensus")).unwrap();
+            for number in 1..=tip.checkpoint.get() {
+                let landed = archive.checkpoint(CheckpointNumber::new(number)).unwrap().unwrap();
+                let duty = Duty { attester: ATTESTER, slot: landed.slot(), kind: DutyKind::AttestationsAndSigners };
+                let root = eip191(keccak256(attestations_and_signers_message(&landed.attestations, &landed.signers)));
+                assert_eq!(log.state().guard().bound(&duty).map(|bound| bound.root), Some(root), "what landed is what was bound");
+            }
+
+            let blocks = blocks(&archive);
+            assert_eq!(blocks.len(), answers.len());
+            for ((block, effects), answer) in blocks.iter().zip(&answers) {
+                assert_eq!(json!(block.archive.root), answer["archive"]["root"]);
+                assert_eq!(json!(block.checkpoint), answer["checkpointNumber"]);
+                assert_eq!(block.header.hash(), block.hash);
+                assert_eq!(archive.block_by_archive(block.archive.root).unwrap().as_ref(), Some(block));
+                let answered = answer["body"]["txEffects"].as_array().unwrap();
+                assert_eq!(effects.len(), answered.len());
+                for (index, (effect, answer)) in (0..).zip(effects.iter().zip(answered)) {
+                    assert_effect(effect, answer);
+                    assert_indexed(&archive, effect, TxPosition { block: block.number(), index });
+                }
+            }
+        }
+    }
+}
+
+/// Re-applies each block to the stored state of its parent. The resulting roots match the block's header only if the stored trees
+/// are intact.
+#[tokio::test]
+async fn the_world_states_hold_the_trees_of_every_block() {
+    for (_, kept) in fixtures() {
+        for replica in WITH_CHAIN {
+            let (_, archive) = open_archive(&kept, replica).await;
+            assert_eq!(archive.state().tip().unwrap().block(), BlockNumber::new(7), "the world state was begun anew");
+            for (parent, (block, effects)) in (0..).map(BlockNumber::new).zip(blocks(&archive)) {
+                let mut fork = archive.state_at(parent).unwrap().fork();
+                if block.index.get() == 0 {
+                    fork.begin_checkpoint(&archive.message_tree(block.checkpoint).unwrap().leaves).unwrap();
+                }
+                let stored = archive.state_at(block.number()).unwrap();
+                for effect in &effects {
+                    fork.apply(effect).unwrap();
+                    assert!(effect.nullifiers.iter().all(|nullifier| stored.fork().has_nullifier(*nullifier).unwrap()));
+                }
+                for write in effects.last().iter().flat_map(|effect| &effect.public_data_writes) {
+                    assert_eq!(stored.public_data(write.leaf_slot).unwrap(), write.value);
+                }
+                let applied = fork.seal().unwrap().close(block.hash).unwrap();
+                assert_eq!((applied.state().state, applied.state().archive), (block.header.state, block.archive));
+                assert_eq!(stored.state(), applied.state());
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_pools_hold_the_pending_transactions_and_the_bodies_of_the_mined_ones() {
+    for (stored, kept) in fixtures() {
+        let pending: Vec<Tx> = read_json(&kept, "pending.json");
+        for (replica, mined_bodies) in WITH_CHAIN.into_iter().zip(stored.mined_bodies) {
+            let (l1, archive) = open_archive(&kept, replica).await;
+            let pool = Pool::open(&kept.data(replica).join("pool"), l1, archive.clone(), PoolConfig::default(), None).unwrap();
+            assert_eq!((pool.summary().pending, pool.summary().bytes), (3, 301_545), "the pool was begun anew");
+            let bodies: Vec<Tx> = pool.pending().into_iter().filter_map(|hash| pool.body(hash)).collect();
+            assert!(bodies == pending, "replica {replica} has other pending transactions, or has them in another order");
+
+            let mined = blocks(&archive).into_iter().flat_map(|(block, _)| block.transactions);
+            let intact = mined.filter(|hash| pool.body(*hash).is_some_and(|tx| tx.data.tx_hash() == *hash));
+            assert_eq!(intact.count(), mined_bodies, "a body is kept until its block is final");
+        }
+    }
+}
+
+fn read_json<T: DeserializeOwned>(kept: &UnpackedFixture, name: &str) -> T {
+    serde_json::from_slice(&fs::read(kept.path(name)).unwrap()).unwrap()
+}
+
+/// Requests upgrades until this program's newest rules version is in force. A request fails until there is a leader that has had
+/// contact with every member.
+async fn raise_to_newest_rules(log: &SigningLog) {
+    while !log.upgrade().await.is_ok_and(|upgraded| upgraded.version == SupportedRules::RELEASED.newest()) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+async fn open_archive(kept: &UnpackedFixture, replica: ReplicaId) -> (L1, ArchiverHandle) {
+    let genesis = Genesis::new(&GenesisSettings::TEST_ACCOUNTS).unwrap();
+    let l1 = l1::connect(kept, &genesis).await;
+    let archiver = Archiver::open(&kept.data(replica).join("archiver"), l1.clone(), &genesis).unwrap();
+    (l1, archiver.handle())
+}
+
+/// Reads all blocks in order, each with the effects of its transactions.
+fn blocks(archive: &ArchiverHandle) -> Vec<(StoredBlock, Vec<TxEffect>)> {
+    let blocks = (1..).map_while(|number| archive.block(BlockNumber::new(number)).unwrap());
+    blocks.map(|block| (block.clone(), archive.effects(&block).unwrap().unwrap())).collect()
+}
+
+/// Asserts that a transaction's stored effects equal `answer`, the JSON-RPC response that the fixture's leader gave for that
+/// transaction before it stopped.
+fn assert_effect(effect: &TxEffect, answer: &Value) {
+    assert_eq!(json!(effect.tx_hash), answer["txHash"]);
+    assert_eq!(json!(effect.transaction_fee), answer["transactionFee"]);
+    assert_eq!(json!(effect.note_hashes), answer["noteHashes"]);
+    assert_eq!(json!(effect.nullifiers), answer["nullifiers"]);
+    let logs: Vec<&Value> = answer["privateLogs"].as_array().unwrap().iter().map(|log| &log["fields"]).collect();
+    assert_eq!(json!(effect.private_logs), json!(logs));
+}
+
+/// Checks that the archive finds a transaction by its hash, and by the tag of each private log.
+fn assert_indexed(archive: &ArchiverHandle, effect: &TxEffect, place: TxPosition) {
+    assert_eq!(archive.block_of(TxHash::new(effect.tx_hash)).unwrap(), Some(place.block));
+    for log in &effect.private_logs {
+        let found = archive.positions_of(LogTopic::Private { tag: log[0] }, place).next().unwrap().unwrap();
+        assert_eq!(found.0, place);
+    }
+}
