@@ -25,6 +25,9 @@ let rollup = `0x${'cc'.repeat(20)}`;
 // The duty of each attester in a round.
 let contextOf = round => ({ slot: 10 + round, blockNumber: 10 + round, dutyType: DutyType.ATTESTATION });
 let next = 0;
+// A cluster grants one login 2,048 duties in a slot. Each burst against a chain therefore gets its own slot, and ends at this count.
+const DUTIES_PER_BURST = 2000;
+let millisToNextSlot;
 const signers = [];
 
 async function add({ signerUrl, ...settings }) {
@@ -48,6 +51,7 @@ function useChain(chain) {
   rollup = chain.rollup;
   setDefaultCACertificates([readFileSync(chain.authority, 'utf8')]);
   const firstRounds = {};
+  millisToNextSlot = () => 1000 * (chain.seconds - ((Date.now() / 1000 - chain.genesis) % chain.seconds));
   contextOf = round => {
     const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
     firstRounds[slot] ??= round;
@@ -56,8 +60,8 @@ function useChain(chain) {
   return null;
 }
 
-async function call({ signer, sign }, until, pause, spent) {
-  while (performance.now() < until) {
+async function call({ signer, sign }, until, last, pause, spent) {
+  while (performance.now() < until && next < last) {
     const number = next++;
     const attester = attesters[number % attesters.length];
     const message = Buffer32.fromBigInt(BigInt(number + 1));
@@ -71,8 +75,11 @@ async function call({ signer, sign }, until, pause, spent) {
 
 async function load({ database, callers, millis, pause }) {
   const spent_us = [];
+  const isBurstOnChain = callers > 1 && millisToNextSlot !== undefined;
+  if (isBurstOnChain) await sleep(millisToNextSlot() + 10);
+  const last = isBurstOnChain ? next + DUTIES_PER_BURST : Infinity;
   const started = performance.now();
-  await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, pause, spent_us)));
+  await Promise.all(Array.from({ length: callers }, () => call(signers[database], started + millis, last, pause, spent_us)));
   return { spent_us, elapsed_us: Math.round((performance.now() - started) * 1000) };
 }
 

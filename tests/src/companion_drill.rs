@@ -28,7 +28,7 @@ use crate::drop_in::{CompanionProcess, DropInCluster, SigningSetup, TestChain, a
 use crate::network::{self, VirtualNetwork};
 use crate::report::ScenarioOutcome;
 use fault::{CompanionDrillFault, FaultInjector};
-use stream::{DutyTally, SignerPair};
+use stream::{ATTESTERS_PER_PAIR, DutyTally, SignerPair};
 
 /// The settings of the companion drill: how often to inject each kind of fault, and which timer profile the replicas use.
 #[derive(Clone, Debug, Args)]
@@ -71,7 +71,8 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     let mut network = VirtualNetwork::start(directory, directory)?;
     let site =
         TestChain::start_with(Options { listen: Ipv4Addr::UNSPECIFIED.into(), ..Options::new(PROFILE) }, directory).await?;
-    let attesters = [attester(0), attester(1)];
+    let attesters: Vec<_> = (0..2 * ATTESTERS_PER_PAIR).map(|number| attester(number.into())).collect();
+    let (of_companions, of_direct) = attesters.split_at(ATTESTERS_PER_PAIR.into());
     let mut cluster = DropInCluster::prepare_in_namespaces(&site, "cluster", &attesters, &mut network).await?;
     cluster.use_timer_profile(&plan.timers);
     let (endpoints, mut collectors) = (cluster.use_l1_proxies(&site, network::L1).await?, cluster.use_log_collectors()?);
@@ -84,11 +85,11 @@ pub async fn run_drill(plan: &CompanionDrillPlan, seed: u64, directory: &Path) -
     let companions = [first, second];
     collectors.extend([first_collector, second_collector]);
     let publisher = &site.l1_info().publisher_keys[0];
-    let behind_companion = |node: usize| SigningSetup::on_companion(&companions[node].access, &attesters[..1], publisher);
-    let direct = |node: usize| SigningSetup::on_ollin(&replicas[node], &attesters[1..], publisher);
+    let behind_companion = |node: usize| SigningSetup::on_companion(&companions[node].access, of_companions, publisher);
+    let direct = |node: usize| SigningSetup::on_ollin(&replicas[node], of_direct, publisher);
     let (with, without) = tokio::try_join!(
-        SignerPair::start(&site, "with", &attesters[0], [behind_companion(0)?, behind_companion(1)?]),
-        SignerPair::start(&site, "without", &attesters[1], [direct(0)?, direct(1)?]),
+        SignerPair::start(&site, "with", of_companions, [behind_companion(0)?, behind_companion(1)?]),
+        SignerPair::start(&site, "without", of_direct, [direct(0)?, direct(1)?]),
     )?;
     site.wait_for_slot(floor + 1).await?;
 

@@ -17,13 +17,15 @@ use crate::drop_in::{OfficialSignerScript, SigningSetup, TestChain, TestDuty, Te
 
 /// The pause between two duties that the test signers request. It only limits the rate of the load.
 const STEP_INTERVAL: Duration = Duration::from_millis(30);
+/// The number of attesters among which a pair divides its blocks, because one attester may sign only 72 blocks in a slot.
+pub(super) const ATTESTERS_PER_PAIR: u16 = 8;
 /// The number of distinct error messages after which a `DutyTally` stops collecting them.
 const MAX_ERRORS_KEPT: usize = 5;
 
-/// Two official signer nodes that share one attester.
+/// Two official signer nodes that share their attesters.
 pub(super) struct SignerPair<'a> {
     site: &'a TestChain,
-    attester: DevAccount,
+    attesters: Vec<DevAccount>,
     nodes: Vec<SignerNode>,
 }
 
@@ -53,12 +55,17 @@ struct DutyAttempt {
 }
 
 impl<'a> SignerPair<'a> {
-    pub(super) async fn start(site: &'a TestChain, name: &str, attester: &DevAccount, setups: [SigningSetup; 2]) -> Result<Self> {
+    pub(super) async fn start(
+        site: &'a TestChain,
+        name: &str,
+        attesters: &[DevAccount],
+        setups: [SigningSetup; 2],
+    ) -> Result<Self> {
         let mut nodes = Vec::new();
         for (number, setup) in (1..).zip(setups) {
             nodes.push(SignerNode::start(site, setup, site.directory.join(format!("{name}-{number}"))).await?);
         }
-        Ok(Self { site, attester: attester.clone(), nodes })
+        Ok(Self { site, attesters: attesters.to_vec(), nodes })
     }
 
     /// Signs duties until `is_over` is set, and counts each duty in `steps`.
@@ -67,12 +74,13 @@ impl<'a> SignerPair<'a> {
     /// attestation, for which both nodes have the same payload. All other duties are blocks for which the nodes have different
     /// payloads, so a block is lost if the node that won the claim then fails.
     pub(super) async fn run(mut self, is_over: &Cell<bool>, steps: &Cell<u64>) -> Result<DutyTally> {
-        let (mut tally, mut slot, mut index) = (DutyTally::default(), 0, 0);
+        let (mut tally, mut slot, mut blocks) = (DutyTally::default(), 0, 0);
         while !is_over.get() {
             let now = self.site.clock.slot_now();
+            let (attester, index) = (&self.attesters[usize::from(blocks % ATTESTERS_PER_PAIR)], blocks / ATTESTERS_PER_PAIR);
             let kind = if now == slot { TestDutyKind::Block(index) } else { TestDutyKind::Attestation };
-            (slot, index) = (now, if now == slot { index + 1 } else { 0 });
-            let duty = TestDuty::new(&self.attester, slot, kind);
+            (slot, blocks) = (now, if now == slot { blocks + 1 } else { 0 });
+            let duty = TestDuty::new(attester, slot, kind);
             let rival = if kind == TestDutyKind::Attestation { duty.clone() } else { duty.conflicting() };
             self.nodes.swap(0, 1);
             self.race([duty, rival], &mut tally).await?;
@@ -85,7 +93,8 @@ impl<'a> SignerPair<'a> {
     async fn race(&mut self, duties: [TestDuty; 2], tally: &mut DutyTally) -> Result<()> {
         let (began, rollup) = (Instant::now(), self.site.rollup);
         let sign = |node: usize| {
-            self.nodes[node].classes.call::<Value>("sign", json!([OfficialSignerScript::duty_json(&duties[node], &rollup)]))
+            let (duty, for_one_attester) = (OfficialSignerScript::duty_json(&duties[node], &rollup), true);
+            self.nodes[node].classes.call::<Value>("sign", json!([duty, for_one_attester]))
         };
         let results: [Result<Value>; 2] = join(sign(0), sign(1)).await.into();
         let (took, mut roots, mut errors) = (began.elapsed(), BTreeSet::new(), Vec::new());

@@ -35,10 +35,11 @@ async function startNode({ environment, keystore }, rollup) {
 }
 
 // Resolves to {signature} or {error, message}. A node with several attesters signs for all, and the first one's signature is told.
-async function sign({ store }, { attester, hash, typed, context }) {
+// With `forOneAttester`, it signs only for the duty's attester, as a proposer does.
+async function sign({ store }, { attester, hash, typed, context }, forOneAttester = false) {
   const [address, message] = [EthAddress.fromString(attester), Buffer32.fromString(hash)];
   try {
-    if (store.getAddresses().length > 1) return { signature: String((await store.signMessage(message, context))[0]) };
+    if (store.getAddresses().length > 1 && !forOneAttester) return { signature: String((await store.signMessage(message, context))[0]) };
     const signing = typed ? store.signTypedDataWithAddress(address, typed, context) : store.signMessageWithAddress(address, message, context);
     return { signature: String(await signing) };
   } catch (error) {
@@ -77,7 +78,7 @@ const orders = {
   },
 
   fault: name => faults[name](),
-  sign: duty => sign(node, duty),
+  sign: (duty, forOneAttester) => sign(node, duty, forOneAttester),
 
   // Answers when the node is about to call its signer, and holds it there; or when it finds that another node signs.
   async begin(duty) {
