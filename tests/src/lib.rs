@@ -40,7 +40,6 @@ pub mod long_chain;
 pub mod network;
 pub mod official;
 pub mod peering;
-pub mod port;
 pub mod postgres;
 pub mod prometheus;
 pub mod proxy;
@@ -53,3 +52,5 @@ pub mod wait;
 pub mod wallet;
 pub mod workload;
 pub mod world;
+
+pub use ollin_ports as port;

@@ -38,7 +38,7 @@ impl PostgresTestServer {
             program("initdb").args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-sync"]).arg(&data).output();
         let made = made.expect("initdb: install postgresql");
         assert!(made.status.success(), "initdb: {}", String::from_utf8_lossy(&made.stderr));
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = ollin_ports::free_address().unwrap().port();
         let log = File::create(directory.path().join("log")).unwrap();
         let mut command = program("postgres");
         command.arg("-D").arg(&data).args(["-p", &port.to_string(), "-c", "listen_addresses=127.0.0.1"]);

@@ -1,7 +1,6 @@
 //! A test fixture that runs a cluster of three replicas on the loopback interface.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,11 +55,9 @@ impl Cluster {
 
     pub(super) async fn started_with(timers: [Duration; 3]) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let reserved: Vec<TcpListener> = (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let ports: BTreeMap<u64, u16> = (1..).zip(reserved.iter().map(|held| held.local_addr().unwrap().port())).collect();
+        let ports: BTreeMap<u64, u16> = (1..).zip(ollin_ports::free(3).unwrap()).collect();
         let replicas: Vec<_> = ports.iter().map(|(id, port)| new_replica(*id, *port, MemberKind::Full)).collect();
         certificates::create(&directory.path().join("certificates"), &replicas).unwrap();
-        drop(reserved);
         let anchors = tempfile::tempdir_in("/dev/shm").unwrap();
         let mut cluster = Self { directory, anchors, ports, timers, rules: BTreeMap::new(), running: BTreeMap::new() };
         for replica in cluster.ids() {
@@ -97,7 +94,7 @@ impl Cluster {
 
     /// Prepares a port and a certificate for an additional replica, without starting it or adding it to the cluster.
     pub(super) fn prepare_replica(&mut self, id: u64, kind: MemberKind) -> NewReplica {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = ollin_ports::free_address().unwrap().port();
         self.ports.insert(id, port);
         let new = new_replica(id, port, kind);
         certificates::extend(&self.directory.path().join("certificates"), std::slice::from_ref(&new)).unwrap();

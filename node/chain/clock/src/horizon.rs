@@ -105,8 +105,6 @@ impl HorizonUpdater {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
-
     use axum::{Json, Router};
     use ollin_consensus::certificates::{self, NewReplica};
     use ollin_consensus::{ClaimError, ClaimRejection, ClaimRequest, ConsensusConfig, DutyKind};
@@ -155,7 +153,7 @@ mod tests {
     #[tokio::test]
     async fn the_horizon_follows_l1_where_no_slot_is_worked_and_nobody_leads() {
         let directory = tempfile::tempdir().unwrap();
-        let (replica, listen) = (ReplicaId::new(1), TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+        let (replica, listen) = (ReplicaId::new(1), ollin_ports::free_address().unwrap());
         certificates::create(directory.path(), &[NewReplica::full(replica, listen.to_string())]).unwrap();
         let files = directory.path().join("replica-1");
         let log = SigningLog::open(ConsensusConfig::new(files.join("store"), files, replica, listen)).await.unwrap();

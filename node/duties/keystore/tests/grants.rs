@@ -56,9 +56,7 @@ impl KeystoreFixture {
     async fn created() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
-        let held = TcpListener::bind("127.0.0.1:0").unwrap();
-        let listen = held.local_addr().unwrap();
-        drop(held);
+        let listen = ollin_ports::free_address().unwrap();
         let replica = ReplicaId::new(1);
         certificates::create(&path("certificates"), &[certificates::NewReplica::full(replica, listen.to_string())]).unwrap();
         let log =

@@ -113,9 +113,7 @@ impl BoundBundleFixture {
 
 async fn log(directory: &TempDir, slot: Slot) -> SigningLog {
     let path = |name: &str| directory.path().join(name);
-    let held = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let listen = held.local_addr().unwrap();
-    drop(held);
+    let listen = ollin_ports::free_address().unwrap();
     let replica = ReplicaId::new(1);
     certificates::create(&path("certificates"), &[certificates::NewReplica::full(replica, listen.to_string())]).unwrap();
     let config = ConsensusConfig::new(path("store"), path("certificates/replica-1"), replica, listen);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -222,9 +221,7 @@ fn keystore(directory: &Path, dev: &DevL1, manner: ReplicaSetup) -> Keystore {
 
 /// Opens the signing log of a cluster with a single replica.
 async fn log(directory: &Path, dev: &DevL1, l1: &L1, manner: ReplicaSetup) -> SigningLog {
-    let held = TcpListener::bind("127.0.0.1:0").unwrap();
-    let listen = held.local_addr().unwrap();
-    drop(held);
+    let listen = ollin_ports::free_address().unwrap();
     let replica = ReplicaId::new(1);
     let certificates = directory.join("certificates");
     certificates::create(&certificates, &[certificates::NewReplica::full(replica, listen.to_string())]).unwrap();

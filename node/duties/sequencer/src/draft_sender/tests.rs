@@ -1,7 +1,5 @@
 //! Tests that the leader waits for another replica to execute a draft before claiming it (safety rule R17).
 
-use std::net::TcpListener;
-
 use alloy_primitives::B256;
 use futures::future::join_all;
 use ollin_builder::sample::several;
@@ -29,8 +27,7 @@ struct Cluster {
 impl Cluster {
     async fn created() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let reserved = [1, 2, 3].map(|id| (ReplicaId::new(id), TcpListener::bind("127.0.0.1:0").unwrap()));
-        let replicas = reserved.map(|(id, port)| NewReplica::full(id, port.local_addr().unwrap().to_string()));
+        let replicas = [1, 2, 3].map(|id| NewReplica::full(ReplicaId::new(id), ollin_ports::free_address().unwrap().to_string()));
         certificates::create(directory.path(), &replicas).unwrap();
         let mut logs = Vec::new();
         for NewReplica { replica, address, .. } in replicas {

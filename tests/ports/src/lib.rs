@@ -1,7 +1,7 @@
 //! Allocates free TCP ports on the loopback address.
 
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{self, Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -27,6 +27,14 @@ static PORTS: Mutex<PortAllocator> = Mutex::new(PortAllocator::new());
 /// When no free port is left.
 pub fn free(count: usize) -> Result<Vec<u16>> {
     PORTS.lock().unwrap_or_else(PoisonError::into_inner).take(count)
+}
+
+/// Returns the loopback address with one port from [`free`].
+///
+/// # Errors
+/// When no free port is left.
+pub fn free_address() -> Result<net::SocketAddr> {
+    Ok((Ipv4Addr::LOCALHOST, free(1)?[0]).into())
 }
 
 /// The state of this process's port allocation. It reserves ranges ("blocks") of ports, so that harnesses that run at the same
