@@ -67,7 +67,7 @@ pub(crate) enum OllinCommand {
     /// Show an attester's stake on L1, register it, or exit
     Sequencer(ollin_stake::SequencerArgs),
     /// Diagnose problems that keep this replica from its duties; reads the same settings as `start`
-    Doctor(crate::doctor::DoctorArgs),
+    Doctor(ollin_doctor::DoctorArgs),
     /// Print the script that completes Ollin's commands and flags in a shell
     Completions {
         /// The shell for which the script is written

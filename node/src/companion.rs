@@ -8,7 +8,6 @@ use ollin_console::out;
 use ollin_drop_in::Companion;
 
 use crate::start::Signals;
-use crate::telemetry;
 
 /// The arguments of `ollin companion`.
 #[derive(Debug, Args)]
@@ -30,7 +29,7 @@ pub(crate) fn run(arguments: &CompanionArgs) -> anyhow::Result<()> {
         out!("{}", settings.print());
         return Ok(());
     }
-    telemetry::init(&settings.log)?;
+    ollin_telemetry::init(&settings.log)?;
     crate::raise_open_file_limit();
     // One thread is enough. A companion only forwards bytes, which takes less time than waking a second thread.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -48,7 +47,7 @@ async fn serve(settings: &CompanionSettings) -> anyhow::Result<()> {
     process.describe();
     let render_metrics = Box::new(move || {
         process.collect();
-        telemetry::collect_metrics();
+        ollin_telemetry::collect_metrics();
         metrics.render()
     });
     let companion = Companion::open(config, render_metrics).await?;

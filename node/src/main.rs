@@ -11,8 +11,8 @@
 //! 4. `Engines` spawns the tasks that use L1 and the keys, and connects them by channels. A replica that builds blocks runs the
 //!    archiver, the sequencer and the publisher. A replica that signs for official nodes serves the database port and the signer
 //!    port.
-//! 5. `StatusFeed` gathers the status that the HTTP ports show, and `admin::serve` carries out the commands that arrive on the
-//!    admin port.
+//! 5. `StatusFeed` gathers the status that the HTTP ports show, and `ollin_admin_service::serve` carries out the commands that
+//!    arrive on the admin port.
 //! 6. `supervise` waits for a stop signal. If any task ends first, the replica exits with an error.
 //! 7. After a signal, the replica hands leadership over and drains the ports for official nodes. It then stops the other tasks,
 //!    and closes the signing log last.
@@ -20,17 +20,10 @@
 // These macros panic if the reader has gone. `ollin_console` has the ones to use.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-mod admin;
 mod cli;
 mod companion;
-mod doctor;
 mod documentation;
-mod p2p;
 mod start;
-mod status;
-mod telemetry;
-mod transactions;
-mod usage;
 
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
@@ -45,17 +38,17 @@ fn main() -> ExitCode {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let cli = match Cli::read() {
         Ok(cli) => cli,
-        Err(error) => return usage::report(error),
+        Err(error) => return ollin_usage::report(error),
     };
     let outcome = run(cli).and_then(|code| match output::failure() {
         Some(error) if code == ExitCode::SUCCESS => Err(anyhow::anyhow!("standard output cannot be written: {error}")),
         Some(_) | None => Ok(code),
     });
-    telemetry::flush();
+    ollin_telemetry::flush();
     match outcome {
         Ok(code) => code,
         Err(error) => {
-            telemetry::print_last_message(format!("ollin: {}", secret::hide_arguments(&format!("{error:#}"))));
+            ollin_telemetry::print_last_message(format!("ollin: {}", secret::hide_arguments(&format!("{error:#}"))));
             ExitCode::FAILURE
         }
     }
@@ -70,7 +63,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
                 out!("{}", config.print());
                 return Ok(ExitCode::SUCCESS);
             }
-            telemetry::init(&config.log)?;
+            ollin_telemetry::init(&config.log)?;
             raise_open_file_limit();
             let (http, p2p) = (side_runtime("http")?, config.p2p.as_ref().map(|_| side_runtime("p2p")).transpose()?);
             let ended =
@@ -78,7 +71,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             // The replica has stopped, so do not wait for HTTP or p2p requests that are still in progress.
             p2p.into_iter().chain([http]).for_each(tokio::runtime::Runtime::shutdown_background);
             if ended? == start::ShutdownReason::Restart {
-                telemetry::flush();
+                ollin_telemetry::flush();
                 return Err(restart_process().into());
             }
         }
@@ -96,7 +89,7 @@ fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         OllinCommand::Completions { shell } => documentation::print_completions(shell),
         OllinCommand::ManPages { directory } => documentation::write_man_pages(&directory)?,
-        OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(doctor::run(&arguments))),
+        OllinCommand::Doctor(arguments) => return Ok(runtime()?.block_on(ollin_doctor::run(&arguments))),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,8 +7,8 @@ mod http;
 mod log;
 mod official;
 mod p2p;
-mod rollup;
 mod task;
+mod transactions;
 
 use std::time::Duration;
 
@@ -23,18 +23,16 @@ use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, Unb
 use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
+use ollin_rollup_connector::{ConnectedRollup, RollupConnector, RollupSource};
+use ollin_status::{P2pStatusView, StatusFeed};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin;
-use crate::p2p::P2pStatusView;
-use crate::status::{self, StatusFeed};
 use engines::Engines;
 use http::HttpPorts;
 use official::OfficialPortsHandle;
 use p2p::P2pResources;
-use rollup::{ConnectedRollup, RollupConnector, RollupSource};
 pub(crate) use task::{ShutdownReason, Signals};
 use task::{Tasks, ok, spawn};
 
@@ -103,7 +101,7 @@ pub(crate) async fn run(config: NodeConfig, http: Handle, p2p: Option<Handle>) -
         }
     };
     // The verifier comes after L1, so that nobody installs `bb` only to learn that the rollup runs another release.
-    resources.verifier = crate::transactions::start_verifier(&config).await?;
+    resources.verifier = transactions::start_verifier(&config).await?;
     let log = SigningLog::open(log::consensus_config(&config)?).await.context("the signing log")?;
     let mut replica = ReplicaRuntime { config, log, tasks: Tasks::new(), shutdown: CancellationToken::new() };
     let ended = replica.run(resources, look, &mut signals).await;
@@ -194,11 +192,11 @@ impl ReplicaRuntime {
         let to_start_anew = self.watch_for_restart(chain.clone(), new_vote_contracts, archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
-        let status = StatusFeed::start(status::StatusSources {
+        let status = StatusFeed::start(ollin_status::StatusSources {
             log: log.clone(),
             chain: chain.clone(),
             archive_copy,
-            transactions: transactions.clone(),
+            transactions: transactions.as_ref().map(transactions::Transactions::view),
             draft_sender,
             votes: votes.clone(),
             activity,
@@ -206,7 +204,7 @@ impl ReplicaRuntime {
             started_without_l1: config.l1.is_some() && chain.is_none(),
             keystore_warnings,
             cluster_file: config.cluster.directory.join("cluster.json"),
-            certificates: status::read_certificate_dates(config),
+            certificates: ollin_status::read_certificate_dates(config),
             streak,
             reports,
             peering: gossip.clone().map(P2pStatusView),
@@ -222,8 +220,9 @@ impl ReplicaRuntime {
         let node = reached.and_then(|reached| Some(http::describe(reached.l1.as_ref()?, &reached.to_build.as_ref()?.1, config)));
         let views = http.views(node.zip(transactions), gossip.clone().map(P2pStatusView), config, status.views);
         let commands = http.serve(views, (config, votes.clone()), tasks, shutdown);
-        let sources = admin::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip, votes };
-        spawn(tasks, "admin", ok(admin::serve(sources, leading.clone(), commands, shutdown.clone())));
+        let sources =
+            ollin_admin_service::AdminContext { log: log.clone(), chain, missed, ports: config.ports.clone(), gossip, votes };
+        spawn(tasks, "admin", ok(ollin_admin_service::serve(sources, leading.clone(), commands, shutdown.clone())));
         tracing::info!(replica = %config.cluster.replica, public = %config.rpc.public, admin = %config.rpc.admin, "replica started");
         Ok(ShutdownHandles { leading, serving, restart_needed: to_start_anew })
     }

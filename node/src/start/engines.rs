@@ -17,6 +17,7 @@ use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
+use ollin_rollup_connector::{ConnectedRollup, RollupSource};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
 use ollin_verifier::Verifier;
@@ -25,9 +26,8 @@ use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
 
 use super::p2p::P2pResources;
-use super::rollup::{ConnectedRollup, RollupSource};
 use super::task::{Tasks, ok, spawn};
-use crate::transactions::Transactions;
+use super::transactions::Transactions;
 
 /// The time allowed for one claim. After that its outcome counts as unknown.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,6 +12,7 @@ use ollin_l1::{L1, RelatedContracts};
 use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_admin, serve_public};
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
+use ollin_status::{Feeds, P2pStatusView, unready_because};
 use ollin_votes::Votes;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -19,9 +20,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::task::{Tasks, ok, spawn};
-use crate::p2p::P2pStatusView;
-use crate::status::{Feeds, unready_because};
-use crate::transactions::Transactions;
+use super::transactions::Transactions;
 
 /// The version of the official node that this node reports to clients.
 const AZTEC_VERSION: &str = "4.1.2";
@@ -42,7 +41,7 @@ pub(super) struct HttpPorts {
 impl HttpPorts {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
         let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
-        crate::telemetry::register_alert_metrics(config);
+        ollin_telemetry::register_alert_metrics(config);
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
         // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step
         // fails.
@@ -79,7 +78,7 @@ impl HttpPorts {
             unready_because: Arc::new(move || unready_because(&status.borrow())),
             metrics: Arc::new(move || {
                 process.collect();
-                crate::telemetry::collect_metrics();
+                ollin_telemetry::collect_metrics();
                 metrics.render() + &feeds.gauges.render()
             }),
             limits: config.rpc.limits,

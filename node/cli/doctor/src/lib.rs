@@ -3,7 +3,7 @@
 //!
 //! One run takes these steps:
 //!
-//! 1. [`run`] receives the replica's [`DoctorSettings`]. If they are invalid, it reports only those errors.
+//! 1. [`run`] loads the replica's [`DoctorSettings`]. If they are invalid, it reports only those errors.
 //! 2. [`examine`] checks the disk, the keystore, the L1 endpoints, the clock, the rollup, the blob sources and the stake. It then
 //!    checks the certificates, the ports, p2p and the running replica's own status.
 //! 3. Each check adds a [`CheckResult`] to the [`DoctorReport`]. A line that reports a problem carries a [`Diagnosis`], which
@@ -24,6 +24,7 @@
 mod blob;
 mod certificate;
 mod clock;
+mod command;
 mod diagnosis;
 mod disk;
 mod endpoint;
@@ -44,6 +45,7 @@ use std::process::ExitCode;
 
 use ollin_console::{out, secret};
 
+pub use command::{DoctorArgs, run};
 pub use diagnosis::{Diagnosis, Severity};
 pub use report::{CheckResult, DoctorReport};
 pub use settings::{DiskRequirements, DoctorSettings, ListedPeer, P2pCheckSettings, RollupSettings};
@@ -51,7 +53,7 @@ pub use validity::CertificateValidity;
 
 /// The arguments that select the report's output format.
 #[derive(Debug, clap::Args)]
-pub struct OutputArgs {
+struct OutputArgs {
     /// Print the report as one JSON object
     #[arg(long)]
     json: bool,
@@ -62,7 +64,7 @@ pub struct OutputArgs {
 ///
 /// The exit code is 0 if there is no warning or failure, 1 for warnings, and 2 if something keeps this replica from performing
 /// its duties.
-pub async fn run(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs) -> ExitCode {
+async fn examine_and_print(settings: Result<DoctorSettings, Vec<String>>, output: &OutputArgs) -> ExitCode {
     let mut report = match settings {
         Ok(settings) => examine(&settings).await,
         Err(faults) => DoctorReport { lines: faults.into_iter().map(|fault| Diagnosis::Setting.with_message(fault)).collect() },

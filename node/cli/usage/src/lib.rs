@@ -1,0 +1,91 @@
+//! Reports errors in the command line without repeating a secret.
+//!
+//! An argument that is out of place may be anything, and a password has no recognisable form. An argument is therefore repeated
+//! only if it has a form that is known to be harmless. Any other argument is named by its position.
+
+// These macros panic if the reader has gone. `ollin_console` has the ones to use.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+mod official;
+
+use std::process::ExitCode;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use ollin_console::{errln, secret};
+
+/// Prints a command-line error, the help or the version, and returns the exit code. Help and version go to standard output and
+/// exit with 0. A usage error exits with 2, or with 1 for `ollin status`, where 2 means that the quorum is lost.
+pub fn report(mut error: clap::Error) -> ExitCode {
+    if !error.use_stderr() {
+        // If standard output cannot be written, there is nowhere to report the error.
+        let _ = error.print();
+        return ExitCode::SUCCESS;
+    }
+    let arguments: Vec<String> = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let hidden = hide_offending_argument(&mut error, &arguments);
+    explain_official_argument(&mut error, &arguments);
+    // The error of a value's own parser may quote the value too.
+    let message = hidden.iter().fold(error.to_string(), |message, text| message.replace(&format!("{text:?}"), "<hidden>"));
+    errln!("{}", secret::hide_arguments(message.trim_end()));
+    ExitCode::from(if arguments.first().is_some_and(|command| command == "status") { 1 } else { 2 })
+}
+
+/// Replaces the argument that the error is about, unless it is harmless. Returns the text that was replaced.
+fn hide_offending_argument(error: &mut clap::Error, arguments: &[String]) -> Option<String> {
+    let (context, is_harmless): (_, fn(&str) -> bool) = if error.kind() == ErrorKind::UnknownArgument {
+        (ContextKind::InvalidArg, |text| is_flag(text) || is_number_or_switch(text))
+    } else if error.kind() == ErrorKind::InvalidSubcommand {
+        // A word that resembles no subcommand may be a password, or the beginning of a mnemonic.
+        let is_typing_error = error.get(ContextKind::SuggestedSubcommand).is_some();
+        (ContextKind::InvalidSubcommand, if is_typing_error { is_word } else { |_| false })
+    } else {
+        (ContextKind::InvalidValue, |text| is_word(text) || is_number_or_switch(text) || is_address(text))
+    };
+    let Some(ContextValue::String(text)) = error.get(context).cloned() else { return None };
+    if is_harmless(&text) {
+        return None;
+    }
+    let position = arguments.iter().position(|argument| *argument == text);
+    let position = position.or_else(|| arguments.iter().position(|argument| argument.contains(text.as_str())));
+    let name = position.map_or_else(|| "a value".to_owned(), |index| format!("argument {}", index + 1));
+    let reason = if secret::holds_key(&text) { "it looks like a key" } else { "it may be a secret" };
+    error.insert(context, ContextValue::String(format!("<{name}, hidden: {reason}>")));
+    // The tips of clap quote the argument too.
+    error.remove(ContextKind::Suggested);
+    Some(text)
+}
+
+/// Adds a tip if an unexpected argument of a replica comes from the official node's command line.
+fn explain_official_argument(error: &mut clap::Error, arguments: &[String]) {
+    let is_for_replica = arguments.first().is_some_and(|command| command == "start" || command == "doctor");
+    let Some(ContextValue::String(text)) = error.get(ContextKind::InvalidArg) else { return };
+    let tip = match text.as_str() {
+        "true" | "false" => Some(format!("join a switch and its value with `=`, as in --p2p-enabled={text}")),
+        flag => official::advice(flag),
+    };
+    if let Some(tip) = tip.filter(|_| is_for_replica && error.kind() == ErrorKind::UnknownArgument) {
+        // A flag with a similar name is worth suggesting only for a typing error.
+        if !text.contains('.') {
+            error.remove(ContextKind::SuggestedArg);
+        }
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+}
+
+fn is_flag(text: &str) -> bool {
+    text.starts_with('-') && text.len() <= 64 && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+}
+
+fn is_word(text: &str) -> bool {
+    text.len() <= 16 && text.bytes().all(|byte| byte.is_ascii_lowercase() || b"-_".contains(&byte))
+}
+
+fn is_number_or_switch(text: &str) -> bool {
+    matches!(text, "true" | "false")
+        || (text.len() <= 5 && text.bytes().all(|byte| byte.is_ascii_digit() || b"-./x".contains(&byte)))
+}
+
+/// Checks whether the text is an L1 address, perhaps with a few digits too many or too few.
+fn is_address(text: &str) -> bool {
+    text.strip_prefix("0x").is_some_and(|digits| digits.len() <= 44 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}

@@ -1,0 +1,239 @@
+//! Sets up a new cluster: an optional import of earlier duties, then the creation. There is no other way to open a cluster (rules
+//! R7 and R9).
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use ollin_consensus::{Binding, ClusterView, CreateError, SetupPhase, SupportedRules, Usage, format_error_chain};
+use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
+use ollin_drop_in::database_name;
+use ollin_guard::interchange::{ImportRisk, Interchange};
+use ollin_protocol::official::Family;
+use ollin_schema::view::DutiesImported;
+use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest};
+
+use crate::context::AdminContext;
+use crate::node_settings;
+use crate::refusal::{UNREACHABLE, from_create_error, refused};
+
+/// The time that cluster creation waits for replicas that are not reachable yet.
+const REACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The interval between attempts to reach the other replicas during cluster creation.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The values of an import's `--accept` option that waive the doppelganger check at cluster creation, rather than a check of the
+/// imported file.
+const CREATION_ACCEPT_VALUES: [&str; 2] = [UNHEARD, "at_work"];
+
+/// An import of duties that has passed validation but has not been written to the log yet.
+pub(crate) struct ValidatedImport {
+    file: Interchange,
+    accepted: BTreeSet<ImportRisk>,
+    accepted_for_creation: Vec<String>,
+    binding: Binding,
+    family: Option<Family>,
+}
+
+impl AdminContext {
+    /// Creates the cluster, and retries for a limited time while a replica is unreachable. Replicas that are started together do
+    /// not all become ready at the same moment.
+    pub(crate) async fn create_when_all_reachable(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
+        let deadline = Instant::now() + REACHABLE_TIMEOUT;
+        loop {
+            match self.create(order).await {
+                Err(refused) if refused.code == UNREACHABLE && Instant::now() < deadline => {
+                    tracing::info!(reason = refused.message, "cluster creation is waiting for all replicas to be reachable");
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Creates the cluster: binds it to the chain, the rollup and the attesters, and writes its first floor.
+    async fn create(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
+        let (chain, view) = (self.chain()?, self.require_sealed()?);
+        let binding = self.binding_to_create(view.binding, order)?;
+        let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
+            (true, family) => Some(self.family(&DropInRequest { family, ..DropInRequest::default() })?),
+            (false, Some(_)) => {
+                return Err(refused("family", "--family is given, and no attester is drop-in: add --drop-in".to_owned()));
+            }
+            (false, None) => None,
+        };
+        let floor = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        if let Some(stop_line) = family.and(view.floor) {
+            self.require_recent(stop_line, floor, &order.accept)?;
+        }
+        let before = if view.phase == SetupPhase::Imported {
+            SigningHistory::Imported(self.log.duties().into_iter().collect())
+        } else {
+            SigningHistory::Unknown
+        };
+        DoppelgangerCheck {
+            binding: &binding,
+            history: before,
+            accept: &order.accept,
+            slots: order.listen_slots,
+            gossiped: self.gossiped_attestations(),
+        }
+        .run(chain.l1.get(), floor)
+        .await?;
+        let attesters: Vec<_> = binding.attesters.keys().copied().collect();
+        self.raise_rules(family).await;
+        self.declare(family).await?;
+        self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
+        let view = self.log.view();
+        // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
+        let floor = view.floor.unwrap_or(floor);
+        tracing::info!(%floor, attesters = attesters.len(), "cluster created");
+        let database = family.map(|_| database_name(&view.cluster_id));
+        let ports = family.and(self.ports.as_ref());
+        let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
+        let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
+        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
+    }
+
+    /// Upgrades a new cluster to the newest rules version if it signs for official nodes, uses p2p, or is set to vote, because
+    /// each of these needs a later version than the first. A failure is logged, and the status then says what waits for it.
+    async fn raise_rules(&self, family: Option<Family>) {
+        let wants_votes = self.votes.as_ref().is_some_and(ollin_votes::Votes::are_requested);
+        let is_needed = family.is_some() || self.gossip.is_some() || wants_votes;
+        let mut version = self.log.rules();
+        while is_needed && version < SupportedRules::RELEASED.newest() {
+            match self.log.upgrade().await {
+                Ok(upgraded) if !upgraded.already => version = upgraded.version,
+                Ok(_) => return,
+                Err(error) => {
+                    return tracing::warn!(%error, "the rules version could not be raised: run `ollin cluster upgrade` later");
+                }
+            }
+        }
+    }
+
+    /// Returns the binding to create the cluster with. If an import or an interrupted creation has already bound attesters, it
+    /// uses those. Otherwise it uses the attesters of the request and of the keystore.
+    fn binding_to_create(&self, bound: Option<Binding>, order: &CreateRequest) -> Result<Binding, CommandRefused> {
+        match bound {
+            Some(bound) => match order.drop_in.iter().find(|attester| bound.attesters.get(*attester) != Some(&Usage::DropIn)) {
+                // Name the rollup that this replica reads. If the log is bound to another rollup, it then refuses, and no
+                // floor from the wrong slots is written.
+                None => self.binding(bound.attesters),
+                Some(attester) => {
+                    let remedy = "create the cluster without --drop-in, then `ollin attester add`";
+                    Err(refused("rejected", format!("the attesters are bound already, and {attester} not as drop-in: {remedy}")))
+                }
+            },
+            None if order.drop_in.is_empty() => self.native_binding(),
+            None => {
+                let native = self.native_binding().into_iter().flat_map(|native| native.attesters);
+                self.binding(native.chain(order.drop_in.iter().map(|attester| (*attester, Usage::DropIn))))
+            }
+        }
+    }
+
+    /// Validates an import without writing anything. It must find every reason for a refusal in advance, because an import from
+    /// PostgreSQL then locks the old signers out of their database, and a later refusal would leave no signer running.
+    pub(crate) async fn validate_import(
+        &self,
+        file: &str,
+        accept: &[String],
+        drop_in: Option<DropInRequest>,
+    ) -> Result<ValidatedImport, CommandRefused> {
+        let file = Interchange::parse(file.as_bytes()).map_err(|error| refused("file", format_error_chain(&error)))?;
+        let (accepted_of_creation, doubts): (Vec<_>, _) =
+            accept.iter().cloned().partition(|word| CREATION_ACCEPT_VALUES.contains(&word.as_str()));
+        let accepted = doubts.iter().map(|word| ImportRisk::from_str(word)).collect::<Result<BTreeSet<_>, _>>();
+        let accepted = accepted.map_err(|error| refused("accept", error.to_string()))?;
+        let binding = match drop_in {
+            Some(_) => self.binding(file.attesters().keys().map(|attester| (*attester, Usage::DropIn)))?,
+            None => self.native_binding()?,
+        };
+        file.command(&binding, &accepted).map_err(|error| from_create_error(&error.into()))?;
+        let view = self.require_sealed()?;
+        if view.phase == SetupPhase::Imported || view.binding.is_some_and(|bound| bound != binding) {
+            let remedy = "`ollin cluster create` opens it, and `ollin attester add --after` takes further attesters";
+            return Err(refused(
+                "rejected",
+                format!("the import is out of order, because the cluster is {} already: {remedy}", view.phase),
+            ));
+        }
+        let family = drop_in.map(|order| self.family(&order)).transpose()?;
+        if family.is_some() {
+            self.require_creatable().await?;
+        }
+        Ok(ValidatedImport { file, accepted, accepted_for_creation: accepted_of_creation, binding, family })
+    }
+
+    /// Runs the checks that cluster creation would make after this import. They are run only in a dry run. A real import has
+    /// already locked the previous signers' database, so refusing it would leave no signer running.
+    pub(crate) async fn validate_creation(&self, import: &ValidatedImport) -> Result<(), CommandRefused> {
+        let ValidatedImport { file, accepted_for_creation: accept, binding, family, .. } = import;
+        let begun = self.begun_slot(family.map_or(Usage::Native, |_| Usage::DropIn)).await?;
+        if family.is_some() {
+            self.require_recent(file.stop_line(), begun, accept)?;
+        }
+        let before = SigningHistory::Imported(file.duties().clone());
+        DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
+            .run(self.chain()?.l1.get(), begun)
+            .await
+    }
+
+    /// Checks that the cluster can be created right after an import, because official nodes cannot sign in between. Creation
+    /// needs L1, a correct clock and a quorum, and the nodes then need the database port.
+    async fn require_creatable(&self) -> Result<(), CommandRefused> {
+        if self.ports.as_ref().is_none_or(|ports| ports.database_port.is_none()) {
+            return Err(refused(
+                "rejected",
+                "this replica has no port for official nodes: set OLLIN_DATABASE_PORT first".to_owned(),
+            ));
+        }
+        self.begun_slot(Usage::DropIn).await?;
+        let deadline = Instant::now() + REACHABLE_TIMEOUT;
+        while self.log.drop_in().time_since_leader_contact().is_none() {
+            if Instant::now() >= deadline {
+                return Err(refused(
+                    UNREACHABLE,
+                    "no quorum of the replicas answers: start them, and look at `ollin status`".to_owned(),
+                ));
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn import(&self, import: &ValidatedImport) -> Result<(), CommandRefused> {
+        self.declare(import.family).await?;
+        self.log
+            .import_duties(import.binding.clone(), &import.file, &import.accepted)
+            .await
+            .map_err(|error| from_create_error(&error))
+    }
+
+    async fn declare(&self, family: Option<Family>) -> Result<(), CommandRefused> {
+        let Some(family) = family else { return Ok(()) };
+        self.log.drop_in().declare_family(family).await.map_err(|error| from_create_error(&error))
+    }
+
+    fn require_sealed(&self) -> Result<ClusterView, CommandRefused> {
+        let view = self.log.view();
+        if view.phase == SetupPhase::Open {
+            Err(from_create_error(&CreateError::Exists { replica: view.replica }))
+        } else {
+            Ok(view)
+        }
+    }
+}
+
+impl ValidatedImport {
+    pub(crate) fn summary(&self, cluster_id: String) -> DutiesImported {
+        let listed = self.file.attesters();
+        DutiesImported {
+            cluster_id,
+            duties: self.file.duties().len(),
+            attesters: listed.keys().copied().collect(),
+            unlisted: self.binding.attesters.keys().copied().filter(|attester| !listed.contains_key(attester)).collect(),
+            stop_line: self.file.stop_line(),
+        }
+    }
+}

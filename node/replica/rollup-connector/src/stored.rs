@@ -1,0 +1,97 @@
+//! Keeps the rollup's parameters in the signing log, and starts a replica that only signs from them while L1 is down.
+//!
+//! Such a replica does not restart when L1 returns. All replicas would do so at the same moment, and nothing would be signed.
+
+use std::convert::Infallible;
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use ollin_consensus::{RollupParameters, SigningLog};
+use ollin_l1::{L1, RollupBasics, VoteContracts};
+use ollin_leader_policy::ChainHandles;
+use ollin_protocol::schedule::Schedule;
+use tokio::sync::watch;
+
+use crate::{ConnectedRollup, RollupConnector, RollupSource, bound};
+
+/// The interval at which the leader checks that the log holds the rollup's parameters. It is also the timeout for recording them.
+const RECORD_INTERVAL: Duration = Duration::from_secs(1);
+
+impl RollupConnector {
+    /// Returns the rollup as the log has recorded it. Returns `None` if this replica builds blocks, if the log has no record, or if
+    /// the settings name another chain.
+    pub(crate) fn read_stored(&self, log: &SigningLog) -> anyhow::Result<Option<ConnectedRollup>> {
+        let rollup = bound(log).filter(|rollup| self.signs_only && rollup.chain_id == self.config.chain_id);
+        let Some((rollup, stored)) = rollup.zip(log.rollup_parameters()) else { return Ok(None) };
+        let schedule = Schedule {
+            genesis_time: stored.genesis_time,
+            slot_duration: stored.slot_duration.get(),
+            epoch_duration: stored.epoch_duration.get(),
+            ethereum_slot_duration: self.config.slot_duration_s,
+        };
+        self.check_slot_duration(schedule.slot_duration)?;
+        let basics = RollupBasics::of_known_rollup(self.config.client(), rollup, schedule, stored.circuits).context("L1")?;
+        let votes = VoteContracts { governance: stored.governance_proposer, slashing: stored.slashing_proposer };
+        Ok(Some(ConnectedRollup { basics, l1: None, to_build: None, votes, source: RollupSource::Log }))
+    }
+
+    /// Waits until L1 answers, and completes the start that `read_stored` has begun. Returns false if L1 reports other parameters.
+    pub(crate) async fn confirm_stored(
+        &self,
+        log: &SigningLog,
+        chain: &ChainHandles,
+        votes: &watch::Sender<VoteContracts>,
+    ) -> bool {
+        let stored = &chain.rollup;
+        loop {
+            let connected = self.until_l1_answers(log, 1).await;
+            if (connected.basics.schedule(), connected.basics.circuits()) != (stored.schedule(), stored.circuits()) {
+                return false;
+            }
+            votes.send_replace(connected.votes);
+            if stored.is_readable() {
+                // Extend the running client, because it knows which endpoints to pass over.
+                let Ok(l1) = L1::from_basics(stored.clone()).await else { continue };
+                // This is the only place that sets the client after the start, so setting it cannot fail.
+                drop(chain.l1.set(l1));
+            }
+            chain.horizon.confirm_schedule().await;
+            tracing::info!("L1 is usable now");
+            return true;
+        }
+    }
+}
+
+/// Records the parameters of `rollup` whenever this replica leads and the log holds none or others. `votes` is `None` if this
+/// replica has not read the vote contracts, and the recorded contracts then stay.
+pub(crate) async fn keep_recorded(log: &SigningLog, rollup: &RollupBasics, votes: Option<VoteContracts>) -> Infallible {
+    loop {
+        let is_leader = log.role().borrow().active_term().is_some();
+        if is_leader
+            && let Some(parameters) = parameters(rollup, votes, log.rollup_parameters())
+            && let Err(error) = log.record_rollup_parameters(parameters, Instant::now() + RECORD_INTERVAL).await
+        {
+            tracing::debug!(%error, "cannot record the rollup's parameters, will retry");
+        }
+        tokio::time::sleep(RECORD_INTERVAL).await;
+    }
+}
+
+fn parameters(
+    rollup: &RollupBasics,
+    votes: Option<VoteContracts>,
+    recorded: Option<RollupParameters>,
+) -> Option<RollupParameters> {
+    let recorded =
+        recorded.map(|known| VoteContracts { governance: known.governance_proposer, slashing: known.slashing_proposer });
+    let (schedule, votes) = (rollup.schedule(), votes.or(recorded).unwrap_or_default());
+    Some(RollupParameters {
+        genesis_time: schedule.genesis_time,
+        slot_duration: NonZeroU64::new(schedule.slot_duration)?,
+        epoch_duration: NonZeroU64::new(schedule.epoch_duration)?,
+        circuits: rollup.circuits(),
+        governance_proposer: votes.governance,
+        slashing_proposer: votes.slashing,
+    })
+}

@@ -1,0 +1,29 @@
+//! Shows in the status how the archive is catching up with the chain, by reading L1 or by a copy from another replica.
+
+use ollin_archive_copy::{CopyStatus, CopyStep};
+use ollin_archiver::{ArchiverView, Progress};
+use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus, StatusWarning};
+
+/// Adds the section `catch_up` and its warnings to `status`.
+pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>, copy: &CopyStatus) {
+    let mut warn = |code: &str, message: String| status.warnings.push(StatusWarning { code: code.to_owned(), message });
+    if let Some(failure) = &copy.failure {
+        warn("archive_copy", failure.clone());
+    }
+    let (step, source, progress, message) = match (copy.running, archiver.and_then(|archiver| archiver.progress)) {
+        (Some(running), _) => {
+            let step = match running.step {
+                CopyStep::Downloading => CatchUpStep::Copying,
+                CopyStep::Checking => CatchUpStep::Checking,
+            };
+            (step, Some(running.source), running.progress, running.to_string())
+        }
+        (None, Some(progress)) => {
+            (CatchUpStep::Syncing, None, progress, format!("reading the chain from L1: {}", progress.in_checkpoints()))
+        }
+        (None, None) => return,
+    };
+    warn("catching_up", message);
+    let Progress { done, total, per_minute, seconds_left } = progress;
+    status.catch_up = Some(CatchUpSection { step, source, done, total, per_minute, seconds_left });
+}

@@ -1,0 +1,32 @@
+//! Warns while one of this replica's certificates is not valid.
+
+use ollin_config::NodeConfig;
+use ollin_doctor::CertificateValidity;
+use ollin_schema::view::StatusWarning;
+
+/// Reads the dates of the certificates that the settings name. Call it at the start, because a replica keeps using the
+/// certificates that it has loaded then, even if their files are replaced.
+pub fn read_certificate_dates(config: &NodeConfig) -> Vec<CertificateValidity> {
+    let mut read = Vec::new();
+    for (name, path) in CertificateValidity::files(&config.cluster.directory, config.ports.as_ref()) {
+        let Some(validity) = CertificateValidity::read(name, &path) else {
+            tracing::warn!(path = %path.display(), "this certificate's dates cannot be read, so no metric or warning covers them");
+            continue;
+        };
+        if let Some(fault) = validity.fault_at(ollin_clock::now().as_secs()) {
+            tracing::warn!(path = %path.display(), "{fault}");
+        }
+        read.push(validity);
+    }
+    read
+}
+
+pub(crate) fn warnings(certificates: &[CertificateValidity]) -> impl Iterator<Item = StatusWarning> {
+    certificates.iter().filter_map(|certificate| {
+        let fault = certificate.fault_at(ollin_clock::now().as_secs())?;
+        // Replicas ignore the dates of the authority's certificate, so its warning has a code that leaves the replica ready.
+        let code = if certificate.name == "authority" { "authority_certificate" } else { "certificate" };
+        let message = format!("{fault}. Check this host's date, or replace the certificate and restart this replica");
+        Some(StatusWarning { code: code.to_owned(), message })
+    })
+}

@@ -1,0 +1,39 @@
+//! The warnings about the source of this replica's time (safety rule R7).
+
+use ollin_leader_policy::ChainHandles;
+use ollin_schema::view::StatusWarning;
+use ollin_text::comma_separated;
+
+pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
+    let (reading, mut warnings) = (chain.horizon.read(), Vec::new());
+    let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+    if !chain.horizon.is_schedule_confirmed() {
+        let effect = match reading.time {
+            Some(_) => "signs with another replica's time, and cannot close slots or change attesters",
+            None => "cannot sign until L1 answers, because no other replica lends it a verified time",
+        };
+        warn("l1_missing", format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"));
+    } else if reading.is_borrowed {
+        let message = "L1 has not confirmed this host's clock: this replica signs with another replica's time, and cannot close \
+                       slots or change attesters. Check that the L1 endpoints deliver new blocks";
+        warn("time_borrowed", message.to_owned());
+    }
+    if !reading.endpoints_ahead.is_empty() {
+        // Warnings are public, so they name an endpoint by its position and not by its host.
+        let positions = comma_separated(reading.endpoints_ahead.iter().map(|position| position + 1));
+        let subject = match reading.endpoints_ahead.len() {
+            1 => format!("endpoint {positions} of ETHEREUM_HOSTS is"),
+            _ => format!("endpoints {positions} of ETHEREUM_HOSTS are"),
+        };
+        let effect = match reading.time {
+            Some(_) => "Signing goes on with the other endpoints, but no slots can be closed and no attester can be changed",
+            None => "Too few other endpoints agree with the clock, so this replica grants nothing",
+        };
+        let message = format!(
+            "{subject} more than a slot ahead of this host's clock. {effect}. Check the clock, \
+             above all after a restore from a snapshot. If it is right, remove each such endpoint"
+        );
+        warn("l1_endpoint_ahead", message);
+    }
+    warnings
+}

@@ -1,0 +1,146 @@
+//! The status warnings about a cluster that works now, but would not survive the loss of its leader.
+
+use std::time::{Duration, Instant};
+
+use ollin_consensus::MemberView;
+use ollin_schema::view::{ClusterStatus, FitnessName, ReplicaFitness, StatusWarning};
+
+/// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
+
+/// A tracker of the two problems, with the time at which each began.
+#[derive(Debug, Default)]
+pub(crate) struct FailoverWarnings {
+    no_successor: Option<Instant>,
+    not_reached: Option<Instant>,
+}
+
+impl FailoverWarnings {
+    /// Updates the tracker, and returns the warnings about the problems that have lasted long enough. `is_unreached` is true if
+    /// other replicas respond to this replica, but none of their own requests arrives.
+    pub(crate) fn poll(&mut self, status: &ClusterStatus, is_unreached: bool, now: Instant) -> Vec<StatusWarning> {
+        let unreached = is_unreached.then(|| {
+            "no other replica can connect to this one, although it reaches them: open its cluster port in every firewall, check its \
+             address in cluster.json, and run `ollin doctor`"
+                .to_owned()
+        });
+        let problems =
+            [("no_successor", &mut self.no_successor, no_successor(status)), ("not_reached", &mut self.not_reached, unreached)];
+        let mut warnings = Vec::new();
+        for (code, since, message) in problems {
+            // A halted replica no longer follows the cluster, so what it knows of the other replicas is outdated.
+            let message = message.filter(|_| status.halted.is_none());
+            *since = message.as_ref().map(|_| since.unwrap_or(now));
+            if since.is_some_and(|since| now.saturating_duration_since(since) >= REPORT_DELAY) {
+                warnings.extend(message.map(|message| StatusWarning { code: code.to_owned(), message }));
+            }
+        }
+        warnings
+    }
+}
+
+/// Returns the warning's message if every follower that responds is unable to lead. Witnesses and learners never lead, so they
+/// are left out. A follower that does not respond is reported as such elsewhere.
+fn no_successor(status: &ClusterStatus) -> Option<String> {
+    let leader = status.leader.filter(|_| status.phase == "open")?;
+    let is_candidate = |report: &&ReplicaFitness| {
+        report.id != leader
+            && report.age_ms.is_some_and(|age| Duration::from_millis(age) < MemberView::SILENCE_TIMEOUT)
+            && status.members.iter().any(|member| member.id == report.id && member.voter && !member.witness)
+    };
+    // A replica keeps its class for some seconds after its problems have ended, so its current reasons are required too.
+    let describe_if_unable = |report: &ReplicaFitness| {
+        let reason = report.reasons.first().filter(|_| report.class == Some(FitnessName::Unable))?;
+        Some(format!("replica {}: {reason}", report.id))
+    };
+    let unable: Vec<_> = status.leadership.replicas.iter().filter(is_candidate).map(describe_if_unable).collect::<Option<_>>()?;
+    (!unable.is_empty()).then(|| {
+        format!("no follower could take over from the leader ({}): run `ollin doctor` on their hosts", unable.join("; "))
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use ollin_protocol::units::ReplicaId;
+    use ollin_schema::view::{DutyState, MemberStatus, RoleName};
+
+    use super::*;
+
+    /// Returns the status of replica 1, which leads a healthy cluster of three.
+    pub(crate) fn healthy() -> ClusterStatus {
+        let mut status = ClusterStatus { phase: "open".to_owned(), leader: Some(ReplicaId::new(1)), ..ClusterStatus::default() };
+        (status.replica.id, status.replica.role, status.replica.duty_state) =
+            (ReplicaId::new(1), RoleName::Leader, DutyState::Active);
+        for raft_id in 1..=3 {
+            let (id, reachable, lag) = (ReplicaId::new(raft_id), Some(true), Some(0));
+            status.members.push(MemberStatus {
+                id,
+                raft_id,
+                address: None,
+                voter: true,
+                witness: false,
+                reachable,
+                rules: None,
+                version: None,
+                lag,
+            });
+            let class = Some(FitnessName::Fit);
+            status.leadership.replicas.push(ReplicaFitness {
+                id,
+                class,
+                reasons: Vec::new(),
+                age_ms: Some(0),
+                round_trip_us: None,
+            });
+        }
+        status
+    }
+
+    fn with_unable(indexes: &[usize]) -> ClusterStatus {
+        let mut status = healthy();
+        for index in indexes {
+            let report = &mut status.leadership.replicas[*index];
+            (report.class, report.reasons) = (Some(FitnessName::Unable), vec!["its archiver is stuck".to_owned()]);
+        }
+        status
+    }
+
+    #[test]
+    fn a_leader_has_no_successor_if_every_follower_that_could_lead_is_unable() {
+        let message = no_successor(&with_unable(&[1, 2])).unwrap();
+        assert!(message.contains("(replica 2: its archiver is stuck; replica 3: its archiver is stuck)"), "{message}");
+        assert_eq!(no_successor(&with_unable(&[0, 1])), None);
+        let changes: [fn(&mut ClusterStatus); 3] = [
+            |status| status.members[2].witness = true,
+            |status| status.members[2].voter = false,
+            |status| status.leadership.replicas[2].age_ms = Some(3_000),
+        ];
+        for change in changes {
+            let (mut unable, mut fit) = (with_unable(&[1]), with_unable(&[2]));
+            change(&mut unable);
+            change(&mut fit);
+            assert!(no_successor(&unable).is_some() && no_successor(&fit).is_none());
+        }
+    }
+
+    #[test]
+    fn a_lone_replica_and_a_follower_that_has_just_recovered_cause_no_warning() {
+        let mut status = with_unable(&[1, 2]);
+        status.leadership.replicas[2].reasons.clear();
+        assert_eq!(no_successor(&status), None);
+        status.members.truncate(1);
+        assert_eq!(no_successor(&status), None);
+    }
+
+    #[test]
+    fn only_a_problem_that_lasts_without_a_break_is_a_warning() {
+        let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
+        let mut codes = |status: &ClusterStatus, is_unreached, delays: u32| -> Vec<String> {
+            tracker.poll(status, is_unreached, start + REPORT_DELAY * delays).into_iter().map(|warning| warning.code).collect()
+        };
+        assert!(codes(&with_unable(&[1, 2]), true, 0).is_empty());
+        assert_eq!(codes(&with_unable(&[1, 2]), true, 1), ["no_successor", "not_reached"]);
+        assert_eq!(codes(&healthy(), true, 2), ["not_reached"]);
+        assert!(codes(&with_unable(&[1, 2]), false, 3).is_empty());
+    }
+}

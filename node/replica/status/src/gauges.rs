@@ -1,0 +1,114 @@
+//! Renders the metrics that are derived from the status.
+//!
+//! They are computed anew for each scrape. The process-wide recorder cannot remove a series, so it would keep reporting a warning
+//! that has ended, or the lag of a follower after this replica has stopped leading.
+
+use std::time::Instant;
+
+use metrics::gauge;
+use metrics_exporter_prometheus::PrometheusBuilder;
+use ollin_admin::ClusterHealth;
+use ollin_doctor::CertificateValidity;
+use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
+use ollin_schema::view::ClusterStatus;
+use tokio::sync::watch;
+
+const WEI_PER_ETHER: f64 = 1e18;
+
+/// The sources of the metrics that are derived from the status.
+pub struct StatusGauges {
+    pub(crate) status: watch::Receiver<ClusterStatus>,
+    pub(crate) streak: StreakFeed,
+    pub(crate) certificates: Vec<CertificateValidity>,
+    /// The time at which this process began to wait for an L1 head, or `None` if it has no L1 settings.
+    pub(crate) reads_l1_since: Option<Instant>,
+}
+
+impl StatusGauges {
+    /// Returns the current values in Prometheus's text format.
+    pub fn render(&self) -> String {
+        let (status, streak) = (self.status.borrow().clone(), *self.streak.borrow());
+        let recorder = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&recorder, || {
+            set_health(&status, streak);
+            set_lag(&status);
+            if let Some(since) = self.reads_l1_since {
+                set_l1_head(&status, since);
+            }
+            for publisher in &status.publishers {
+                let ether = publisher.balance_wei as f64 / WEI_PER_ETHER;
+                gauge!("ollin_publisher_balance_ether", "publisher" => publisher.address.to_string()).set(ether);
+            }
+            for CertificateValidity { name, not_after, .. } in &self.certificates {
+                gauge!("ollin_certificate_expiry_timestamp_seconds", "certificate" => *name).set(*not_after as f64);
+            }
+        });
+        recorder.handle().render()
+    }
+}
+
+fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
+    gauge!("ollin_health").set(ClusterHealth::from_status(status).exit_code());
+    gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
+    for warning in &status.warnings {
+        gauge!("ollin_warning", "code" => warning.code.clone()).set(1);
+    }
+    let (slots, reason) = streak.map_or((0, "none".to_owned()), |streak| (streak.slots, streak.reason_code()));
+    gauge!("ollin_duties_missed_in_a_row", "reason" => reason).set(slots as f64);
+}
+
+fn set_lag(status: &ClusterStatus) {
+    // A leader that has never reached a member counts it as lacking the whole log, so only reachable members are shown.
+    for member in status.members.iter().filter(|member| member.reachable == Some(true)) {
+        if let Some(lag) = member.lag {
+            gauge!("ollin_member_lag_entries", "member" => member.id.to_string()).set(lag as f64);
+        }
+    }
+}
+
+/// Sets the gauges of L1's head. Until L1 has answered, the block is 0 and its age is the time since `waits_since`, so that the
+/// alert on the age also covers an L1 that never answers.
+fn set_l1_head(status: &ClusterStatus, waits_since: Instant) {
+    gauge!("ollin_l1_head_block").set(status.l1.head.map_or(0.0, |head| head.get() as f64));
+    gauge!("ollin_l1_head_age_seconds").set(status.l1.clock_skew_s.map_or(waits_since.elapsed().as_secs_f64(), |age| age as f64));
+}
+
+#[cfg(test)]
+mod tests {
+    use alloy_primitives::Address;
+    use ollin_schema::view::{PublisherBalance, StatusWarning};
+
+    use super::*;
+    use crate::failover::tests::healthy;
+
+    #[test]
+    fn the_gauges_follow_the_status_and_a_series_ends_with_its_cause() {
+        let mut troubled = healthy();
+        troubled.warnings.push(StatusWarning { code: "drained".to_owned(), message: String::new() });
+        troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
+        (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
+        let (send, status) = watch::channel(troubled);
+        let certificates = vec![CertificateValidity { name: "replica", not_before: 0, not_after: 1_893_456_000 }];
+        let gauges = StatusGauges { status, streak: watch::channel(None).1, certificates, reads_l1_since: None };
+        let assert_shows = |present: &[&str], absent: &str| {
+            let text = gauges.render();
+            assert!(present.iter().all(|wanted| text.lines().any(|line| line == *wanted)) && !text.contains(absent), "{text}");
+        };
+        let present = [
+            "ollin_health 1",
+            "ollin_quorum 1",
+            r#"ollin_warning{code="drained"} 1"#,
+            r#"ollin_member_lag_entries{member="2"} 7"#,
+            r#"ollin_publisher_balance_ether{publisher="0x0000000000000000000000000000000000000000"} 0.25"#,
+            r#"ollin_certificate_expiry_timestamp_seconds{certificate="replica"} 1893456000"#,
+            r#"ollin_duties_missed_in_a_row{reason="none"} 0"#,
+        ];
+        assert_shows(&present, r#"member="3""#);
+        send.send_replace(healthy());
+        assert_shows(&["ollin_health 0", "ollin_quorum 1"], "ollin_warning");
+        send.send_replace(ClusterStatus { leader: None, members: Vec::new(), ..healthy() });
+        assert_shows(&["ollin_health 2", "ollin_quorum 0"], "ollin_member_lag_entries");
+        send.send_replace(ClusterStatus { halted: Some("its store is empty".to_owned()), ..healthy() });
+        assert_shows(&["ollin_health 1", "ollin_quorum 0"], "ollin_warning");
+    }
+}

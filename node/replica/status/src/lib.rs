@@ -1,0 +1,439 @@
+//! Gathers this replica's view of the cluster into the status that the HTTP ports serve.
+//!
+//! [`StatusFeed`] reads the [`StatusSources`] four times a second, derives the warnings, and publishes the result on the channels
+//! in [`Feeds`]. [`unready_because`] and [`StatusGauges`] derive the readiness and some metrics from that status.
+//!
+//! This crate only reads the other parts of the replica. It never shows a claim of the current slot (rule R25). `ollin-schema`
+//! defines the status document, and `ollin-rpc` serves it.
+
+mod catch_up;
+mod certificates;
+mod clock;
+mod failover;
+mod gauges;
+mod members;
+mod official;
+mod p2p;
+mod readiness;
+mod rollup;
+mod transactions;
+mod warnings;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_archive_copy::CopyStatus;
+use ollin_archiver::{ArchiverHandle, ArchiverView, SlotLookup};
+use ollin_consensus::{ClusterFile, ClusterView, ForeignSignature, MemberKind, Role, SetupPhase, SigningLog, SupportedRules};
+use ollin_doctor::CertificateValidity;
+use ollin_drop_in::PortActivity;
+use ollin_duty_monitor::list::duty_name;
+use ollin_duty_monitor::streak::StreakFeed;
+use ollin_l1::L1Block;
+use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
+use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_schema::view::{
+    ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
+    MemberStatus, P2pSection, ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName,
+    RulesSection, StatusWarning,
+};
+use ollin_sequencer::{DraftSender, Protection};
+use ollin_votes::Votes;
+use tokio::sync::watch;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+pub use certificates::read_certificate_dates;
+use failover::FailoverWarnings;
+pub use gauges::StatusGauges;
+pub use p2p::P2pStatusView;
+pub use readiness::unready_because;
+pub use transactions::TransactionsView;
+
+/// The interval at which the status is gathered.
+const GATHER_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval at which the publishers' balances are read from L1.
+const BALANCE_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of most recently finished slots whose duties are reread each time the status is gathered. A follower may still be
+/// applying the log entries of those slots.
+const SETTLING_SLOTS: u64 = 2;
+
+/// The parts of the replica from which the status is read.
+pub struct StatusSources {
+    pub log: SigningLog,
+    /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
+    /// start.
+    pub chain: Option<ChainHandles>,
+    pub archive_copy: watch::Receiver<CopyStatus>,
+    /// The transaction pool and the executor. `None` unless this replica builds blocks.
+    pub transactions: Option<TransactionsView>,
+    /// The sender of block drafts, which records the slots that were unprotected. `None` unless this replica builds blocks.
+    pub draft_sender: Option<DraftSender>,
+    /// The handle to the votes. `None` unless this replica builds blocks.
+    pub votes: Option<Votes>,
+    /// The recent activity on the database port and the signer port. `None` if neither is configured.
+    pub activity: Option<PortActivity>,
+    pub signs_only: bool,
+    /// True if L1 is configured but was not usable when this process started, and the log did not hold the rollup's parameters.
+    pub started_without_l1: bool,
+    /// The codes of the keystore's warnings. Their messages are left out, because they contain file names and the status warnings
+    /// are public.
+    pub keystore_warnings: Vec<&'static str>,
+    pub cluster_file: PathBuf,
+    pub certificates: Vec<CertificateValidity>,
+    pub streak: StreakFeed,
+    pub reports: HealthReports,
+    /// The view of the p2p network. `None` unless this replica has joined the network.
+    pub peering: Option<P2pStatusView>,
+    /// True if the settings enable p2p, even if the network has not started yet.
+    pub wants_p2p: bool,
+    pub leadership: watch::Receiver<LeadershipSection>,
+}
+
+/// The channels from which the HTTP servers read the latest tips, status, readiness and metrics.
+pub struct Feeds {
+    pub l2_tips: watch::Receiver<L2Tips>,
+    pub cluster: watch::Receiver<ClusterStatus>,
+    pub ready: watch::Receiver<bool>,
+    pub gauges: StatusGauges,
+}
+
+/// A new status task, with the channels on which it publishes.
+pub struct StartedStatusFeed {
+    pub feed: StatusFeed,
+    pub views: Feeds,
+}
+
+/// The task that gathers the status at a fixed interval and publishes it to the HTTP servers.
+pub struct StatusFeed {
+    sources: StatusSources,
+    started_ms: u64,
+    l2_tips: watch::Sender<L2Tips>,
+    cluster: watch::Sender<ClusterStatus>,
+    ready: watch::Sender<bool>,
+    balances: watch::Sender<BTreeMap<Address, u128>>,
+    landed: BTreeMap<Slot, L1BlockNumber>,
+    released: BTreeMap<Slot, Vec<DutyName>>,
+    leadership: LeaderHistory,
+    stragglers: Stragglers,
+    failover: FailoverWarnings,
+    listed: watch::Sender<Option<ClusterFile>>,
+    rollup_warnings: watch::Sender<Vec<StatusWarning>>,
+}
+
+impl StatusFeed {
+    /// Creates the task and gathers the status once, so that the returned channels never hold an empty status.
+    pub fn start(sources: StatusSources) -> StartedStatusFeed {
+        let (l2_tips, l2_tips_view) = watch::channel(L2Tips::default());
+        let (cluster, cluster_view) = watch::channel(ClusterStatus::default());
+        let (ready, ready_view) = watch::channel(false);
+        let gauges = StatusGauges {
+            status: cluster_view.clone(),
+            streak: sources.streak.clone(),
+            certificates: sources.certificates.clone(),
+            reads_l1_since: (sources.chain.is_some() || sources.started_without_l1).then(Instant::now),
+        };
+        let mut feed = Self {
+            sources,
+            started_ms: now_ms(),
+            l2_tips,
+            cluster,
+            ready,
+            balances: watch::Sender::default(),
+            landed: BTreeMap::new(),
+            released: BTreeMap::new(),
+            leadership: LeaderHistory::default(),
+            stragglers: Stragglers::default(),
+            failover: FailoverWarnings::default(),
+            listed: watch::Sender::default(),
+            rollup_warnings: watch::Sender::default(),
+        };
+        feed.gather();
+        StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
+    }
+
+    /// Gathers the status periodically until `shutdown`.
+    pub async fn run(self, shutdown: CancellationToken) {
+        let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
+        let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
+        let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
+        let rollup = rollup::watch(chain.clone(), log.clone(), *wants_p2p, self.rollup_warnings.clone());
+        // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
+        tokio::select! {
+            () = balances => {}
+            () = listed => {}
+            () = rollup => {}
+            () = self.gather_until(shutdown) => {}
+        }
+    }
+
+    async fn gather_until(mut self, shutdown: CancellationToken) {
+        let mut tick = tokio::time::interval(GATHER_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut role = self.sources.log.role();
+        loop {
+            tokio::select! {
+                () = shutdown.cancelled() => return,
+                _ = tick.tick() => {}
+                // A change of role is shown at once, without waiting for the next tick.
+                Ok(()) = role.changed() => {}
+            }
+            self.gather();
+        }
+    }
+
+    fn gather(&mut self) {
+        let archiver = self.archiver().map(|archiver| archiver.view().borrow().clone());
+        let archiver = archiver.as_deref();
+        let view = self.sources.log.view();
+        let role = *self.sources.log.role().borrow();
+        let head = self.head().map(|head| head.timestamp);
+        let schedule = self.sources.chain.as_ref().map(|chain| chain.rollup.schedule());
+        self.note_released(head.and_then(|head| schedule?.slot_at(head)));
+        if let Some(archiver) = archiver {
+            self.note_landed(archiver);
+        }
+        // Work on a slot starts before its first L1 block, so the current leader is credited with the slot of the next L1
+        // block.
+        let led = head.and_then(|head| schedule?.slot_of_next_block(head));
+        self.leadership.note(now_ms(), led, view.leader, view.term.get());
+        let mut status = self.status(&view, role, archiver);
+        catch_up::add_to(&mut status, archiver, &self.sources.archive_copy.borrow());
+        status.warnings.extend(self.sources.streak.borrow().and_then(|streak| streak.warning()));
+        let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
+        status.warnings.extend(failover);
+        status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
+        status.warnings.extend(self.rollup_warnings.borrow().iter().cloned());
+        status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
+        status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
+        if let Some(section) =
+            status.official_nodes.as_ref().filter(|_| view.phase == SetupPhase::Open && self.sources.activity.is_some())
+        {
+            status.warnings.extend(official::warnings(section, now_ms()));
+        }
+        status.warnings.extend(self.sources.activity.iter().flat_map(|activity| official::login_warnings(&activity.snapshot())));
+        status.warnings.extend(certificates::warnings(&self.sources.certificates));
+        status.warnings.extend(self.sources.chain.iter().flat_map(clock::warnings));
+        let is_read = archiver.is_none_or(|archiver| archiver.fault.is_none() && archiver.synced_at.is_some());
+        let ready = view.phase == SetupPhase::Open && view.halted.is_none() && is_read;
+        metrics::gauge!("ollin_role_active").set(if role.active_term().is_some() { 1.0 } else { 0.0 });
+        metrics::gauge!("ollin_log_live_duties").set(self.sources.log.live_duties() as f64);
+        self.l2_tips.send_replace(status.l2_tips);
+        self.ready.send_replace(ready);
+        self.cluster.send_replace(status);
+    }
+
+    fn archiver(&self) -> Option<&ArchiverHandle> {
+        self.sources.chain.as_ref()?.archiver.as_ref()
+    }
+
+    fn head(&self) -> Option<L1Block> {
+        self.sources.chain.as_ref()?.head.latest()
+    }
+
+    fn note_landed(&mut self, archiver: &ArchiverView) {
+        if let Some(tip) = archiver.tip.slot.filter(|slot| !self.landed.contains_key(slot))
+            && let Some(store) = self.archiver().cloned()
+        {
+            // Check every recent slot, because the archiver may have read several checkpoints in one pass over L1.
+            for slot in self.released.keys().copied().chain([tip]) {
+                if let Ok(SlotLookup::Checkpoint(checkpoint)) = store.checkpoint_in(slot) {
+                    self.landed.insert(slot, checkpoint.l1_block);
+                }
+            }
+        }
+        // Forget the slots whose checkpoints a reorg or a prune has removed.
+        self.landed.retain(|landed, _| archiver.tip.slot.is_some_and(|tip| *landed <= tip));
+        while self.landed.len() > RECENT_SLOTS {
+            self.landed.pop_first();
+        }
+    }
+
+    fn status(&self, view: &ClusterView, role: Role, archiver: Option<&ArchiverView>) -> ClusterStatus {
+        let l1 = self.l1_section();
+        let leads = view.leader == Some(view.replica);
+        ClusterStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            cluster_id: Some(view.cluster_id.clone()),
+            phase: if view.phase == SetupPhase::Open { "open" } else { "sealed" }.to_owned(),
+            rules: RulesSection { version: view.rules.get(), supported: versions(view.supported) },
+            replica: ReplicaSection {
+                id: view.replica,
+                raft_id: view.raft_id.get(),
+                role: role_name(view, leads),
+                duty_state: match role {
+                    Role::Standby => DutyState::Standby,
+                    Role::CatchingUp { .. } => DutyState::CatchingUp,
+                    Role::Active { .. } => DutyState::Active,
+                },
+                started_ms: self.started_ms,
+                signs_only: self.sources.signs_only,
+            },
+            leader: view.leader,
+            term: view.term.get(),
+            log: LogPosition {
+                last: view.last_log.map(|index| index.get()),
+                committed: view.committed.map(|index| index.get()),
+                applied: view.applied.map(|index| index.get()),
+            },
+            floor: view.floor,
+            closed: view.closed,
+            watermark: view.watermark,
+            members: members(view, leads),
+            attesters: self.attesters(),
+            warnings: self.warnings(view, archiver, &l1),
+            l1,
+            l2_tips: archiver.map(|archiver| ollin_rpc::l2_tips(archiver.tips)).unwrap_or_default(),
+            catch_up: None,
+            transactions: self.sources.transactions.as_ref().map(|transactions| transactions.section(now_ms())),
+            official_nodes: official::section(&self.sources.log, self.sources.chain.as_ref(), self.sources.activity.as_ref()),
+            votes: self.sources.votes.as_ref().map(Votes::status),
+            publishers: self.publishers(),
+            released: self.released(),
+            halted: view.halted.clone(),
+            frozen: view.frozen.iter().map(frozen).collect(),
+            p2p: self.p2p_section(),
+            last_failover: self.leadership.last_change(),
+            leadership: self.sources.leadership.borrow().clone(),
+        }
+    }
+
+    /// Returns the attesters that the cluster signs for. Released attesters are left out.
+    fn attesters(&self) -> Vec<Address> {
+        let known = self.sources.log.attesters().into_iter();
+        known.filter(|(_, state)| state.released.is_none()).map(|(address, _)| address).collect()
+    }
+
+    fn publishers(&self) -> Vec<PublisherBalance> {
+        let balances = self.balances.borrow();
+        balances.iter().map(|(address, balance_wei)| PublisherBalance { address: *address, balance_wei: *balance_wei }).collect()
+    }
+
+    /// Records which kinds of duties were claimed in the most recently finished slots. Claims of the `current` slot are never
+    /// shown (rule R25).
+    fn note_released(&mut self, current: Option<Slot>) {
+        let Some(current) = current else { return };
+        for slot in (1..=SETTLING_SLOTS).map(|ago| current.saturating_sub(ago)).filter(|slot| *slot < current) {
+            let mut kinds: Vec<_> = self.sources.log.duties_in_slot(slot).iter().map(|duty| duty_name(duty.kind).0).collect();
+            kinds.sort_unstable();
+            kinds.dedup();
+            if !kinds.is_empty() {
+                self.released.insert(slot, kinds);
+            }
+        }
+        while self.released.len() > RECENT_SLOTS {
+            self.released.pop_first();
+        }
+    }
+
+    fn released(&self) -> Vec<ReleasedSlot> {
+        let row = |(slot, kinds): (&Slot, &Vec<DutyName>)| ReleasedSlot {
+            slot: *slot,
+            kinds: kinds.clone(),
+            landed_l1_block: self.landed.get(slot).copied(),
+            led_by: self.leadership.of_slot(*slot),
+            protection: self
+                .sources
+                .draft_sender
+                .as_ref()
+                .and_then(|draft_sender| draft_sender.protection(*slot))
+                .map(protection_name),
+        };
+        self.released.iter().map(row).collect()
+    }
+
+    fn p2p_section(&self) -> P2pSection {
+        let reason = match &self.sources {
+            StatusSources { peering: Some(peering), .. } => return peering.section(),
+            StatusSources { wants_p2p: true, .. } => "it starts once L1 has answered",
+            StatusSources { transactions: None, started_without_l1: false, .. } => {
+                "this replica builds no blocks, and needs no peers"
+            }
+            StatusSources { .. } => "P2P_ENABLED is off: this replica follows and publishes through L1 only",
+        };
+        P2pSection { reason: Some(reason.to_owned()), ..P2pSection::default() }
+    }
+
+    fn l1_section(&self) -> L1Section {
+        let endpoints = self.sources.chain.as_ref().map(|chain| chain.rollup.endpoints()).unwrap_or_default();
+        let endpoints = endpoints.into_iter().map(|endpoint| L1Endpoint {
+            url: Some(endpoint.url_redacted),
+            healthy: endpoint.healthy,
+            head: endpoint.head,
+            error: endpoint.last_error,
+        });
+        let head = self.head();
+        let skew = head.map(|head| i64::try_from(now_ms() / 1000).unwrap_or(i64::MAX).saturating_sub_unsigned(head.timestamp));
+        L1Section {
+            endpoints: endpoints.collect(),
+            head: head.map(|head| head.number),
+            head_timestamp: head.map(|head| head.timestamp),
+            clock_skew_s: skew,
+        }
+    }
+}
+
+/// Polls the publishers' balances on L1 forever. Does nothing on a replica that only signs, because such a replica sends no
+/// transactions.
+async fn read_balances(chain: Option<ChainHandles>, balances: watch::Sender<BTreeMap<Address, u128>>) {
+    let Some(ChainHandles { l1, archiver: Some(_), keystore, .. }) = chain else { return std::future::pending().await };
+    let l1 = l1.wait().await;
+    loop {
+        for publisher in keystore.publishers() {
+            if let Ok(balance) = l1.balance(publisher).await {
+                balances.send_modify(|balances| {
+                    balances.insert(publisher, balance.saturating_to());
+                });
+            }
+        }
+        tokio::time::sleep(BALANCE_POLL_INTERVAL).await;
+    }
+}
+
+fn role_name(view: &ClusterView, leads: bool) -> RoleName {
+    let voter = view.members.iter().any(|member| member.raft_id == view.raft_id && member.voter);
+    match (leads, voter) {
+        (true, _) => RoleName::Leader,
+        (false, true) => RoleName::Follower,
+        (false, false) => RoleName::Learner,
+    }
+}
+
+fn versions(supported: SupportedRules) -> (u16, u16) {
+    (supported.oldest().get(), supported.newest().get())
+}
+
+fn frozen(evidence: &ForeignSignature) -> FrozenAttester {
+    let ForeignSignature { duty, root, seen } = evidence;
+    let kind = duty_name(duty.kind).0;
+    FrozenAttester { attester: duty.attester, slot: duty.slot, kind, root: *root.get(), seen: seen.to_string() }
+}
+
+fn members(view: &ClusterView, leads: bool) -> Vec<MemberStatus> {
+    let member = |member: &ollin_consensus::MemberView| MemberStatus {
+        id: member.id,
+        raft_id: member.raft_id.get(),
+        address: Some(member.address.clone()),
+        voter: member.voter,
+        witness: member.kind == MemberKind::Witness,
+        reachable: if member.raft_id == view.raft_id { Some(true) } else { leads.then(|| member.is_responsive()) },
+        rules: member.program.as_ref().map(|program| versions(program.rules)),
+        version: member.program.as_ref().and_then(|program| program.version.clone()),
+        lag: member.lag,
+    };
+    view.members.iter().map(member).collect()
+}
+
+fn protection_name(protection: Protection) -> ProtectionName {
+    match protection {
+        Protection::Ready => ProtectionName::Ready,
+        Protection::Unprotected => ProtectionName::Unprotected,
+    }
+}
+
+fn now_ms() -> u64 {
+    let since = ollin_clock::now();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

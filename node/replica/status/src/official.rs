@@ -1,0 +1,161 @@
+//! Builds the status section and the warnings about official nodes. Those nodes log a refused duty only at the `verbose` level,
+//! so the status is where an operator sees it.
+
+use std::time::Duration;
+
+use ollin_consensus::{RulesVersion, SigningLog, Usage};
+use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
+use ollin_leader_policy::ChainHandles;
+use ollin_protocol::official::Family;
+use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
+
+/// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
+/// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
+const PERSISTENT_REFUSALS: [&str; 11] = [
+    "unbound",
+    "native",
+    "released",
+    "same_hash",
+    "quota",
+    "keystore",
+    "statement",
+    "parameters",
+    "other_rollup",
+    "other_database",
+    "secret_file",
+];
+/// The time for which the status keeps warning after an official node's duty was last refused for a reason that only an operator
+/// can fix, in milliseconds.
+const WARNING_DURATION_MS: u64 = 600_000;
+
+/// Returns the status section about official nodes. Returns `None` if no port for them is configured and the cluster does not
+/// sign for any.
+pub(crate) fn section(
+    log: &SigningLog,
+    chain: Option<&ChainHandles>,
+    activity: Option<&PortActivity>,
+) -> Option<OfficialNodesSection> {
+    let family = log.drop_in().family();
+    let off = |_| {
+        let closed_because = Some("neither OLLIN_DATABASE_PORT nor OLLIN_SIGNER_PORT is set".to_owned());
+        PortActivitySnapshot { closed_because, ..PortActivitySnapshot::default() }
+    };
+    let PortActivitySnapshot { closed_because, mut nodes, refusals, asked_early, exposed_logins, .. } =
+        activity.map(PortActivity::snapshot).or_else(|| family.map(off))?;
+    nodes.sort_by_key(|node| node.ago);
+    let at_ms = |ago| millis(ollin_clock::now().saturating_sub(ago));
+    let refusal = |RefusalSummary { reason, count, last, ago }| OfficialRefusal {
+        reason: reason.to_owned(),
+        count,
+        last,
+        last_ms: at_ms(ago),
+    };
+    let attesters = log.attesters().into_iter().filter(|(_, state)| state.usage == Usage::DropIn && state.released.is_none());
+    Some(OfficialNodesSection {
+        family,
+        releases: family.map(|family| releases(family).to_owned()),
+        database: database_name(&log.view().cluster_id),
+        attesters: attesters.map(|(attester, _)| attester).collect(),
+        ports_open: closed_because.is_none(),
+        closed_because,
+        nodes: nodes.into_iter().map(|NodeLastSeen { node, ago }| OfficialNode { node, last_asked_ms: at_ms(ago) }).collect(),
+        refusals: refusals.into_iter().map(refusal).collect(),
+        asked_early_ms: asked_early.map(millis),
+        looks_for_foreign: chain.is_some_and(|chain| chain.l1.initialized()),
+        advice: advice(family.map(|_| log.rules()), exposed_logins.len()),
+    })
+}
+
+/// Returns the advice for a cluster that signs for official nodes under the version `rules`. `exposed_secrets` is the number of
+/// secrets that nodes have used in their signer's URL.
+fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarning> {
+    let needed = RulesVersion::LOGINS_AND_TIME;
+    let upgrade = rules.filter(|version| *version < needed).map(|version| {
+        let message = format!(
+            "version {version} of the rules is in force. Until `ollin cluster upgrade` has reached version {needed}, a node can \
+             continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
+        );
+        ("rules_for_logins", message)
+    });
+    let exposed = (exposed_secrets > 0).then(|| {
+        let message = format!(
+            "{exposed_secrets} of the nodes' secrets appear in a signer's URL, which an official node logs, so a reader of that \
+             log can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
+        );
+        ("secret_in_url", message)
+    });
+    upgrade.into_iter().chain(exposed).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
+}
+
+/// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and
+/// the cluster is created.
+pub(crate) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<StatusWarning> {
+    let closed =
+        section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));
+    let is_warned = |refusal: &&OfficialRefusal| {
+        PERSISTENT_REFUSALS.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNING_DURATION_MS
+    };
+    let refused = section.refusals.iter().filter(is_warned).map(|refusal| ("official_refused", refusal.last.clone()));
+    let early = section.asked_early_ms.map(|early_ms| {
+        let seconds = early_ms.saturating_add(500) / 1000;
+        (
+            "asked_early",
+            format!("official nodes ask {seconds} s too early for this replica's clock: set the clocks of both by NTP"),
+        )
+    });
+    closed.chain(refused).chain(early).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
+}
+
+/// Returns the status warnings about the logins of official nodes.
+pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarning> {
+    let revoked = activity.all_revoked.then(|| {
+        let message = "OLLIN_PORTS_SECRET_FILE names no node, so no node can sign here: write a line `NAME SECRET` for each";
+        StatusWarning { code: "secrets_revoked".to_owned(), message: message.to_owned() }
+    });
+    let shared = activity.shared_logins.iter().map(|SharedLogin { login, ids: [first, second] }| StatusWarning {
+        code: "shared_login".to_owned(),
+        message: format!(
+            "the nodes {first} and {second} both log in as {login}, so either could continue the other's slot by stating its id: \
+             give each node a line of its own in OLLIN_PORTS_SECRET_FILE"
+        ),
+    });
+    revoked.into_iter().chain(shared).collect()
+}
+
+/// Returns the releases of `family` whose SQL statements the database port supports.
+const fn releases(family: Family) -> &'static str {
+    match family {
+        Family::V4 => "4.1.2",
+        Family::V5 => "5.0.0 to 6.0.0",
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_schema::view::ClusterStatus;
+
+    use super::*;
+
+    #[test]
+    fn a_lasting_refusal_warns_for_a_while_and_its_text_stays_off_the_public_port() {
+        let refusal = |reason: &str| OfficialRefusal {
+            reason: reason.to_owned(),
+            count: 1,
+            last: format!("{reason} at 192.0.2.1"),
+            last_ms: 5,
+        };
+        let section = OfficialNodesSection {
+            refusals: ["login", "floor", "unbound"].map(refusal).into(),
+            ..OfficialNodesSection::default()
+        };
+        assert_eq!(warnings(&section, 5 + WARNING_DURATION_MS), []);
+        let warnings = warnings(&section, 6);
+        assert_eq!(warnings, [StatusWarning { code: "official_refused".to_owned(), message: "unbound at 192.0.2.1".to_owned() }]);
+        let public = ClusterStatus { official_nodes: Some(section), warnings, ..ClusterStatus::default() }.summary();
+        assert!(!format!("{public:?}").contains("192.0.2.1"));
+    }
+}

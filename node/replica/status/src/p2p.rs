@@ -1,0 +1,99 @@
+//! Reports the state of the p2p network in the status, in the metrics and on the public port.
+
+use ollin_consensus::{ClusterView, RulesVersion, SetupPhase};
+use ollin_gossip::Gossip;
+use ollin_protocol::attestations::required_signatures;
+use ollin_protocol::gossip::Attestation;
+use ollin_protocol::units::Slot;
+use ollin_rpc::P2pView;
+use ollin_schema::view::{AttestationTally, P2pSection, StatusWarning};
+
+use crate::transactions::gauge;
+
+/// A read-only view of this replica's p2p peers and of the attestations that it has collected.
+#[derive(Clone)]
+pub struct P2pStatusView(pub Gossip);
+
+impl P2pStatusView {
+    /// Returns the p2p section of the status, and updates the p2p metrics.
+    pub(crate) fn section(&self) -> P2pSection {
+        let network = self.0.network().borrow().clone();
+        let tally = self.0.board().borrow().latest_tally();
+        let attestations = tally.and_then(|(slot, collected)| {
+            let committee = self.0.cached_committee(slot)?.committee.len();
+            Some(AttestationTally { slot, collected, needed: required_signatures(committee), committee })
+        });
+        gauge("ollin_p2p_peers", network.peers.len());
+        gauge("ollin_attestations_collected", attestations.map_or(0, |tally| tally.collected));
+        gauge("ollin_attestations_needed", attestations.map_or(0, |tally| tally.needed));
+        for (topic, peers) in &network.mesh {
+            metrics::gauge!("ollin_p2p_mesh_peers", "topic" => topic.name()).set(u32::try_from(*peers).unwrap_or(u32::MAX));
+        }
+        P2pSection {
+            in_use: true,
+            reason: None,
+            peer_id: Some(network.record.peer_id().to_string()),
+            address: network.record.tcp_address().map(|address| address.to_string()),
+            peers: Some(network.peers.len()),
+            mesh: network.mesh.iter().map(|(topic, peers)| (topic.name().to_owned(), *peers)).collect(),
+            attestations,
+        }
+    }
+
+    pub(crate) fn warnings(&self, cluster: &ClusterView) -> Vec<StatusWarning> {
+        let mut warnings = Vec::new();
+        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+        let network = self.0.network().borrow().clone();
+        if network.peers.is_empty() {
+            let remedy = "check BOOTSTRAP_NODES or P2P_TRUSTED_PEERS, and run `ollin doctor`";
+            warn(
+                "no_peers",
+                format!("this replica has no p2p peer, and receives gossip only through the other replicas: {remedy}"),
+            );
+        }
+        for other in self.0.replicas_with_our_peer_key() {
+            let remedy =
+                "give one of them another PEER_ID_PRIVATE_KEY, or move its file p2p-private-key to a backup, and restart it";
+            warn(
+                "peer_key_shared",
+                format!(
+                    "replicas {} and {other} have the same peer key, so peers treat them as one peer: {remedy}",
+                    cluster.replica
+                ),
+            );
+        }
+        for peer in &network.refused_by_listed {
+            let remedy = "check that an attester of this cluster is staked, or have its operator list the replicas";
+            warn(
+                "peer_refused",
+                format!(
+                    "the listed peer {peer} talks only to validators and has refused us, so it is not dialled for an hour: {remedy}"
+                ),
+            );
+        }
+        if cluster.phase == SetupPhase::Open && cluster.rules < RulesVersion::GOSSIP {
+            let message = format!(
+                "a second signer that is seen in gossip freezes its attester only from version {} of the rules on, and version {} is in \
+                 force: run `ollin cluster upgrade` until it is raised",
+                RulesVersion::GOSSIP,
+                cluster.rules
+            );
+            warn("rules_for_p2p", message);
+        }
+        warnings
+    }
+}
+
+impl P2pView for P2pStatusView {
+    fn enr(&self) -> String {
+        self.0.network().borrow().record.to_string()
+    }
+
+    fn peers(&self) -> Vec<(String, f64)> {
+        self.0.network().borrow().peers.iter().map(|peer| (peer.id.to_string(), peer.score)).collect()
+    }
+
+    fn attestations(&self, slot: Slot) -> Vec<Attestation> {
+        self.0.board().borrow().attestations(slot).map(|(_, attestation)| *attestation).collect()
+    }
+}
