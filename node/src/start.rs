@@ -174,7 +174,7 @@ impl ReplicaRuntime {
         reports: HealthReports,
     ) -> anyhow::Result<ShutdownHandles> {
         let StartupResources { outlets, keystore, ports, http, p2p, verifier } = resources;
-        let keystore_warnings = keystore.actionable_warnings();
+        let is_keystore_exposed = keystore.is_exposed();
         let chain = reached.map(|reached| self.engines().follow_l1(reached, keystore, outlets, p2p.as_ref())).transpose()?;
         let leading = self.spawn_leader_policy(chain.clone(), reports.clone());
         let activity = ports.as_ref().map(Ports::activity);
@@ -202,7 +202,7 @@ impl ReplicaRuntime {
             activity,
             signs_only: config.signs_only,
             started_without_l1: config.l1.is_some() && chain.is_none(),
-            keystore_warnings,
+            is_keystore_exposed,
             cluster_file: config.cluster.directory.join("cluster.json"),
             certificates: ollin_status::read_certificate_dates(config),
             streak,

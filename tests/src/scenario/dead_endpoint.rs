@@ -53,7 +53,9 @@ async fn votes_without_l1(world: &mut World, outcome: &mut ScenarioOutcome, dead
     replica.set_env("ETHEREUM_HOSTS", dead);
     replica.start()?;
     wait_for_reachability(world, leader, blind, true).await?;
-    let says = || async { world.replica(blind).ok()?.status().await?.warnings.into_iter().find(|one| one.code == "l1_missing") };
+    let says = || async {
+        world.replica(blind).ok()?.status().await?.warnings.into_iter().find(|one| one.code.as_str() == "l1_missing")
+    };
     outcome.check("it says what it lacks", until("its warning", super::SETTLE_TIMEOUT, says).await.is_ok());
     world.kill(gone)?;
     let slot = world.clock().slot_now() + 1;

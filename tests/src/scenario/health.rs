@@ -28,7 +28,7 @@ async fn wait_for_warning(replica: &ReplicaProcess, code: &str, words: &str) -> 
         let warnings = replica.status().await?.summary().warnings;
         warnings
             .into_iter()
-            .find(|warning| warning.code == code && warning.message.contains(words))
+            .find(|warning| warning.code.as_str() == code && warning.message.contains(words))
             .map(|warning| warning.message)
     };
     let what = format!("the warning {code} with {words:?} at replica {}", replica.id());

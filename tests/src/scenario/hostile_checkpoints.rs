@@ -84,7 +84,7 @@ pub(super) async fn run_scenario(world: &mut World, request: ScenarioOptions) ->
     )
     .await?;
     for replica in world.replicas() {
-        let look = || async { replica.status().await?.warnings.into_iter().find(|warning| warning.code == "frozen") };
+        let look = || async { replica.status().await?.warnings.into_iter().find(|warning| warning.code.as_str() == "frozen") };
         let frozen = until("a frozen attester", world.clock().slots(3), look).await;
         outcome.check(format!("replica {} finds a foreign signature of ours in such a proposal", replica.id()), frozen.is_ok());
     }

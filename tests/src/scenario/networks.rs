@@ -196,7 +196,7 @@ async fn restart_without_the_file(world: &mut World, outcome: &mut ScenarioOutco
 /// Returns the message of a replica's warning with this code.
 async fn warning(world: &World, id: u64, code: &str) -> Option<String> {
     let warnings = world.replica(id).ok()?.status().await?.warnings;
-    warnings.into_iter().find(|warning| warning.code == code).map(|warning| warning.message)
+    warnings.into_iter().find(|warning| warning.code.as_str() == code).map(|warning| warning.message)
 }
 
 fn l1_client(world: &World) -> Result<Rpc> {

@@ -223,7 +223,7 @@ async fn wait_for_status<T>(world: &World, id: u64, what: &str, look: impl Fn(Cl
 }
 
 fn warning(status: &ClusterStatus, code: &str) -> Option<String> {
-    status.warnings.iter().find(|warning| warning.code == code).map(|warning| warning.message.clone())
+    status.warnings.iter().find(|warning| warning.code.as_str() == code).map(|warning| warning.message.clone())
 }
 
 fn count_in_log(world: &World, id: u64, words: &str) -> Result<usize> {

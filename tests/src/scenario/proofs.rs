@@ -115,7 +115,7 @@ async fn compare_with_official_node(world: &World, ours: &BbWrapper, outcome: &m
 async fn break_the_verifier(world: &World, wrapper: &BbWrapper, outcome: &mut ScenarioOutcome) -> Result<()> {
     let replica = world.replica(OBSERVED)?;
     let has_warning = async |expected: bool| {
-        (replica.status().await?.warnings.iter().any(|warning| warning.code == "verifier") == expected).then_some(())
+        (replica.status().await?.warnings.iter().any(|warning| warning.code.as_str() == "verifier") == expected).then_some(())
     };
     for behaviour in ["missing", "hangs", "dies", "accepts-everything", "refuses-everything"] {
         let tx = with_forged_proof(&private_tx(world))?;

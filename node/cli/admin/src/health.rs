@@ -1,6 +1,6 @@
 //! Derives the health of a cluster from one replica's status.
 
-use ollin_schema::view::{ClusterStatus, DutyState, FitnessName, MemberStatus, RoleName};
+use ollin_schema::view::{ClusterStatus, DutyState, FitnessName, MemberStatus, RoleName, WarningCode};
 
 /// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
 pub(crate) const MEMBER_TIMEOUT_MS: u64 = 3_000;
@@ -21,7 +21,8 @@ impl ClusterHealth {
     /// replica's status, a member counts as unreachable if its last health report is too old.
     pub fn from_status(status: &ClusterStatus) -> Self {
         // Skip these two warnings, because the checks below report the same conditions as the first reason.
-        let warnings = status.warnings.iter().filter(|warning| !["not_created", "no_leader"].contains(&warning.code.as_str()));
+        let warnings =
+            status.warnings.iter().filter(|warning| ![WarningCode::NotCreated, WarningCode::NoLeader].contains(&warning.code));
         let warnings = warnings.map(|warning| format!("{}: {}", warning.code, warning.message));
         let and_warnings = |first: &str| [first.to_owned()].into_iter().chain(warnings.clone()).collect();
         // A halted replica may have no log. It then reports the phase `sealed` even if the cluster exists, so the phase is
@@ -132,7 +133,7 @@ mod tests {
     fn a_silent_member_or_a_warning_is_degraded_and_named() {
         let mut status = well();
         status.members[2].reachable = Some(false);
-        status.warnings.push(StatusWarning { code: "clock_skew".to_owned(), message: "20 s apart".to_owned() });
+        status.warnings.push(StatusWarning { code: WarningCode::ClockSkew, message: "20 s apart".to_owned() });
         let health = ClusterHealth::from_status(&status);
         assert_eq!(health.reasons(), ["replica 3 does not answer", "clock_skew: 20 s apart"]);
         assert_eq!(health.exit_code(), 1);
@@ -171,8 +172,12 @@ mod tests {
 
     #[test]
     fn what_helps_is_told_also_without_a_leader() {
-        let warning = |code: &str| StatusWarning { code: code.to_owned(), message: "see there".to_owned() };
-        let status = ClusterStatus { leader: None, warnings: vec![warning("no_leader"), warning("recovering")], ..well() };
+        let warning = |code: WarningCode| StatusWarning { code, message: "see there".to_owned() };
+        let status = ClusterStatus {
+            leader: None,
+            warnings: vec![warning(WarningCode::NoLeader), warning(WarningCode::Recovering)],
+            ..well()
+        };
         assert_eq!(ClusterHealth::from_status(&status).reasons(), ["no leader is known", "recovering: see there"]);
     }
 

@@ -333,7 +333,7 @@ fn printable(text: &str) -> String {
 mod tests {
     use alloy_primitives::Address;
     use ollin_protocol::units::{L1BlockNumber, ReplicaId, Slot};
-    use ollin_schema::view::{OfficialNode, PublisherBalance, StatusWarning};
+    use ollin_schema::view::{OfficialNode, PublisherBalance, StatusWarning, WarningCode};
 
     use super::*;
 
@@ -409,7 +409,7 @@ mod tests {
     #[test]
     fn a_hostile_document_writes_no_control_characters() {
         let mut hostile = status();
-        hostile.warnings.push(StatusWarning { code: "x\u{1b}[2J".into(), message: "a\nb".into() });
+        hostile.warnings.push(StatusWarning { code: WarningCode::Unknown("x\u{1b}[2J".into()), message: "a\nb".into() });
         let text = render(&hostile, &ClusterHealth::from_status(&hostile), ColourMode::Plain);
         assert!(!text.contains('\u{1b}') && text.contains("a\u{fffd}b"));
     }

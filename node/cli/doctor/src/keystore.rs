@@ -2,7 +2,7 @@
 
 use alloy_primitives::Address;
 use ollin_consensus::format_error_chain;
-use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose};
+use ollin_keystore::{AttesterEntry, Keystore, KeystoreError, KeystorePurpose, KeystoreWarningCode};
 
 use crate::diagnosis::Diagnosis;
 use crate::report::CheckResult;
@@ -23,9 +23,14 @@ pub(crate) async fn examine(settings: &DoctorSettings, lines: &mut Vec<CheckResu
             let attesters: Vec<_> = keystore.attesters().cloned().collect();
             lines.push(CheckResult::ok("keystore", format!("valid, with {} attester(s)", attesters.len())));
             lines.extend(keystore.warnings().iter().chain(keystore.notes()).filter_map(|warning| match warning.code {
-                "keystore_mode" => Some(Diagnosis::KeystoreExposed.with_message(&warning.message)),
-                "keystore_recipient" if !settings.signs_only => Some(Diagnosis::FeesLost.with_message(&warning.message)),
-                _ => None,
+                KeystoreWarningCode::Mode => Some(Diagnosis::KeystoreExposed.with_message(&warning.message)),
+                KeystoreWarningCode::Recipient if !settings.signs_only => {
+                    Some(Diagnosis::FeesLost.with_message(&warning.message))
+                }
+                KeystoreWarningCode::Unused
+                | KeystoreWarningCode::Publisher
+                | KeystoreWarningCode::Coinbase
+                | KeystoreWarningCode::Recipient => None,
             }));
             // The chain id and rollup address are placeholders. That is safe because the doctor has no grant, so it cannot sign
             // anything.

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
+use ollin_schema::view::{StatusWarning, WarningCode};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
@@ -14,6 +16,22 @@ use crate::settings::DoctorSettings;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_STATUS_BYTES: usize = 4 << 20;
+/// The warnings that the doctor skips, because its own checks report the same problems.
+const COVERED_BY_OTHER_CHECKS: [WarningCode; 4] =
+    [WarningCode::NotCreated, WarningCode::NoLeader, WarningCode::KeystoreMode, WarningCode::PublisherBalance];
+/// The warnings that count as failures, because they keep the replica from performing its duties.
+const PREVENTS_DUTIES: [WarningCode; 10] = [
+    WarningCode::Archiver,
+    WarningCode::Frozen,
+    WarningCode::L1Missing,
+    WarningCode::PortsClosed,
+    WarningCode::Recovering,
+    WarningCode::Signer,
+    WarningCode::MissedDuties,
+    WarningCode::NotReached,
+    WarningCode::SecretsRevoked,
+    WarningCode::Certificate,
+];
 /// The time, in milliseconds, without a health report from a member after which the member counts as unreachable. `ollin status`
 /// uses the same value.
 const MEMBER_TIMEOUT_MS: u64 = 3_000;
@@ -52,8 +70,9 @@ pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<R
 /// the rollup's tips on L1, read before the status was fetched.
 pub(crate) fn examine(settings: &DoctorSettings, status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
     let mut lines = vec![check_leadership(status)];
+    let warnings = status.list("/warnings").iter().filter_map(|warning| StatusWarning::deserialize(warning).ok());
     // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
-    let warnings = status.list("/warnings").iter().filter(|warning| settings.p2p.is_none() || warning["code"] != "no_peers");
+    let warnings = warnings.filter(|warning| settings.p2p.is_none() || warning.code != WarningCode::NoPeers);
     lines.extend(warnings.filter_map(warning));
     let advice = status.list("/official_nodes/advice").iter().filter_map(|advice| advice["message"].as_str());
     lines.extend(advice.map(|message| Diagnosis::SaferSetup.with_message(message)));
@@ -78,16 +97,9 @@ fn check_leadership(whole @ RawClusterStatus(status): &RawClusterStatus) -> Chec
     }
 }
 
-fn warning(warning: &Value) -> Option<CheckResult> {
-    let (code, message) = (warning["code"].as_str()?, warning["message"].as_str()?);
-    let diagnosis = match code {
-        // Skip these warnings, because the doctor's own checks cover them.
-        "not_created" | "no_leader" | "keystore_mode" | "publisher_balance" => return None,
-        "archiver" | "frozen" | "l1_missing" | "ports_closed" | "recovering" | "signer" => Diagnosis::Hindered,
-        "missed_duties" | "not_reached" | "secrets_revoked" | "certificate" => Diagnosis::Hindered,
-        _ => Diagnosis::ReplicaWarns,
-    };
-    Some(diagnosis.with_message(format!("{code}: {message}")))
+fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult> {
+    let diagnosis = if PREVENTS_DUTIES.contains(&code) { Diagnosis::Hindered } else { Diagnosis::ReplicaWarns };
+    (!COVERED_BY_OTHER_CHECKS.contains(&code)).then(|| diagnosis.with_message(format!("{code}: {message}")))
 }
 
 /// Returns a warning if `member` is unreachable. A leader's status states which members are reachable. In any other replica's

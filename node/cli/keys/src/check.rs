@@ -31,7 +31,7 @@ pub(crate) fn run(arguments: &CheckArgs, json: bool) -> Result<ExitCode, KeysErr
     };
     let answer = if json {
         let [warnings, notes] = [warnings, notes]
-            .map(|list| Vec::from_iter(list.iter().map(|entry| json!({"code": entry.code, "message": entry.message}))));
+            .map(|list| Vec::from_iter(list.iter().map(|entry| json!({"code": entry.code.as_str(), "message": entry.message}))));
         let listed = Vec::from_iter(faults.iter().map(as_json));
         json!({"valid": faults.is_empty(), "faults": listed, "warnings": warnings, "notes": notes}).to_string()
     } else {

@@ -8,7 +8,7 @@ mod tally;
 mod tracker;
 
 use ollin_protocol::units::{ReplicaId, Slot};
-use ollin_schema::view::{MissReason, StatusWarning};
+use ollin_schema::view::{MissReason, StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 use crate::missed::json_name;
@@ -80,7 +80,7 @@ impl MissStreak {
              `ollin duties missed` at replica {recorded_by}, and see docs/trouble.md#missed-duties",
             self.reason_code()
         );
-        (*slots >= WARNING_THRESHOLD).then(|| StatusWarning { code: "missed_duties".to_owned(), message })
+        (*slots >= WARNING_THRESHOLD).then_some(StatusWarning { code: WarningCode::MissedDuties, message })
     }
 }
 

@@ -43,7 +43,7 @@ mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use fault::{KeystoreError, KeystoreFault};
-pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, UnboundKeystore};
+pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

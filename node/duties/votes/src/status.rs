@@ -1,7 +1,7 @@
 //! Describes the votes for a replica's status, and finds what an operator should be warned of.
 
 use ollin_consensus::{RulesVersion, SetupPhase, VotePolicy};
-use ollin_schema::view::{SignalState, StatusWarning, VotesSection};
+use ollin_schema::view::{SignalState, StatusWarning, VotesSection, WarningCode};
 
 use crate::Votes;
 use crate::facts::SlashingContract;
@@ -33,24 +33,27 @@ impl Votes {
     /// Returns the warnings about votes, for a cluster in the given `phase`. They name no validator, because warnings are public.
     pub fn warnings(&self, phase: SetupPhase) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+        let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
         if phase == SetupPhase::Open && self.are_requested() && !self.are_allowed() {
             let (needed, version) = (RulesVersion::VOTES, self.log.rules());
             let remedy = "run `ollin cluster upgrade` until it is reached";
             warn(
-                "rules_for_votes",
+                WarningCode::RulesForVotes,
                 format!("votes need version {needed} of the rules, and version {version} is in force: {remedy}"),
             );
         }
         if let VotesSection { governance_payload: Some(payload), signal: Some(SignalState::NoCode), .. } = self.status() {
             warn(
-                "governance_payload",
+                WarningCode::GovernancePayload,
                 format!("L1 has no contract at {payload}, so no signal is sent for it: check the address"),
             );
         }
         for variable in overridden(&self.config.policy, &self.log.vote_policy()) {
             let remedy = "unset the variable, or call nodeAdmin_setConfig with its value";
-            warn("vote_policy", format!("{variable} is ignored, because nodeAdmin_setConfig has set another value: {remedy}"));
+            warn(
+                WarningCode::VotePolicy,
+                format!("{variable} is ignored, because nodeAdmin_setConfig has set another value: {remedy}"),
+            );
         }
         warnings
     }

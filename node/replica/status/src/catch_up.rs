@@ -2,13 +2,13 @@
 
 use ollin_archive_copy::{CopyStatus, CopyStep};
 use ollin_archiver::{ArchiverView, Progress};
-use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus, StatusWarning};
+use ollin_schema::view::{CatchUpSection, CatchUpStep, ClusterStatus, StatusWarning, WarningCode};
 
 /// Adds the section `catch_up` and its warnings to `status`.
 pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>, copy: &CopyStatus) {
-    let mut warn = |code: &str, message: String| status.warnings.push(StatusWarning { code: code.to_owned(), message });
+    let mut warn = |code: WarningCode, message: String| status.warnings.push(StatusWarning { code, message });
     if let Some(failure) = &copy.failure {
-        warn("archive_copy", failure.clone());
+        warn(WarningCode::ArchiveCopy, failure.clone());
     }
     let (step, source, progress, message) = match (copy.running, archiver.and_then(|archiver| archiver.progress)) {
         (Some(running), _) => {
@@ -23,7 +23,7 @@ pub(crate) fn add_to(status: &mut ClusterStatus, archiver: Option<&ArchiverView>
         }
         (None, None) => return,
     };
-    warn("catching_up", message);
+    warn(WarningCode::CatchingUp, message);
     let Progress { done, total, per_minute, seconds_left } = progress;
     status.catch_up = Some(CatchUpSection { step, source, done, total, per_minute, seconds_left });
 }

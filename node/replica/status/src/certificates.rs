@@ -2,7 +2,7 @@
 
 use ollin_config::NodeConfig;
 use ollin_doctor::CertificateValidity;
-use ollin_schema::view::StatusWarning;
+use ollin_schema::view::{StatusWarning, WarningCode};
 
 /// Reads the dates of the certificates that the settings name. Call it at the start, because a replica keeps using the
 /// certificates that it has loaded then, even if their files are replaced.
@@ -25,8 +25,8 @@ pub(crate) fn warnings(certificates: &[CertificateValidity]) -> impl Iterator<It
     certificates.iter().filter_map(|certificate| {
         let fault = certificate.fault_at(ollin_clock::now().as_secs())?;
         // Replicas ignore the dates of the authority's certificate, so its warning has a code that leaves the replica ready.
-        let code = if certificate.name == "authority" { "authority_certificate" } else { "certificate" };
+        let code = if certificate.name == "authority" { WarningCode::AuthorityCertificate } else { WarningCode::Certificate };
         let message = format!("{fault}. Check this host's date, or replace the certificate and restart this replica");
-        Some(StatusWarning { code: code.to_owned(), message })
+        Some(StatusWarning { code, message })
     })
 }

@@ -1,22 +1,25 @@
 //! The warnings about the source of this replica's time (safety rule R7).
 
 use ollin_leader_policy::ChainHandles;
-use ollin_schema::view::StatusWarning;
+use ollin_schema::view::{StatusWarning, WarningCode};
 use ollin_text::comma_separated;
 
 pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
     let (reading, mut warnings) = (chain.horizon.read(), Vec::new());
-    let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+    let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
     if !chain.horizon.is_schedule_confirmed() {
         let effect = match reading.time {
             Some(_) => "signs with another replica's time, and cannot close slots or change attesters",
             None => "cannot sign until L1 answers, because no other replica lends it a verified time",
         };
-        warn("l1_missing", format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"));
+        warn(
+            WarningCode::L1Missing,
+            format!("L1 has not been usable since the start: this replica {effect}. See the log for the reason"),
+        );
     } else if reading.is_borrowed {
         let message = "L1 has not confirmed this host's clock: this replica signs with another replica's time, and cannot close \
                        slots or change attesters. Check that the L1 endpoints deliver new blocks";
-        warn("time_borrowed", message.to_owned());
+        warn(WarningCode::TimeBorrowed, message.to_owned());
     }
     if !reading.endpoints_ahead.is_empty() {
         // Warnings are public, so they name an endpoint by its position and not by its host.
@@ -33,7 +36,7 @@ pub(crate) fn warnings(chain: &ChainHandles) -> Vec<StatusWarning> {
             "{subject} more than a slot ahead of this host's clock. {effect}. Check the clock, \
              above all after a restore from a snapshot. If it is right, remove each such endpoint"
         );
-        warn("l1_endpoint_ahead", message);
+        warn(WarningCode::L1EndpointAhead, message);
     }
     warnings
 }

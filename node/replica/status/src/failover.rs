@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ollin_consensus::MemberView;
-use ollin_schema::view::{ClusterStatus, FitnessName, ReplicaFitness, StatusWarning};
+use ollin_schema::view::{ClusterStatus, FitnessName, ReplicaFitness, StatusWarning, WarningCode};
 
 /// The time for which a problem must last before the status warns of it. Both problems occur briefly while replicas start.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
@@ -24,15 +24,17 @@ impl FailoverWarnings {
              address in cluster.json, and run `ollin doctor`"
                 .to_owned()
         });
-        let problems =
-            [("no_successor", &mut self.no_successor, no_successor(status)), ("not_reached", &mut self.not_reached, unreached)];
+        let problems = [
+            (WarningCode::NoSuccessor, &mut self.no_successor, no_successor(status)),
+            (WarningCode::NotReached, &mut self.not_reached, unreached),
+        ];
         let mut warnings = Vec::new();
         for (code, since, message) in problems {
             // A halted replica no longer follows the cluster, so what it knows of the other replicas is outdated.
             let message = message.filter(|_| status.halted.is_none());
             *since = message.as_ref().map(|_| since.unwrap_or(now));
             if since.is_some_and(|since| now.saturating_duration_since(since) >= REPORT_DELAY) {
-                warnings.extend(message.map(|message| StatusWarning { code: code.to_owned(), message }));
+                warnings.extend(message.map(|message| StatusWarning { code, message }));
             }
         }
         warnings
@@ -135,12 +137,12 @@ pub(crate) mod tests {
     #[test]
     fn only_a_problem_that_lasts_without_a_break_is_a_warning() {
         let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
-        let mut codes = |status: &ClusterStatus, is_unreached, delays: u32| -> Vec<String> {
+        let mut codes = |status: &ClusterStatus, is_unreached, delays: u32| -> Vec<WarningCode> {
             tracker.poll(status, is_unreached, start + REPORT_DELAY * delays).into_iter().map(|warning| warning.code).collect()
         };
         assert!(codes(&with_unable(&[1, 2]), true, 0).is_empty());
-        assert_eq!(codes(&with_unable(&[1, 2]), true, 1), ["no_successor", "not_reached"]);
-        assert_eq!(codes(&healthy(), true, 2), ["not_reached"]);
+        assert_eq!(codes(&with_unable(&[1, 2]), true, 1), [WarningCode::NoSuccessor, WarningCode::NotReached]);
+        assert_eq!(codes(&healthy(), true, 2), [WarningCode::NotReached]);
         assert!(codes(&with_unable(&[1, 2]), false, 3).is_empty());
     }
 }

@@ -51,7 +51,7 @@ fn set_health(status: &ClusterStatus, streak: Option<MissStreak>) {
     gauge!("ollin_health").set(ClusterHealth::from_status(status).exit_code());
     gauge!("ollin_quorum").set(u8::from(crate::readiness::has_quorum(status)));
     for warning in &status.warnings {
-        gauge!("ollin_warning", "code" => warning.code.clone()).set(1);
+        gauge!("ollin_warning", "code" => warning.code.to_string()).set(1);
     }
     let (slots, reason) = streak.map_or((0, "none".to_owned()), |streak| (streak.slots, streak.reason_code()));
     gauge!("ollin_duties_missed_in_a_row", "reason" => reason).set(slots as f64);
@@ -76,7 +76,7 @@ fn set_l1_head(status: &ClusterStatus, waits_since: Instant) {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::Address;
-    use ollin_schema::view::{PublisherBalance, StatusWarning};
+    use ollin_schema::view::{PublisherBalance, StatusWarning, WarningCode};
 
     use super::*;
     use crate::failover::tests::healthy;
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn the_gauges_follow_the_status_and_a_series_ends_with_its_cause() {
         let mut troubled = healthy();
-        troubled.warnings.push(StatusWarning { code: "drained".to_owned(), message: String::new() });
+        troubled.warnings.push(StatusWarning { code: WarningCode::Drained, message: String::new() });
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });
         (troubled.members[1].lag, troubled.members[2].reachable) = (Some(7), Some(false));
         let (send, status) = watch::channel(troubled);

@@ -78,9 +78,8 @@ pub struct StatusSources {
     pub signs_only: bool,
     /// True if L1 is configured but was not usable when this process started, and the log did not hold the rollup's parameters.
     pub started_without_l1: bool,
-    /// The codes of the keystore's warnings. Their messages are left out, because they contain file names and the status warnings
-    /// are public.
-    pub keystore_warnings: Vec<&'static str>,
+    /// True if other users can read a file of the keystore. The file's name is left out, because the status warnings are public.
+    pub is_keystore_exposed: bool,
     pub cluster_file: PathBuf,
     pub certificates: Vec<CertificateValidity>,
     pub streak: StreakFeed,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ollin_consensus::{ClusterFile, ClusterView, MemberView};
 use ollin_leader_policy::{StragglerProblem, Stragglers};
-use ollin_schema::view::StatusWarning;
+use ollin_schema::view::{StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 /// The interval at which `cluster.json` is reread, so that correcting the file clears its warning without a restart.
@@ -30,7 +30,7 @@ pub(crate) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
         let remedy =
             format!("if it has moved, `ollin cluster move {id} HOST:PORT` at another replica; otherwise correct the file");
         (
-            "address_changed",
+            WarningCode::AddressChanged,
             format!("cluster.json names another address for replica {id} than the one that the members connect to: {remedy}"),
         )
     });
@@ -38,18 +38,14 @@ pub(crate) fn warnings(view: &ClusterView, stragglers: &mut Stragglers, listed: 
         stragglers.poll(&view.members, view.committed, Instant::now()).into_iter().map(|(id, shortfall)| match shortfall {
             StragglerProblem::Unreachable => {
                 let remedy = format!("open its port, or, if its address has changed, `ollin cluster move {id} HOST:PORT`");
-                ("unreachable", format!("replica {id} runs, and cannot be reached from here: {remedy}"))
+                (WarningCode::Unreachable, format!("replica {id} runs, and cannot be reached from here: {remedy}"))
             }
             StragglerProblem::Lacks(index) => (
-                "behind",
+                WarningCode::Behind,
                 format!("replica {id} runs, and has not stored entry {index}: see `ollin status` there and at the leader"),
             ),
         });
     // A halted replica shows none of these warnings. It no longer contacts other members, and its list of members may be
     // outdated.
-    moved
-        .chain(short)
-        .filter(|_| view.halted.is_none())
-        .map(|(code, message)| StatusWarning { code: code.to_owned(), message })
-        .collect()
+    moved.chain(short).filter(|_| view.halted.is_none()).map(|(code, message)| StatusWarning { code, message }).collect()
 }

@@ -7,7 +7,7 @@ use ollin_consensus::{RulesVersion, SigningLog, Usage};
 use ollin_drop_in::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary, SharedLogin, database_name};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::official::Family;
-use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning};
+use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, StatusWarning, WarningCode};
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
@@ -75,45 +75,47 @@ fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarn
             "version {version} of the rules is in force. Until `ollin cluster upgrade` has reached version {needed}, a node can \
              continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
         );
-        ("rules_for_logins", message)
+        (WarningCode::RulesForLogins, message)
     });
     let exposed = (exposed_secrets > 0).then(|| {
         let message = format!(
             "{exposed_secrets} of the nodes' secrets appear in a signer's URL, which an official node logs, so a reader of that \
              log can claim duties. This replica's log names them: replace each, and write its signer token into the URL"
         );
-        ("secret_in_url", message)
+        (WarningCode::SecretInUrl, message)
     });
-    upgrade.into_iter().chain(exposed).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
+    upgrade.into_iter().chain(exposed).map(|(code, message)| StatusWarning { code, message }).collect()
 }
 
 /// Returns the status warnings about official nodes, such as refused duties. Call it only if this replica has a port for them and
 /// the cluster is created.
 pub(crate) fn warnings(section: &OfficialNodesSection, now_ms: u64) -> Vec<StatusWarning> {
-    let closed =
-        section.closed_because.iter().map(|reason| ("ports_closed", format!("official nodes cannot connect here: {reason}")));
+    let closed = section
+        .closed_because
+        .iter()
+        .map(|reason| (WarningCode::PortsClosed, format!("official nodes cannot connect here: {reason}")));
     let is_warned = |refusal: &&OfficialRefusal| {
         PERSISTENT_REFUSALS.contains(&refusal.reason.as_str()) && now_ms.saturating_sub(refusal.last_ms) < WARNING_DURATION_MS
     };
-    let refused = section.refusals.iter().filter(is_warned).map(|refusal| ("official_refused", refusal.last.clone()));
+    let refused = section.refusals.iter().filter(is_warned).map(|refusal| (WarningCode::OfficialRefused, refusal.last.clone()));
     let early = section.asked_early_ms.map(|early_ms| {
         let seconds = early_ms.saturating_add(500) / 1000;
         (
-            "asked_early",
+            WarningCode::AskedEarly,
             format!("official nodes ask {seconds} s too early for this replica's clock: set the clocks of both by NTP"),
         )
     });
-    closed.chain(refused).chain(early).map(|(code, message)| StatusWarning { code: code.to_owned(), message }).collect()
+    closed.chain(refused).chain(early).map(|(code, message)| StatusWarning { code, message }).collect()
 }
 
 /// Returns the status warnings about the logins of official nodes.
 pub(crate) fn login_warnings(activity: &PortActivitySnapshot) -> Vec<StatusWarning> {
     let revoked = activity.all_revoked.then(|| {
         let message = "OLLIN_PORTS_SECRET_FILE names no node, so no node can sign here: write a line `NAME SECRET` for each";
-        StatusWarning { code: "secrets_revoked".to_owned(), message: message.to_owned() }
+        StatusWarning { code: WarningCode::SecretsRevoked, message: message.to_owned() }
     });
     let shared = activity.shared_logins.iter().map(|SharedLogin { login, ids: [first, second] }| StatusWarning {
-        code: "shared_login".to_owned(),
+        code: WarningCode::SharedLogin,
         message: format!(
             "the nodes {first} and {second} both log in as {login}, so either could continue the other's slot by stating its id: \
              give each node a line of its own in OLLIN_PORTS_SECRET_FILE"
@@ -154,7 +156,7 @@ mod tests {
         };
         assert_eq!(warnings(&section, 5 + WARNING_DURATION_MS), []);
         let warnings = warnings(&section, 6);
-        assert_eq!(warnings, [StatusWarning { code: "official_refused".to_owned(), message: "unbound at 192.0.2.1".to_owned() }]);
+        assert_eq!(warnings, [StatusWarning { code: WarningCode::OfficialRefused, message: "unbound at 192.0.2.1".to_owned() }]);
         let public = ClusterStatus { official_nodes: Some(section), warnings, ..ClusterStatus::default() }.summary();
         assert!(!format!("{public:?}").contains("192.0.2.1"));
     }

@@ -6,7 +6,7 @@ use ollin_protocol::attestations::required_signatures;
 use ollin_protocol::gossip::Attestation;
 use ollin_protocol::units::Slot;
 use ollin_rpc::P2pView;
-use ollin_schema::view::{AttestationTally, P2pSection, StatusWarning};
+use ollin_schema::view::{AttestationTally, P2pSection, StatusWarning, WarningCode};
 
 use crate::transactions::gauge;
 
@@ -42,12 +42,12 @@ impl P2pStatusView {
 
     pub(crate) fn warnings(&self, cluster: &ClusterView) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+        let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
         let network = self.0.network().borrow().clone();
         if network.peers.is_empty() {
             let remedy = "check BOOTSTRAP_NODES or P2P_TRUSTED_PEERS, and run `ollin doctor`";
             warn(
-                "no_peers",
+                WarningCode::NoPeers,
                 format!("this replica has no p2p peer, and receives gossip only through the other replicas: {remedy}"),
             );
         }
@@ -55,7 +55,7 @@ impl P2pStatusView {
             let remedy =
                 "give one of them another PEER_ID_PRIVATE_KEY, or move its file p2p-private-key to a backup, and restart it";
             warn(
-                "peer_key_shared",
+                WarningCode::PeerKeyShared,
                 format!(
                     "replicas {} and {other} have the same peer key, so peers treat them as one peer: {remedy}",
                     cluster.replica
@@ -65,7 +65,7 @@ impl P2pStatusView {
         for peer in &network.refused_by_listed {
             let remedy = "check that an attester of this cluster is staked, or have its operator list the replicas";
             warn(
-                "peer_refused",
+                WarningCode::PeerRefused,
                 format!(
                     "the listed peer {peer} talks only to validators and has refused us, so it is not dialled for an hour: {remedy}"
                 ),
@@ -78,7 +78,7 @@ impl P2pStatusView {
                 RulesVersion::GOSSIP,
                 cluster.rules
             );
-            warn("rules_for_p2p", message);
+            warn(WarningCode::RulesForP2p, message);
         }
         warnings
     }

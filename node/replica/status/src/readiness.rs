@@ -1,20 +1,28 @@
 //! Decides whether a replica is ready for requests, as a load balancer or Kubernetes asks at `/ready`.
 
 use ollin_admin::ClusterHealth;
-use ollin_schema::view::ClusterStatus;
+use ollin_schema::view::{ClusterStatus, WarningCode};
 
 /// The codes of the warnings about a fault of this replica itself.
-const OWN_FAULTS: [&str; 7] = ["recovering", "not_reached", "archiver", "catching_up", "signer", "ports_closed", "certificate"];
+const OWN_FAULTS: [WarningCode; 7] = [
+    WarningCode::Recovering,
+    WarningCode::NotReached,
+    WarningCode::Archiver,
+    WarningCode::CatchingUp,
+    WarningCode::Signer,
+    WarningCode::PortsClosed,
+    WarningCode::Certificate,
+];
 /// The codes of the warnings about L1. They do not count for a replica with open ports for official nodes that builds no blocks.
 /// It signs without L1, and an outage of L1 would otherwise take all replicas out of service at once.
-const L1_FAULTS: [&str; 2] = ["clock_skew", "l1_missing"];
+const L1_FAULTS: [WarningCode; 2] = [WarningCode::ClockSkew, WarningCode::L1Missing];
 
 /// Returns the codes of the reasons why the replica is not ready. It is ready if it is part of a quorum and has no fault of its
 /// own. The loss of another replica does not count.
 pub fn unready_because(status: &ClusterStatus) -> Vec<String> {
     let needs_l1 = !(status.replica.signs_only && status.official_nodes.as_ref().is_some_and(|section| section.ports_open));
-    let is_fault = |code: &&str| OWN_FAULTS.contains(code) || (needs_l1 && L1_FAULTS.contains(code));
-    let faults = status.warnings.iter().map(|warning| warning.code.as_str()).filter(is_fault);
+    let is_fault = |code: &&WarningCode| OWN_FAULTS.contains(code) || (needs_l1 && L1_FAULTS.contains(code));
+    let faults = status.warnings.iter().map(|warning| &warning.code).filter(is_fault).map(WarningCode::as_str);
     (!has_quorum(status)).then_some("no_quorum").into_iter().chain(faults).map(str::to_owned).collect()
 }
 
@@ -31,22 +39,25 @@ mod tests {
     use super::*;
     use crate::failover::tests::healthy;
 
-    fn warning_of(codes: &[&str]) -> ClusterStatus {
-        let warnings = codes.iter().map(|code| StatusWarning { code: (*code).to_owned(), message: String::new() });
+    fn warning_of(codes: &[WarningCode]) -> ClusterStatus {
+        let warnings = codes.iter().map(|code| StatusWarning { code: code.clone(), message: String::new() });
         ClusterStatus { warnings: warnings.collect(), ..healthy() }
     }
 
     #[test]
     fn a_replica_is_ready_with_a_quorum_and_without_a_fault_of_its_own() {
-        assert_eq!(unready_because(&warning_of(&["no_successor", "l1_endpoint"])), [""; 0]);
-        assert_eq!(unready_because(&ClusterStatus { leader: None, ..warning_of(&["signer"]) }), ["no_quorum", "signer"]);
+        assert_eq!(unready_because(&warning_of(&[WarningCode::NoSuccessor, WarningCode::L1Endpoint])), [""; 0]);
+        assert_eq!(
+            unready_because(&ClusterStatus { leader: None, ..warning_of(&[WarningCode::Signer]) }),
+            ["no_quorum", "signer"]
+        );
     }
 
     #[test]
     fn an_outage_of_l1_counts_unless_the_replica_only_signs_and_its_ports_are_open() {
         let mut status = warning_of(&L1_FAULTS);
         status.official_nodes = Some(OfficialNodesSection { ports_open: true, ..OfficialNodesSection::default() });
-        assert_eq!(unready_because(&status), L1_FAULTS);
+        assert_eq!(unready_because(&status), ["clock_skew", "l1_missing"]);
         status.replica.signs_only = true;
         assert_eq!(unready_because(&status), [""; 0]);
     }

@@ -6,7 +6,7 @@ use ollin_consensus::{SigningLog, Usage};
 use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
 use ollin_l1::{L1, L1Error};
 use ollin_leader_policy::ChainHandles;
-use ollin_schema::view::StatusWarning;
+use ollin_schema::view::{StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 /// Checks the rollup once per slot, forever, and logs each new warning. Does nothing on a replica without L1.
@@ -30,7 +30,7 @@ pub(crate) async fn watch(
             let found: Vec<StatusWarning> = canonical.into_iter().chain(committee).collect();
             let earlier = warnings.send_replace(found.clone());
             for warning in found.iter().filter(|warning| earlier.iter().all(|known| known.code != warning.code)) {
-                tracing::warn!(code = warning.code, "{}", warning.message);
+                tracing::warn!(code = warning.code.as_str(), "{}", warning.message);
             }
         }
         tokio::time::sleep(Duration::from_secs(chain.rollup.schedule().slot_duration)).await;
@@ -40,7 +40,7 @@ pub(crate) async fn watch(
 async fn canonical_warning(chain: &ChainHandles) -> Result<Option<StatusWarning>, L1Error> {
     let (ours, canonical) = (chain.rollup.rollup().address, chain.rollup.canonical_rollup().await?);
     Ok((ours != canonical).then(|| StatusWarning {
-        code: "not_canonical".to_owned(),
+        code: WarningCode::NotCanonical,
         message: format!(
             "this cluster works on the rollup {ours}, but the network has moved to {canonical}. Stake that has moved with it \
              has duties there, and can be slashed for missing them: check with `ollin sequencer status`, and serve that rollup \
@@ -56,7 +56,7 @@ async fn committee_warning(l1: &L1, log: &SigningLog) -> Result<Option<StatusWar
     let is_native = |member| ours.iter().any(|(attester, state)| *attester == member && state.usage == Usage::Native);
     let others = l1.committee(slot).await?.into_iter().filter(|member| !is_native(*member)).count();
     Ok((others > 0).then(|| StatusWarning {
-        code: "p2p_off".to_owned(),
+        code: WarningCode::P2pOff,
         message: format!(
             "p2p is off, and other nodes sign for {others} of the committee's members. This cluster cannot attest to their \
              checkpoints, and can be slashed for inactivity: set P2P_ENABLED=true"

@@ -4,7 +4,7 @@ use ollin_archiver::ArchiverView;
 use ollin_consensus::{ClusterView, ForeignSignature, RecoveryStatus, SetupPhase};
 use ollin_guard::Duty;
 use ollin_leader_policy::signers::SigningFaults;
-use ollin_schema::view::{L1Section, StatusWarning};
+use ollin_schema::view::{L1Section, StatusWarning, WarningCode};
 use ollin_verifier::VerifierStatus;
 
 use crate::StatusFeed;
@@ -18,14 +18,17 @@ const LOW_BALANCE_WEI: u128 = 100_000_000_000_000_000;
 impl StatusFeed {
     pub(crate) fn warnings(&self, view: &ClusterView, archiver: Option<&ArchiverView>, l1: &L1Section) -> Vec<StatusWarning> {
         let mut warnings = Vec::new();
-        let mut warn = |code: &str, message: String| warnings.push(StatusWarning { code: code.to_owned(), message });
+        let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
         if view.halted.is_some() {
             // A halted replica no longer follows the cluster, so its view of the phase and the leader is outdated and causes
             // no warning.
         } else if view.phase != SetupPhase::Open {
-            warn("not_created", "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned());
+            warn(
+                WarningCode::NotCreated,
+                "the cluster is not created: run `ollin cluster create` once, on one replica".to_owned(),
+            );
         } else if view.leader.is_none() {
-            warn("no_leader", "no leader is known: an election is under way, or no quorum is reachable".to_owned());
+            warn(WarningCode::NoLeader, "no leader is known: an election is under way, or no quorum is reachable".to_owned());
         }
         if view.memory == RecoveryStatus::Recovering && view.halted.is_none() && view.phase == SetupPhase::Open
             || !view.waits_for.is_empty()
@@ -40,17 +43,20 @@ impl StatusFeed {
                     format!("fetches the newest entries, which replicas {waits} held: {remedy}")
                 }
             };
-            warn("recovering", format!("this replica recovers and {state}"));
+            warn(WarningCode::Recovering, format!("this replica recovers and {state}"));
         }
         if view.memory == RecoveryStatus::Doubtful {
-            warn("doubtful", "the cluster may have forgotten something: the slots that have begun are being closed".to_owned());
+            warn(
+                WarningCode::Doubtful,
+                "the cluster may have forgotten something: the slots that have begun are being closed".to_owned(),
+            );
         }
         for replica in &view.diverged {
             let message = format!(
                 "the log of replica {replica} has another entry than this one, and they refuse each other. It stops if most voters \
                  share this log: then discard its store there (`ollin cluster discard`), start it, and `ollin cluster heal {replica}`"
             );
-            warn("diverged", message);
+            warn(WarningCode::Diverged, message);
         }
         for ForeignSignature { duty, root, seen } in &view.frozen {
             let Duty { attester, slot, .. } = *duty;
@@ -59,7 +65,7 @@ impl StatusFeed {
                  the key. When that copy is gone for good: `ollin attester unfreeze {attester} --last-seen {slot} --reason TEXT` \
                  at the leader"
             );
-            warn("frozen", message);
+            warn(WarningCode::Frozen, message);
         }
         let unsigned = self.sources.chain.as_ref().map(|chain| SigningFaults::of(&self.sources.log, chain)).unwrap_or_default();
         if let Some((attester, reason)) = unsigned.of.first() {
@@ -67,53 +73,59 @@ impl StatusFeed {
                 0 => String::new(),
                 others => format!(", nor for {others} more"),
             };
-            warn("signer", format!("this replica cannot sign for attester {attester}{others}: {reason}"));
+            warn(WarningCode::Signer, format!("this replica cannot sign for attester {attester}{others}: {reason}"));
         }
         if self.sources.started_without_l1 {
             let does = "this replica votes, and does nothing else until it answers";
-            warn("l1_missing", format!("L1 has not been usable since the start: {does}. See the log for the reason"));
+            warn(WarningCode::L1Missing, format!("L1 has not been usable since the start: {does}. See the log for the reason"));
         }
         match self.sources.transactions.as_ref().and_then(TransactionsView::verifier_status) {
             // The reason may name files, and warnings are public.
             Some(VerifierStatus { fault: Some(_), .. }) => {
                 warn(
-                    "verifier",
+                    WarningCode::Verifier,
                     "the proof verifier is broken, so this replica accepts no new transaction: see its log".to_owned(),
                 );
             }
             Some(VerifierStatus { accepted: 0, refused: refused @ SUSPICIOUS_REFUSALS.., .. }) => {
                 let remedy = "check that wallets make real proofs of 4.1.2";
-                warn("proofs_refused", format!("the verifier has refused {refused} proofs and accepted none: {remedy}"));
+                warn(
+                    WarningCode::ProofsRefused,
+                    format!("the verifier has refused {refused} proofs and accepted none: {remedy}"),
+                );
             }
             Some(_) | None => {}
         }
-        for code in &self.sources.keystore_warnings {
-            warn(code, "the keystore's files need attention: see this replica's startup log for details".to_owned());
+        if self.sources.is_keystore_exposed {
+            warn(
+                WarningCode::KeystoreMode,
+                "the keystore's files need attention: see this replica's startup log for details".to_owned(),
+            );
         }
         let slot_s = self.sources.chain.as_ref().map_or(u64::MAX, |chain| chain.rollup.schedule().slot_duration);
         if let Some(reason) = archiver.and_then(|archiver| archiver.fault.clone().or_else(|| lasting_error(archiver, slot_s))) {
-            warn("archiver", reason);
+            warn(WarningCode::Archiver, reason);
         }
         if let Some(skew) = l1.clock_skew_s.filter(|skew| skew.unsigned_abs() > slot_s) {
-            warn("clock_skew", format!("error: clock and L1 head are {skew} s apart, more than a slot of {slot_s} s"));
+            warn(WarningCode::ClockSkew, format!("error: clock and L1 head are {skew} s apart, more than a slot of {slot_s} s"));
         }
         let leadership = self.sources.leadership.borrow();
         if leadership.draining {
             warn(
-                "drained",
+                WarningCode::Drained,
                 "this replica is drained: it does not lead while another one can. `ollin cluster drain --undo` ends that"
                     .to_owned(),
             );
         }
         for misfit in &leadership.timers.misfits {
-            warn("timers", format!("raft's timers ({}) do not fit: {misfit}", leadership.timers.profile));
+            warn(WarningCode::Timers, format!("raft's timers ({}) do not fit: {misfit}", leadership.timers.profile));
         }
         let passed_over = l1.endpoints.iter().filter(|endpoint| !endpoint.healthy).count();
         if passed_over > 0 {
-            warn("l1_endpoint", format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
+            warn(WarningCode::L1Endpoint, format!("{passed_over} of {} L1 endpoints are passed over", l1.endpoints.len()));
         }
         for (publisher, balance) in self.balances.borrow().iter().filter(|(_, balance)| **balance < LOW_BALANCE_WEI) {
-            warn("publisher_balance", format!("publisher {publisher} holds {balance} wei, less than 0.1 ether"));
+            warn(WarningCode::PublisherBalance, format!("publisher {publisher} holds {balance} wei, less than 0.1 ether"));
         }
         warnings
     }

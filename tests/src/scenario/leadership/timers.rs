@@ -40,7 +40,7 @@ pub(in crate::scenario) async fn run_scenario(world: &mut World) -> Result<Scena
     proxy.delay(ONE_WAY_DELAY);
     let warned = || async {
         let status = status(world, near).await.ok()?;
-        status.warnings.into_iter().find(|warning| warning.code == "timers").map(|warning| warning.message)
+        status.warnings.into_iter().find(|warning| warning.code.as_str() == "timers").map(|warning| warning.message)
     };
     let warned = until("a warning about timers", SETTLE_TIMEOUT, warned).await;
     let said = warned.as_ref().map_or_else(ToString::to_string, Clone::clone);

@@ -70,8 +70,9 @@ async fn leader_without_peers(stage: &mut PeerScenario<'_>) -> Result<()> {
         let look = || async {
             let status = replica.status().await?;
             let own = status.leadership.replicas.iter().find(|own| own.id.get() == leader)?;
-            (own.class == Some(FitnessName::Degraded) && status.warnings.iter().any(|warning| warning.code == "no_peers"))
-                .then_some(())
+            (own.class == Some(FitnessName::Degraded)
+                && status.warnings.iter().any(|warning| warning.code.as_str() == "no_peers"))
+            .then_some(())
         };
         let is_degraded = until("the replica's own verdict", CONNECT_TIMEOUT, look).await.is_ok();
         stage.outcome.check(format!("replica {leader} warns that it has no peer, and counts as degraded"), is_degraded);

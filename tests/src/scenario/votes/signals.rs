@@ -25,7 +25,14 @@ pub(super) async fn run(world: &mut World, outcome: &mut ScenarioOutcome) -> Res
     outcome.check("a call with another key changes nothing", mixed.is_err() && shown_payloads(world).await? == [None; 3]);
     set_config(world, follower, json!({"governanceProposerPayload": Address::repeat_byte(7)})).await?;
     let look = || async {
-        world.replica(follower).ok()?.status().await?.warnings.into_iter().find(|warning| warning.code == "governance_payload")
+        world
+            .replica(follower)
+            .ok()?
+            .status()
+            .await?
+            .warnings
+            .into_iter()
+            .find(|warning| warning.code.as_str() == "governance_payload")
     };
     outcome.check("a payload without code is warned of", until("a warning", SETTLE_TIMEOUT, look).await.is_ok());
 

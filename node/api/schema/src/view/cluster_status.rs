@@ -12,6 +12,7 @@ use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
+use super::warning_code::WarningCode;
 
 /// The maximum number of slots in [`ClusterStatus::released`].
 pub const RECENT_SLOTS: usize = 32;
@@ -86,6 +87,15 @@ pub struct ClusterStatus {
     pub leadership: LeadershipSection,
 }
 
+/// The warnings whose messages the public port hides. Errors from L1 endpoints and remote signers contain host names, and
+/// warnings about official nodes quote what those nodes have sent.
+const ADMIN_ONLY_MESSAGES: [WarningCode; 5] = [
+    WarningCode::Signer,
+    WarningCode::Archiver,
+    WarningCode::ArchiveCopy,
+    WarningCode::OfficialRefused,
+    WarningCode::SharedLogin,
+];
 const ON_THE_ADMIN_PORT: &str = "the admin port says why";
 
 impl ClusterStatus {
@@ -104,10 +114,8 @@ impl ClusterStatus {
             official.nodes.clear();
             official.refusals.clear();
         }
-        // Hide these messages, because errors from L1 endpoints and remote signers contain host names, and warnings about
-        // official nodes quote what those have sent.
         for warning in &mut summary.warnings {
-            if ["signer", "archiver", "archive_copy", "official_refused", "shared_login"].contains(&warning.code.as_str()) {
+            if ADMIN_ONLY_MESSAGES.contains(&warning.code) {
                 ON_THE_ADMIN_PORT.clone_into(&mut warning.message);
             }
         }
@@ -298,8 +306,7 @@ pub enum DutyName {
 /// A problem that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusWarning {
-    /// The machine-readable code, such as `clock_skew`, `l1_endpoint` or `keystore_mode`.
-    pub code: String,
+    pub code: WarningCode,
     /// The human-readable message. The public port shows it too, so it must not contain hosts, paths or secrets.
     pub message: String,
 }

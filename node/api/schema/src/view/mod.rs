@@ -1,5 +1,5 @@
-//! The data types that a replica serves over HTTP. The `ollin` binary fills them in, the HTTP servers send them, and `ollin
-//! status` reads them.
+//! The data types that a replica serves over HTTP. `ollin-status` fills them in, the HTTP servers send them, and
+//! `ollin status` reads them.
 
 mod admin_config;
 mod catch_up;
@@ -13,6 +13,7 @@ mod official_nodes;
 mod p2p;
 mod transactions;
 mod votes;
+mod warning_code;
 
 pub use admin_config::AdminConfig;
 pub use catch_up::{CatchUpSection, CatchUpStep};
@@ -30,3 +31,4 @@ pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
+pub use warning_code::WarningCode;

@@ -9,6 +9,7 @@ use zeroize::Zeroizing;
 
 use super::diagnostics::LoadDiagnostics;
 use super::value;
+use super::warning::KeystoreWarningCode;
 use crate::fault::FieldLocation;
 use crate::json::Json;
 
@@ -27,7 +28,7 @@ pub enum BlsSource {
 
 impl BlsSource {
     pub(super) fn read(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Option<Self> {
-        reading.note("keystore_unused", format!("{place} is only for registering: a sequencer signs with its ETH key"));
+        reading.note(KeystoreWarningCode::Unused, format!("{place} is only for registering: a sequencer signs with its ETH key"));
         if let Some(path) = json.member("path") {
             super::document::reject_unknown_fields(place, json, &["path", "password"], reading);
             let password = json.member("password").and_then(Json::text).map(|text| Zeroizing::new(text.to_owned()));

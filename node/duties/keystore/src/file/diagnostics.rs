@@ -6,7 +6,7 @@ use std::path::Path;
 
 use nix::unistd::{Group, Uid, User};
 
-use super::KeystoreWarning;
+use super::{KeystoreWarning, KeystoreWarningCode};
 use crate::fault::{FieldLocation, KeystoreFault};
 
 /// The faults and warnings found so far while loading keystore files.
@@ -27,14 +27,14 @@ impl LoadDiagnostics {
         outcome.map_err(|fault| self.fault(fault)).ok()
     }
 
-    pub(super) fn warn(&mut self, code: &'static str, message: String) {
+    pub(super) fn warn(&mut self, code: KeystoreWarningCode, message: String) {
         let warning = KeystoreWarning { code, message };
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
     }
 
-    pub(super) fn note(&mut self, code: &'static str, message: String) {
+    pub(super) fn note(&mut self, code: KeystoreWarningCode, message: String) {
         self.notes.push(KeystoreWarning { code, message });
     }
 
@@ -43,12 +43,12 @@ impl LoadDiagnostics {
         if is_open_to_others(mode, metadata.uid(), || has_other_members(metadata.gid())) {
             let remedy =
                 format!("run chmod 600 {name}, or give a Kubernetes Secret `defaultMode: 0440` and the pod an `fsGroup`");
-            self.warn(super::FILE_MODE_WARNING, format!("{name} has mode {mode:o}, others can read it: {remedy}"));
+            self.warn(KeystoreWarningCode::Mode, format!("{name} has mode {mode:o}, others can read it: {remedy}"));
         }
     }
 
     pub(super) fn warn_unused(&mut self, place: &FieldLocation, reason: &str) {
-        self.warn("keystore_unused", format!("{place} is not used: {reason}"));
+        self.warn(KeystoreWarningCode::Unused, format!("{place} is not used: {reason}"));
     }
 }
 

@@ -15,6 +15,7 @@ use super::bls::BlsSource;
 use super::diagnostics::LoadDiagnostics;
 use super::document::{self, FeeRecipientField, KeystoreDocument, MOVE_TO_BACKUP, ValidatorEntry};
 use super::purpose::KeystorePurpose;
+use super::warning::KeystoreWarningCode;
 use crate::attester::AttesterEntry;
 use crate::fault::FieldLocation;
 use crate::json::Json;
@@ -132,7 +133,7 @@ fn check_publishers(accounts: Vec<LocatedSigner>, purpose: KeystorePurpose, read
             reading.fault(place.fault("has its key at a remote signer", expected, remedy));
         } else {
             let message = format!("{place} cannot pay on L1, so a replica with --sequencer refuses this keystore: {remedy}");
-            reading.warn("keystore_publisher", message);
+            reading.warn(KeystoreWarningCode::Publisher, message);
         }
     }
     accounts.into_iter().map(|account| account.signer).collect()
@@ -146,7 +147,7 @@ fn report_zero_coinbase(place: &FieldLocation, purpose: KeystorePurpose, reading
     match purpose {
         KeystorePurpose::Sequencing | KeystorePurpose::Validating if reading.faults.contains(&fault) => {}
         KeystorePurpose::Sequencing | KeystorePurpose::Validating => reading.fault(fault),
-        KeystorePurpose::Signing | KeystorePurpose::Listing => reading.warn("keystore_coinbase", fault.to_string()),
+        KeystorePurpose::Signing | KeystorePurpose::Listing => reading.warn(KeystoreWarningCode::Coinbase, fault.to_string()),
     }
 }
 
@@ -192,7 +193,7 @@ impl ResolvedKeys {
         if recipient == Fr::ZERO {
             let message =
                 format!("{} is zero, which loses nothing: Aztec pays the fees to the coinbase", place.key("feeRecipient"));
-            reading.note("keystore_recipient", message);
+            reading.note(KeystoreWarningCode::Recipient, message);
         }
         let mut addresses: Vec<Address> = Vec::new();
         for payer in &payers {

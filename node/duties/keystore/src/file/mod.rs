@@ -12,6 +12,7 @@ mod non_keystore;
 mod purpose;
 mod v3;
 mod value;
+mod warning;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -30,9 +31,7 @@ pub use bls::BlsSource;
 use diagnostics::LoadDiagnostics;
 use non_keystore::NonKeystoreFile;
 pub use purpose::KeystorePurpose;
-
-/// The warning code for a file whose permissions give other users access.
-pub(super) const FILE_MODE_WARNING: &str = "keystore_mode";
+pub use warning::{KeystoreWarning, KeystoreWarningCode};
 
 /// The maximum size of a keystore or key file. A keystore with hundreds of attesters is far smaller.
 const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -45,15 +44,6 @@ pub struct UnboundKeystore {
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<KeystoreWarning>,
     notes: Vec<KeystoreWarning>,
-}
-
-/// A problem in the keystore files that does not prevent loading. It contains no secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeystoreWarning {
-    /// The machine-readable code: `keystore_mode`, `keystore_unused`, `keystore_publisher`, `keystore_coinbase` or
-    /// `keystore_recipient`.
-    pub code: &'static str,
-    pub message: String,
 }
 
 impl UnboundKeystore {
@@ -81,11 +71,10 @@ impl UnboundKeystore {
         &self.notes
     }
 
-    /// Returns the distinct codes of the warnings that the operator needs to act on. Only the file permission warning qualifies,
+    /// Checks whether other users have access to one of the files. This is the only warning that the operator needs to act on,
     /// as the other warnings concern entries that are common in valid keystores.
-    pub fn actionable_warnings(&self) -> Vec<&'static str> {
-        let is_open = self.warnings.iter().any(|warning| warning.code == FILE_MODE_WARNING);
-        if is_open { vec![FILE_MODE_WARNING] } else { Vec::new() }
+    pub fn is_exposed(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.code == KeystoreWarningCode::Mode)
     }
 }
 
@@ -109,7 +98,7 @@ pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeyst
         return Err(KeystoreError::Invalid { faults: reading.faults });
     }
     for warning in &reading.warnings {
-        tracing::warn!(code = warning.code, "{}", warning.message);
+        tracing::warn!(code = warning.code.as_str(), "{}", warning.message);
     }
     Ok(UnboundKeystore {
         attesters: resolved.attesters,
@@ -147,7 +136,8 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
         if parsed.is_empty() {
             reading.fault(place.fault(format!("is {what}"), "a keystore file", remedy));
         } else {
-            reading.warn("keystore_unused", format!("{} is not read as a keystore: it is {what}", place.path().display()));
+            reading
+                .warn(KeystoreWarningCode::Unused, format!("{} is not read as a keystore: it is {what}", place.path().display()));
         }
     }
     Ok(parsed)

@@ -192,7 +192,7 @@ fn a_fee_recipient_is_a_field_element_and_zero_gets_a_note() {
     }
     let zero = load_one(&with(json!(format!("0x{}", "0".repeat(64)))));
     assert_eq!(zero.warnings(), []);
-    assert_eq!(zero.notes().iter().map(|warning| warning.code).collect::<Vec<_>>(), ["keystore_recipient"]);
+    assert_eq!(zero.notes().iter().map(|warning| warning.code.as_str()).collect::<Vec<_>>(), ["keystore_recipient"]);
 }
 
 #[test]
@@ -442,8 +442,8 @@ fn two_provers_are_refused_and_one_is_without_use() {
     let folder = Folder::new(&[("a.json", &with(KEY_0, KEY_2)), ("b.json", &with(KEY_1, KEY_2))]);
     assert_eq!(folder.faults()[0].field, "prover");
     let one = load_one(&with(KEY_0, KEY_2));
-    assert_eq!(one.warnings().iter().map(|warning| warning.code).collect::<Vec<_>>(), ["keystore_unused"]);
-    assert!(one.actionable_warnings().is_empty());
+    assert_eq!(one.warnings().iter().map(|warning| warning.code.as_str()).collect::<Vec<_>>(), ["keystore_unused"]);
+    assert!(!one.is_exposed());
 }
 
 #[test]
@@ -453,8 +453,8 @@ fn a_file_that_others_can_read_is_warned_about() {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
     let keystore = load(&path).unwrap();
     assert_eq!(keystore.warnings().len(), 1);
-    assert_eq!(keystore.warnings()[0].code, "keystore_mode");
-    assert_eq!(keystore.actionable_warnings(), ["keystore_mode"]);
+    assert_eq!(keystore.warnings()[0].code.as_str(), "keystore_mode");
+    assert!(keystore.is_exposed());
     assert!(keystore.warnings()[0].message.contains("has mode 644"));
 }
 
@@ -503,7 +503,7 @@ fn what_is_no_keystore_is_named_and_left_alone() {
     );
     folder.write("keystore.json", &keystore(json!([validator(json!({"path": path, "password": "test"}))])).to_string());
     let loaded = folder.load().unwrap();
-    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.actionable_warnings().len()), (1, 3, 0));
+    assert_eq!((loaded.attesters().count(), loaded.warnings().len(), loaded.is_exposed()), (1, 3, false));
 }
 
 #[test]

@@ -1,0 +1,202 @@
+//! The codes of the status warnings. The comment of each code is also its row in the table of `docs/trouble.md`, so the comment
+//! addresses the operator, and its links are relative to that page.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! warning_codes {
+    ($($(#[doc = $line:literal])+ $variant:ident = $name:literal,)+) => {
+        /// The kind of a status warning. Its name appears in JSON and as a metric's label, so a name never changes.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum WarningCode {
+            $($(#[doc = $line])+ #[serde(rename = $name)] $variant,)+
+            /// A code that only another release knows, with the name that was received.
+            #[serde(untagged)]
+            Unknown(String),
+        }
+
+        impl WarningCode {
+            /// Every code of this release, with its text in the manual.
+            #[cfg(test)]
+            const DOCUMENTED: &[(Self, &str)] = &[$((Self::$variant, concat!($($line),+))),+];
+
+            /// Returns the code's name, as used in JSON.
+            pub fn as_str(&self) -> &str {
+                match self {
+                    $(Self::$variant => $name,)+
+                    Self::Unknown(name) => name,
+                }
+            }
+        }
+    };
+}
+
+warning_codes! {
+    /// The cluster has not been created yet. Run `ollin cluster create`.
+    NotCreated = "not_created",
+    /// This replica knows no leader. If the warning persists, check that two replicas can reach each other on port 7000.
+    NoLeader = "no_leader",
+    /// Duties were missed in three or more slots in a row. The message gives the latest [reason](#missed-duties).
+    MissedDuties = "missed_duties",
+    /// For 5 s, every follower that responds has been [`unable`](reference.md#fitness) to lead, so duties would stop if the
+    /// leader failed. Run `ollin doctor` on the followers' hosts.
+    NoSuccessor = "no_successor",
+    /// For 8 s, no other replica has connected to this one, although this one reaches them. Open its port 7000, or correct its
+    /// address.
+    NotReached = "not_reached",
+    /// A member is running, but this replica cannot reach it. Open the member's port, or correct its address.
+    Unreachable = "unreachable",
+    /// A member is running, but has not stored a committed log entry for 8 s. Read that member's status and log.
+    Behind = "behind",
+    /// A member's address in `cluster.json` differs from the address that the cluster uses. Run
+    /// [`ollin cluster move`](operate.md#change-an-address).
+    AddressChanged = "address_changed",
+    /// This replica is [waiting for other voters](#after-a-power-cut) after a restart. Start those voters.
+    Recovering = "recovering",
+    /// The cluster may have lost claims, so it is closing the slots that have begun, and signs nothing in them. If the warning
+    /// persists, check the clock.
+    Doubtful = "doubtful",
+    /// The signing logs of two replicas differ. The replica in the minority stops, and the majority closes the slots that have
+    /// begun and continues. [Heal](#heal-a-replica) the stopped replica now. If all replicas have stopped, the
+    /// [quorum is lost](#when-the-quorum-is-lost).
+    Diverged = "diverged",
+    /// The cluster has stopped signing for an attester, because [its key has signed elsewhere](#a-key-signs-elsewhere).
+    Frozen = "frozen",
+    /// This host's clock and the latest L1 block differ by more than a slot. Check NTP and the L1 endpoint. The skew makes
+    /// Ollin's own sequencer miss slots, but never causes a double signature.
+    ClockSkew = "clock_skew",
+    /// You have drained this replica. Run `ollin cluster drain --undo` when your work on its host is done.
+    Drained = "drained",
+    /// The network or the disk is too slow for the configured Raft [timers](reference.md#timers).
+    Timers = "timers",
+    /// The L1 node is still syncing, or has not responded since this replica started. A replica that only signs
+    /// [goes on with another replica's time](reliability.md#time-without-l1) if it can, as the message says. Otherwise it only
+    /// votes in Raft until L1 is ready.
+    L1Missing = "l1_missing",
+    /// No new L1 block has confirmed this host's clock, so the replica
+    /// [signs with another replica's time](reliability.md#time-without-l1). Check that the L1 endpoints deliver new blocks.
+    TimeBorrowed = "time_borrowed",
+    /// An L1 endpoint is failing. The [full status](reference.md#status) shows its error.
+    L1Endpoint = "l1_endpoint",
+    /// The newest block of an L1 endpoint is more than a slot ahead of this host's clock. The message gives its position in
+    /// `ETHEREUM_HOSTS`, and says [whether signing goes on](reliability.md#time-without-l1). Check the clock first. If it is
+    /// right, remove the endpoint.
+    L1EndpointAhead = "l1_endpoint_ahead",
+    /// A certificate of this replica is not valid yet or has expired. The message gives its dates. Check the host's date, or
+    /// [replace the certificate](certificates.md).
+    Certificate = "certificate",
+    /// The certificate of the cluster's authority is not valid yet or has expired. The message gives its dates. Replicas ignore
+    /// the dates of the authority's certificate, but other clients may check them. Check the host's date, or
+    /// [replace the certificate](certificates.md).
+    AuthorityCertificate = "authority_certificate",
+    /// The secret file names no node, so no node can log in. Restore
+    /// [the lines of your nodes](official-nodes.md#secrets-and-tokens).
+    SecretsRevoked = "secrets_revoked",
+    /// Within ten minutes, two node ids were stated with one login. The [full status](reference.md#status) names them. Give each
+    /// node a secret of its own.
+    SharedLogin = "shared_login",
+    /// This replica cannot read the chain from L1. Check the L1 endpoints, and the sources of blobs and of transaction traces. If
+    /// the cause is [an invalid checkpoint on L1](transactions.md#what-a-proposer-can-put-on-l1), you can only wait. For expired
+    /// blobs and a full disk, see [The archive](archive.md).
+    Archiver = "archiver",
+    /// This replica is [reading a long chain, or copying another replica's archive](archive.md). The message gives the progress
+    /// and the time left. Wait.
+    CatchingUp = "catching_up",
+    /// This replica needs [a copy of an archive](archive.md#a-copy-from-another-replica), and cannot get it now. The
+    /// [full status](reference.md#status) gives the reason. Start or upgrade another full replica, free disk space, or
+    /// [restore a backup](archive.md#restore-a-backup).
+    ArchiveCopy = "archive_copy",
+    /// This replica cannot sign for an attester. Either it lacks a native attester's key or the flag `--sequencer`, or the remote
+    /// signer does not respond or refuses requests, or the [outlet record](keys.md#the-audit) cannot be written.
+    Signer = "signer",
+    /// This replica has closed its ports for official nodes, so the nodes must use another replica. The message gives the reason.
+    PortsClosed = "ports_closed",
+    /// In the last ten minutes, this replica refused an official node's request for a reason that needs your action, such as an
+    /// attester that was never added to the cluster. The [full status](reference.md#status) has the text of the refusal.
+    OfficialRefused = "official_refused",
+    /// The leader's clock is behind the clocks of the official nodes, by the number of seconds in the message. Only the leader
+    /// shows this warning. Check NTP on the leader and on the nodes.
+    AskedEarly = "asked_early",
+    /// The self-test of the [proof verifier](transactions.md#proofs) fails, so this replica takes no new transaction from wallets
+    /// or peers. The log gives the reason. Check `BB_BINARY_PATH` and the free disk space.
+    Verifier = "verifier",
+    /// The verifier has refused twenty proofs and accepted none since the start. Check that wallets make real proofs of 4.1.2.
+    ProofsRefused = "proofs_refused",
+    /// The network has moved to a new rollup, and the cluster is still bound to the old one. Check with `ollin sequencer status`
+    /// whether your stake has moved. If it has, serve the new rollup with another cluster, which may have to
+    /// [sign for official nodes](official-nodes.md).
+    NotCanonical = "not_canonical",
+    /// The committee has members that other nodes sign for, and this replica cannot attest to their checkpoints.
+    /// [Switch p2p on](peers.md#switch-it-on). This warning is not shown on the development chain.
+    P2pOff = "p2p_off",
+    /// This replica has no p2p peer. Check [`BOOTSTRAP_NODES` or `P2P_TRUSTED_PEERS`](peers.md#find-peers), and run
+    /// `ollin doctor`.
+    NoPeers = "no_peers",
+    /// Two replicas have the same peer key, so peers treat them as one peer. Give one of the replicas
+    /// [another key](peers.md#addresses), and restart it.
+    PeerKeyShared = "peer_key_shared",
+    /// A peer in your settings [accepts only validators](peers.md#nodes-that-talk-only-to-validators) and has disconnected this
+    /// replica, which does not reconnect for an hour. Check that one of your attesters is staked, or ask the peer's operator to
+    /// add your replicas to its list of peers.
+    PeerRefused = "peer_refused",
+    /// The signing log's rules are older than version 3, so an attester is not frozen when gossip reveals a second signer of its
+    /// key. Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 3 is in force.
+    RulesForP2p = "rules_for_p2p",
+    /// The settings ask for [votes](votes.md), but the signing log's rules are older than version 4.
+    /// Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 4 is in force.
+    RulesForVotes = "rules_for_votes",
+    /// L1 has no contract at the address of the governance payload, so no signal is sent.
+    /// [Set the right address](votes.md#signal-for-a-payload), or the zero address.
+    GovernancePayload = "governance_payload",
+    /// A variable of this replica is ignored, because `nodeAdmin_setConfig` has set another value for the cluster. Unset the
+    /// variable and restart the replica, or call the method with the variable's value.
+    VotePolicy = "vote_policy",
+    /// Other users can read the keystore. Run `chmod 600` on its files.
+    KeystoreMode = "keystore_mode",
+    /// A publisher account has less than 0.1 ether. [Send ether to it](#a-publisher-runs-out-of-ether).
+    PublisherBalance = "publisher_balance",
+    /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. The signing log's rules
+    /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
+    /// L1 is down does not sign. Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 5 is in force.
+    RulesForLogins = "rules_for_logins",
+    /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. A node's secret appears
+    /// in its signer's URL, which the node logs. Replace the secret, and write its
+    /// [signer token](official-nodes.md#secrets-and-tokens) into the URL.
+    SecretInUrl = "secret_in_url",
+}
+
+impl fmt::Display for WarningCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_every_warning_code() {
+        let rows = Vec::from_iter(WarningCode::DOCUMENTED.iter().map(|(code, text)| format!("| `{code}` | {} |", text.trim())));
+        let table = format!("| Code | Meaning, and what to do |\n|---|---|\n{}", rows.join("\n"));
+        ollin_manual::assert_current("docs/trouble.md", "warnings", &table);
+    }
+
+    #[test]
+    fn every_code_is_written_and_read_as_its_name() {
+        for (code, _) in WarningCode::DOCUMENTED {
+            assert_eq!(json!(code), code.as_str());
+            assert_eq!(WarningCode::deserialize(json!(code.as_str())).unwrap(), *code);
+        }
+    }
+
+    #[test]
+    fn a_code_of_another_release_keeps_its_name() {
+        let code = WarningCode::deserialize(json!("added_later")).unwrap();
+        assert_eq!(code.to_string(), "added_later");
+        assert_eq!(json!(code), "added_later");
+    }
+}

@@ -1,0 +1,36 @@
+//! The problems in keystore files that do not prevent loading.
+
+/// A problem in the keystore files that does not prevent loading. It contains no secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeystoreWarning {
+    pub code: KeystoreWarningCode,
+    pub message: String,
+}
+
+/// The kind of a [`KeystoreWarning`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeystoreWarningCode {
+    /// A file's permissions give other users access.
+    Mode,
+    /// A file or an entry is not used.
+    Unused,
+    /// A publisher's key is at a remote signer, so the publisher cannot pay on L1.
+    Publisher,
+    /// An attester's coinbase is zero.
+    Coinbase,
+    /// An attester's fee recipient is zero.
+    Recipient,
+}
+
+impl KeystoreWarningCode {
+    /// Returns the code's name, as used in the log and in the JSON output of `ollin keys check`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Mode => "keystore_mode",
+            Self::Unused => "keystore_unused",
+            Self::Publisher => "keystore_publisher",
+            Self::Coinbase => "keystore_coinbase",
+            Self::Recipient => "keystore_recipient",
+        }
+    }
+}
