@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_costs_are_measured_with_what_is_added_and_nothing_is_left_behind() {
+    fn measuring_the_latency_lower_bound_includes_injected_delays_and_leaves_no_files() {
         let directory = tempfile::tempdir().unwrap();
         let (round_trip, sync) = (Duration::from_millis(4), Duration::from_millis(1));
         let floor = LatencyLowerBound::measure(directory.path(), round_trip, sync).unwrap();

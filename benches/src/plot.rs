@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_line_is_named_in_the_legend() {
+    fn an_svg_chart_names_every_line_in_its_legend() {
         let line = |name: &str, y| ChartLine { name: name.to_owned(), points: vec![(0.0, 0.0), (10.0, y)] };
         let svg = svg(&Labels { title: "t", x: "x", y: "y" }, &[line("first line", 5.0), line("second line", 10.0)]).unwrap();
         assert!(svg.contains("first line") && svg.contains("second line"));

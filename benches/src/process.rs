@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_has_memory_and_has_worked() {
+    fn memory_use_and_cpu_time_of_the_current_process_are_read_as_nonzero() {
         let own = std::process::id();
         let memory = memory(own).unwrap();
         assert!(memory.resident_kib > 100 && memory.peak_kib >= memory.resident_kib);

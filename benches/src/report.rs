@@ -88,14 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_takes_the_place_of_what_was_between_its_markers() {
+    fn a_report_section_replaces_the_text_between_its_marker_comments() {
         let page = "a\n<!-- x: begin -->\nold\n<!-- x: end -->\nb\n";
         assert_eq!(replaced(page, "x", "new\n").unwrap(), "a\n<!-- x: begin -->\nnew\n<!-- x: end -->\nb\n");
         assert!(replaced(page, "y", "new\n").is_err());
     }
 
     #[test]
-    fn figures_have_two_or_three_digits() {
+    fn latencies_and_ratios_are_formatted_with_two_or_three_digits() {
         assert_eq!([ms(5), ms(1234), ms(45_678), ms(345_678)], ["0.00", "1.23", "45.6", "345"]);
         assert_eq!([ratio(3, 2), ratio(45, 1), ratio(1, 0)], ["1.50", "45", "-"]);
     }

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_taken_of_the_sorted_calls_and_the_rate_of_all() {
+    fn latency_quantiles_and_throughput_are_computed_from_unsorted_samples() {
         let claim_us: Vec<u32> = (0..1000).rev().collect();
         let timed = CallLatencies { total_us: claim_us.iter().map(|us| us + 10).collect(), claim_us, elapsed_us: 500_000 };
         let figures = Figures::of(&timed).unwrap();
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_of_rounds_is_taken_figure_by_figure() {
+    fn the_median_across_benchmark_rounds_is_computed_separately_for_each_metric() {
         let round = |p50_us, per_second| {
             let quantiles = Quantiles { p50_us, p99_us: 1, p999_us: 1 };
             Figures { claim: quantiles, total: quantiles, per_second }

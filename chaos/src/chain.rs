@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roots_are_the_prefixed_message_hashes() {
+    fn the_attestation_root_is_the_eip191_hash_of_the_payload_digest() {
         let digest = B256::repeat_byte(5);
         let zero = B256::ZERO;
         let fact = ChainFact {

@@ -6,7 +6,7 @@ use ollin_fuzz::Fuzz;
 use crate::{ChainFact, OutletHistory};
 
 #[test]
-fn evidence_is_read_whole_or_refused() {
+fn parsing_fuzzed_outlet_records_never_drops_a_line_and_chain_facts_round_trip() {
     let transaction = r#"{"time_ms":6,"replica":2,"outlet":"l1","chain_id":31337,"rollup":"0x7777777777777777777777777777777777777777",
         "publisher":"0xb0b0b0b0b0b0b0b0b0b0b0b0b0b0b0b0b0b0b0b0","nonce":3,"attempt":1,"slot":7,
         "transaction":"0x0202020202020202020202020202020202020202020202020202020202020202","root":null}"#;

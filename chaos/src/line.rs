@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn every_outlet_is_read() {
+    fn keystore_gossip_and_l1_lines_of_an_outlet_record_are_parsed() {
         let line = parse(&signature()).unwrap();
         let OutletEvent::Emitted(Emitted::Signature(released)) = line.event else { panic!("no signature") };
         assert_eq!((line.time_ms, line.replica, released.key.duty.slot), (5, ReplicaId::new(2), Slot::new(7)));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_outlets_and_kinds_are_refused() {
+    fn an_outlet_line_with_an_unknown_field_outlet_or_duty_kind_is_rejected() {
         for (from, to) in [(r#""slot":7"#, r#""slot":7,"extra":1"#), ("keystore", "email"), ("block_proposal", "proposal")] {
             assert!(matches!(parse(&signature().replace(from, to)), Err(OutletLineError::Json(_))), "{to}");
         }
@@ -182,20 +182,20 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_field_is_not_taken_for_null() {
+    fn an_outlet_line_that_omits_a_nullable_field_is_rejected() {
         assert!(matches!(parse(&signature().replace(r#""index":0,"#, "")), Err(OutletLineError::Json(_))));
         assert!(matches!(parse(&TRANSACTION.replace(r#","root":null"#, "")), Err(OutletLineError::Json(_))));
     }
 
     #[test]
-    fn an_index_belongs_to_block_proposals_alone() {
+    fn an_outlet_line_needs_a_block_index_for_a_block_proposal_and_rejects_one_otherwise() {
         assert!(matches!(parse(&signature().replace(r#""index":0"#, r#""index":null"#)), Err(OutletLineError::IndexMissing)));
         let attestation = signature().replace("block_proposal", "attestation");
         assert!(matches!(parse(&attestation), Err(OutletLineError::IndexUnexpected { index: 0 })));
     }
 
     #[test]
-    fn a_short_signature_is_refused() {
+    fn an_outlet_line_with_a_64_byte_signature_is_rejected() {
         assert!(parse(&SIGNATURE.replace("SIG", &"11".repeat(64))).is_err());
     }
 }

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ten_parts_are_the_whole_without_a_repetition() {
+    fn the_ten_shards_together_contain_every_test_exactly_once() {
         let parts = (0..10).map(|part| part.to_string().parse::<TestShard>().unwrap());
         let mut all: Vec<u32> = parts.flat_map(|part| part.of(0..37)).collect();
         all.sort_unstable();
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_no_other_parts() {
+    fn a_shard_number_outside_0_to_9_is_rejected() {
         for text in ["10", "-1", "", "all"] {
             assert!(text.parse::<TestShard>().is_err(), "{text}");
         }

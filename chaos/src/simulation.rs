@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_stood_still_is_not_heard_by_one_that_was_restarted_since_it_heard_the_copy() {
+    fn invariants_hold_when_a_paused_replica_resumes_and_the_peer_that_saw_its_clone_has_restarted() {
         let cut = SimulatedFault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(880) };
         let restart = SimulatedFault::Kill { host: HostId(3), down: Duration::from_millis(10) };
         let wrong = wrong(&a_copy_that_ends_with_the_leader(&[(3000, cut), (3050, restart)]));
@@ -103,14 +103,14 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_stood_still_is_not_heard_by_one_that_was_cut_off_when_the_copy_began_to_take_part() {
+    fn invariants_hold_when_a_paused_replica_resumes_and_a_peer_was_partitioned_from_its_clone() {
         let cut = SimulatedFault::Cut { outage: Outage::Alone(HostId(3)), down: Duration::from_millis(2820) };
         let wrong = wrong(&a_copy_that_ends_with_the_leader(&[(1060, cut)]));
         assert!(wrong.is_empty(), "{wrong:?}");
     }
 
     #[test]
-    fn the_watermark_passes_what_was_signed_before_a_long_standstill() {
+    fn old_duties_are_pruned_after_the_whole_cluster_is_suspended_for_80_slots() {
         let faults = vec![(Duration::from_millis(3200), SimulatedFault::Standstill { slots: 80 })];
         let run =
             run_plan(0, &SimulationPlan { faults, ..SimulationPlan::generate(0, SimulationOptions::default()).without_faults() });
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_granted_before_a_long_standstill_is_no_second_payload_when_it_is_signed_after_it() {
+    fn signing_an_old_grant_after_a_long_cluster_suspension_violates_no_invariant() {
         let ms = Duration::from_millis;
         let (mut late, mut findings) = (0, Vec::new());
         for host in [1, 2, 3].map(HostId) {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_of_a_run_is_left_when_it_has_ended() {
+    fn a_finished_simulation_leaks_no_reference_to_its_event_recorder() {
         for seed in 0..4 {
             let plan = SimulationPlan::generate(seed, SimulationOptions::default());
             let cluster = SimulatedCluster::new(seed, &plan);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_one_course_to_the_last_frame_and_breaks_nothing() {
+    fn a_simulation_is_deterministic_for_a_seed_and_violates_no_invariant() {
         let mut signatures = 0;
         for seed in 0..4 {
             let [first, again] = [(), ()].map(|()| run(seed, SimulationOptions::default()));

@@ -164,12 +164,12 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_keep_the_rules() {
+    fn the_default_config_passes_validation() {
         assert_eq!(config().validate(), Vec::new());
     }
 
     #[test]
-    fn every_fault_is_reported_with_its_rule() {
+    fn config_validation_reports_every_invalid_value_with_its_allowed_range() {
         let mut bad = config();
         bad.heartbeat = Duration::from_millis(100);
         bad.election_timeout_max = Duration::from_millis(100);

@@ -178,7 +178,7 @@ pub(crate) fn check_sealed<T: Serialize + DeserializeOwned + PartialEq + Debug>(
 }
 
 #[test]
-fn stored_values_that_are_accepted_are_read_as_they_are_written() {
+fn fuzzed_checksummed_values_that_decode_survive_a_round_trip() {
     let vote = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
     let position = Position { term: 3, index: 9, chain: EntryHash::from_bytes([8; 32]) };
     let durable_state = DurableState { vote: Some(vote), last: Some(position) };
@@ -210,7 +210,7 @@ fn stored_values_that_are_accepted_are_read_as_they_are_written() {
 }
 
 #[test]
-fn a_stored_entry_that_is_accepted_is_spelled_as_it_was_hashed() {
+fn a_fuzzed_log_entry_is_accepted_only_in_its_canonical_encoding() {
     let before = EntryHash::from_bytes([5; 32]);
     let record = |entry: &LogEntry| entry.to_record(before, entry.chain_after(before));
     let seeds = log().iter().flat_map(|entry| [record(entry), checksummed::to_bytes(entry)]).collect::<Vec<_>>();
@@ -233,7 +233,7 @@ fn a_stored_entry_that_is_accepted_is_spelled_as_it_was_hashed() {
 }
 
 #[test]
-fn a_command_that_is_accepted_is_read_as_it_is_written() {
+fn a_fuzzed_command_that_decodes_survives_a_round_trip() {
     let envelope =
         |command| CommandEnvelope { origin: ProposalId { process: incarnation(1, u64::MAX), sequence: 3 }, command }.encode();
     Fuzz::new("command").seeds(commands().into_iter().map(envelope)).run(|bytes| {
@@ -245,7 +245,7 @@ fn a_command_that_is_accepted_is_read_as_it_is_written() {
 /// Checks that every accepted snapshot is in canonical form. Snapshots also arrive from the leader, and the same state must have
 /// the same bytes on all replicas.
 #[test]
-fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
+fn a_fuzzed_snapshot_is_accepted_only_in_its_canonical_encoding() {
     let log = log();
     let body = |count: usize| state_after(&log[..count]).encode()[33..].to_vec();
     let seeds: Vec<Vec<u8>> = (0..=log.len()).map(body).collect();
@@ -266,7 +266,7 @@ fn a_snapshot_that_is_accepted_is_spelled_as_a_replica_spells_it() {
 
 /// Checks that applying an arbitrary log never panics, and that the resulting state can be encoded and decoded again.
 #[test]
-fn no_log_leads_to_a_state_that_is_refused() {
+fn the_state_after_any_fuzzed_log_survives_encoding_and_decoding() {
     let seeds = (1..=steps().len()).map(|count| checksummed::to_bytes(&steps()[..count].to_vec()));
     Fuzz::new("history").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         let Ok(steps) = checksummed::from_bytes::<Vec<FuzzEntry>>(bytes) else { return };
@@ -299,7 +299,7 @@ fn no_log_leads_to_a_state_that_is_refused() {
 /// Fuzzes the verification of audit trail files. Each input that parses is also tried with corrected record hashes, because wrong
 /// hashes would otherwise stop it before the later checks.
 #[test]
-fn an_audit_file_is_read_as_far_as_its_chain_holds() {
+fn a_fuzzed_audit_file_that_verifies_reports_the_head_of_its_hash_chain() {
     let state = state_after(&log());
     let page = state.audit().page(0);
     let header = Header::new("00112233445566778899aabbccddeeff".to_owned(), 1, page.base).to_line();

@@ -84,7 +84,7 @@ fn sealed(body: &[u8]) -> Vec<u8> {
 /// Checks that any snapshot that decodes successfully encodes back to the same bytes. Each mutated body gets a valid checksum,
 /// because otherwise no input would get past the checksum.
 #[test]
-fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
+fn any_decoded_guard_snapshot_reencodes_to_the_same_bytes() {
     let body = |count| {
         let bytes = guard_after(&history()[..count]).encode();
         bytes[1..bytes.len() - 4].to_vec()
@@ -106,7 +106,7 @@ fn a_state_that_is_accepted_is_spelled_as_a_guard_spells_it() {
 /// Checks, for arbitrary command lists, that no duty is granted two roots and that the final state survives encoding and
 /// decoding.
 #[test]
-fn no_list_of_commands_grants_two_roots_or_leads_to_a_state_that_is_refused() {
+fn fuzzed_commands_never_grant_two_roots_for_a_duty_or_produce_an_undecodable_snapshot() {
     let seeds = (1..=history().len()).map(|count| postcard::to_allocvec(&history()[..count].to_vec()).unwrap());
     Fuzz::new("guard-commands").seeds(seeds).max_input_bytes(4096).run(|bytes| {
         let Ok(commands) = postcard::from_bytes::<Vec<GuardCommand>>(bytes) else { return };
@@ -131,7 +131,7 @@ fn no_list_of_commands_grants_two_roots_or_leads_to_a_state_that_is_refused() {
 /// Checks that an accepted interchange file survives a round trip and can be imported. A wrong checksum is repaired first, so
 /// that mutated files reach the later validation.
 #[test]
-fn an_interchange_file_that_is_accepted_has_one_meaning() {
+fn any_accepted_interchange_file_round_trips_and_can_be_imported() {
     let file = |count| Interchange::of(&guard_after(&history()[..count]), None).ok();
     let seeds: Vec<Vec<u8>> = (1..=history().len()).filter_map(file).map(|file| file.to_json().into_bytes()).collect();
     let words = [

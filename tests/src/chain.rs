@@ -271,13 +271,13 @@ mod tests {
     use alloy::primitives::b256;
 
     #[test]
-    fn the_event_is_the_one_the_contract_emits() {
+    fn the_checkpoint_proposed_event_topic_matches_the_rollup_contract() {
         let topic = b256!("6ff492bf2b4ca1b93a175167d14b3e46085b935cab3f39ca94013000799b93a0");
         assert_eq!(CheckpointProposed::SIGNATURE_HASH, topic);
     }
 
     #[test]
-    fn quantities_are_hexadecimal_strings() {
+    fn a_json_rpc_quantity_must_be_a_hex_string_that_fits_in_u64() {
         assert_eq!(parse_quantity(&json!("0x1f")).unwrap(), 31);
         assert!(parse_quantity(&json!("31")).is_err());
         assert!(parse_quantity(&json!(31)).is_err());

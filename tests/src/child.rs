@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn status_and_output_of_a_child_are_kept() {
+    async fn running_a_child_process_returns_its_exit_status_and_output() {
         let directory = tempfile::tempdir().unwrap();
         let recipe = shell(directory.path(), "echo $COLOUR; exit 7");
         let (status, output) = run(recipe, Duration::from_secs(10)).await.unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_that_ignores_the_request_to_end_is_killed() {
+    async fn a_child_process_that_ignores_sigterm_is_killed() {
         let directory = tempfile::tempdir().unwrap();
         let recipe = shell(directory.path(), "trap '' TERM; echo up; while :; do sleep 0.05; done");
         let mut child = Child::start(recipe).unwrap();

@@ -107,27 +107,27 @@ mod tests {
     }
 
     #[test]
-    fn what_is_on_l1_landed_whatever_else_happened() {
+    fn a_slot_with_a_checkpoint_on_l1_counts_as_landed_even_during_a_failover() {
         assert_eq!(verdict(Some(77), false, Some((500, 500))), SlotVerdict::Landed(77));
     }
 
     #[test]
-    fn a_quiet_slot_must_land() {
+    fn a_slot_missed_without_a_failover_counts_as_lost() {
         assert_eq!(verdict(None, false, None), SlotVerdict::Lost);
     }
 
     #[test]
-    fn an_unclaimed_slot_without_a_leader_at_the_deadline_is_not_ours() {
+    fn an_unclaimed_slot_missed_with_no_leader_at_its_deadline_is_excused() {
         assert_eq!(verdict(None, false, Some((500, 500))), SlotVerdict::Excused);
     }
 
     #[test]
-    fn a_claimed_slot_is_ours_even_so() {
+    fn a_claimed_slot_missed_with_no_leader_at_its_deadline_counts_as_lost() {
         assert_eq!(verdict(None, true, Some((500, 500))), SlotVerdict::Lost);
     }
 
     #[test]
-    fn a_leader_back_before_the_deadline_makes_the_slot_ours() {
+    fn a_missed_slot_counts_as_lost_if_a_leader_returned_before_its_deadline() {
         let deadline = CLOCK.initialize_deadline_ms(5).unwrap();
         let gaps = [LeaderlessPeriod { from_ms: deadline - 900, until_ms: deadline - 1 }];
         let facts = SlotEvidence { slot: 5, l1_block: None, claimed: false };

@@ -82,7 +82,7 @@ mod tests {
     const CLOCK: SlotClock = SlotClock { genesis_time: 1_000, slot_duration: 12, ethereum_slot_duration: 1 };
 
     #[test]
-    fn a_slot_holds_its_first_second_and_not_its_last() {
+    fn a_slot_includes_its_start_time_and_excludes_its_end_time() {
         assert_eq!(CLOCK.slot_at(999), None);
         assert_eq!(CLOCK.slot_at(1_000), Some(0));
         assert_eq!(CLOCK.slot_at(CLOCK.slot_start(7)), Some(7));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_initialize_deadline_is_that_of_the_official_timetable() {
+    fn the_slot_initialize_deadline_matches_the_official_aztec_timetable() {
         // With 1 s L1 slots, the official node's deadline is 2 s after the build start for 6 s slots, and 8 s after it for 12 s
         // slots.
         let six = SlotClock { slot_duration: 6, ..CLOCK };

@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hit_is_seen_and_forgotten() {
+    fn a_failpoint_hit_is_read_from_its_file_and_clearing_removes_all_failpoint_files() {
         let directory = tempfile::tempdir().unwrap();
         let points = Failpoints::at(directory.path().join("points")).unwrap();
         points.arm(Failpoint::BlockSigned).unwrap();

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lagging_endpoint_asks_and_answers_of_an_older_head() {
+    fn a_lagging_l1_proxy_rewrites_requests_and_responses_to_an_older_head() {
         let lag = L1ProxyMode::Lag(3);
         let mut request = call("eth_getLogs", json!([{"fromBlock": "0x1", "toBlock": "latest"}]));
         lag.rewrite_request(&mut request, 10);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn each_lie_is_told_of_its_own_matter_only() {
+    fn each_faulty_l1_proxy_mode_falsifies_the_rpc_method_it_targets() {
         let asked = call("eth_getTransactionCount", json!(["0xab", "latest"]));
         for mode in L1ProxyMode::LIES {
             assert!(mode.fake_response(&asked).is_none(), "{mode:?}");
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_transaction_is_answered_with_its_hash_and_others_with_errors() {
+    fn the_l1_proxy_returns_a_hash_for_a_dropped_tx_and_an_error_for_an_underpriced_tx() {
         let send = call("eth_sendRawTransaction", json!(["0x02"]));
         let taken = L1ProxyMode::DropSends.fake_response(&send).unwrap();
         assert_eq!(taken["result"], json!(alloy::primitives::keccak256([2])));

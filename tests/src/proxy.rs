@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_cut_ends_old_connections_and_refuses_new_ones_until_it_is_mended_and_a_delay_counts_twice() {
+    async fn the_tcp_proxy_drops_connections_while_cut_and_delays_both_directions() {
         let echo = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = echo.local_addr().unwrap().to_string();
         let mut serving = JoinSet::new();

@@ -152,13 +152,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scenario_without_a_statement_has_not_passed() {
+    fn a_scenario_without_any_checks_does_not_pass() {
         assert!(!ScenarioOutcome::new("empty", &[]).passed());
         assert!(!print_summary(&[]));
     }
 
     #[test]
-    fn one_false_statement_fails_the_scenario() {
+    fn one_failed_check_fails_the_scenario() {
         let mut outcome = ScenarioOutcome::new("slots", &["slot"]);
         outcome.check("slot 4 landed", true);
         assert!(outcome.passed());

@@ -64,13 +64,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_condition_that_never_holds_ends_at_the_deadline_and_is_named() {
+    async fn a_wait_that_times_out_names_its_condition_in_the_error() {
         let fault = until("the moon", Duration::from_millis(30), || async { None::<()> }).await.unwrap_err();
         assert!(fault.to_string().starts_with("the moon did not happen within"), "{fault}");
     }
 
     #[tokio::test]
-    async fn a_condition_that_holds_later_is_seen() {
+    async fn a_wait_polls_until_its_condition_holds_and_returns_the_value() {
         let mut looks = 0;
         let seen = until("a third look", Duration::from_secs(5), || {
             looks += 1;

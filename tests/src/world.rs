@@ -815,7 +815,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_command_said_last_is_told_from_what_was_said_before() {
+    fn the_last_json_object_is_extracted_from_mixed_command_output() {
         let output = "a warning\n{\n  \"n\": {\n  \"of\": 1 }\n}\nanother\n{\"n\":2}\nthe end\n";
         assert_eq!(last_json(output), Some(serde_json::json!({ "n": 2 })));
         assert_eq!(last_json("{\"n\":1}\n"), Some(serde_json::json!({ "n": 1 })));

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_names_one_call_and_its_effect() {
+    fn a_parsed_disk_fault_matches_only_the_specified_file_operation() {
         let fault = InjectedDiskFault::parse("data/1/:write:wal:7:full").unwrap();
         assert_eq!(fault.effect, DiskFaultEffect::Torn(libc::ENOSPC));
         assert!(fault.matches("write", "data/1/raft/000004.log") && fault.is_at(7) && !fault.is_at(8));

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_peak_is_counted_and_not_the_sum() {
+    fn the_allocator_reports_peak_memory_use_rather_than_total_allocations() {
         let peak = peak_bytes(|| {
             for _ in 0..10 {
                 drop(std::hint::black_box(vec![0u8; 1000]));

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_edge_is_new_once_for_each_class_of_its_count() {
+    fn an_edge_counts_as_new_coverage_once_per_hit_count_bucket() {
         static COUNTERS: [AtomicU8; 100] = [const { AtomicU8::new(0) }; 100];
         let count = |edges: &[usize], times| edges.iter().for_each(|edge| COUNTERS[*edge].store(times, Ordering::Relaxed));
         count(&[1], 1);

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_input_and_others_differ() {
+    fn mutated_inputs_are_reproducible_varied_and_within_the_size_limit() {
         let start = vec![b"{\"a\":12}".to_vec(), vec![0; 64]];
         let mutant = |stream| {
             let mut input = start[0].clone();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_input_is_changed_too() {
+    fn mutating_an_empty_input_never_panics() {
         for stream in 0..1000 {
             mutate(&mut Random::new(1, stream), &mut Vec::new(), &[], &[], 10);
         }

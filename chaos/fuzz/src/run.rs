@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decoder_that_believes_a_length_is_found_and_its_input_shortened() {
+    fn the_fuzzer_finds_an_unchecked_length_prefix_and_minimizes_the_input() {
         let fuzz = Fuzz::new("test-length").seeds([b"\x00\x00\x00\x04abcd and more behind it".to_vec()]);
         let found = failure(fuzz, |bytes| {
             let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return };
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decoder_that_reserves_what_is_announced_is_found() {
+    fn the_fuzzer_detects_an_oversized_allocation_from_an_untrusted_length() {
         let fuzz = Fuzz::new("test-reserve").seeds([b"\x00\x00\x00\x04abcd".to_vec()]);
         let found = failure(fuzz, |bytes| {
             let Some((length, _)) = bytes.split_first_chunk::<4>() else { return };
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decoder_that_reads_another_spelling_is_found() {
+    fn the_fuzzer_detects_a_decoder_that_accepts_a_non_canonical_encoding() {
         let found = failure(Fuzz::new("test-spelling").seeds([b"17".to_vec()]), |bytes| {
             let Some(number) = std::str::from_utf8(bytes).ok().and_then(|text| text.parse::<u64>().ok()) else { return };
             assert_eq!(number.to_string().as_bytes(), bytes);
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_holds_is_run_to_the_end() {
+    fn fuzzing_a_correct_target_finishes_without_a_failure() {
         Fuzz::new("test-holds").seeds([vec![1, 2, 3]]).run(|bytes| assert!(bytes.len() <= 16 << 10));
     }
 }

@@ -64,14 +64,14 @@ mod tests {
     }
 
     #[test]
-    fn nodes_may_share_attestations_and_build_different_slots() {
+    fn two_nodes_may_build_different_slots_and_attest_to_each_others_slots() {
         let history =
             [("a", 1, block(0)), ("b", 2, block(0)), ("a", 1, block(1)), ("a", 1, CHECKPOINT), ("b", 1, DutyKind::Attestation)];
         assert_eq!(judged(&history), []);
     }
 
     #[test]
-    fn a_second_builder_and_a_block_after_the_checkpoint_are_found() {
+    fn a_second_builder_in_a_slot_or_a_block_after_the_checkpoint_is_a_violation() {
         for second in [block(0), block(1), CHECKPOINT] {
             assert!(matches!(judged(&[("a", 1, block(0)), ("b", 1, second)])[..], [Violation::TwoBuilders { .. }]));
         }

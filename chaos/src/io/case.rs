@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lying_sync_loses_what_was_told_after_it_and_only_a_whole_power_cut_takes_the_anchor() {
+    fn a_faked_fsync_loses_acknowledged_data_and_only_a_host_power_cut_erases_the_anchor_file() {
         let changes = changes();
         for (crash, anchors) in [(Crash::LyingSync, 0), (Crash::LyingSyncDisk, 1)] {
             let left = crash.image_after(&before(5), &changes, 5);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_write_leaves_its_half_and_a_lost_one_nothing() {
+    fn a_crash_during_a_write_keeps_half_the_bytes_if_torn_and_none_otherwise() {
         let changes = changes();
         let log = |crash: Crash| crash.image_after(&before(4), &changes, 4).image.files["data/1/4.log"].clone();
         assert_eq!(log(Crash::Kill), b"");
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_write_alone_is_missing_after_its_sync() {
+    fn a_crash_loses_a_write_delayed_past_its_fsync_but_keeps_later_writes() {
         let mut changes = changes();
         changes.insert(5, FileChange { number: 5, ..change(Operation::Write, "data/1/4.log", "more") });
         for (crash, anchors) in [(Crash::LateWrite, 0), (Crash::LateWriteDisk, 1)] {
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_is_as_it_was_until_a_late_write_comes() {
+    fn file_operations_are_counted_up_to_the_delayed_write_or_to_the_end_if_there_is_none() {
         let mut changes = changes();
         assert_eq!(count_before_delayed_write(&changes), changes.len());
         changes.insert(3, change(Operation::Write, EVENT_FILE, "delayed 1 2\n"));
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn points_are_numbered_by_operation_and_kind_and_only_the_subjects_count() {
+    fn fault_points_cover_only_the_replica_under_test_and_are_numbered_per_operation_and_file_kind() {
         let points = points(&changes());
         assert_eq!(points.len(), 7);
         let specs: Vec<&str> = points[&5].iter().map(|call| call.spec.as_str()).collect();

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn small_files_are_changed_in_every_byte_and_others_replicas_in_none() {
+    fn bit_flips_cover_every_byte_of_small_files_and_skip_other_replicas() {
         let flips = flips(&image(), 1_000, 1);
         let of = |path: &str, anchored| {
             let bytes = flips.iter().filter(|flip| flip.path == path && flip.anchored == anchored).map(|flip| flip.byte);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_snapshot_is_changed_in_every_byte_and_a_large_one_from_end_to_end() {
+    fn bit_flips_cover_every_byte_of_a_small_snapshot_and_spread_over_a_large_snapshot() {
         let bytes = |length, most| bits(length, most, 1).into_iter().map(|bit| bit.byte).collect::<Vec<_>>();
         assert_eq!(bytes(5, 600), [0, 1, 2, 3, 4]);
         assert!(bytes(0, 600).is_empty());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_records_length_can_look_like_a_torn_end() {
+    fn only_a_bit_flip_in_a_wal_record_length_can_look_like_a_torn_write() {
         let image = image();
         let torn = |byte| {
             let flip = BitFlip { path: "data/1/raft/000004.log".to_owned(), byte, bit: 0, anchored: true };
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flip_changes_one_bit_and_may_take_the_anchor_away() {
+    fn an_unanchored_bit_flip_changes_one_bit_and_deletes_the_anchor_file() {
         let mut changed = image();
         BitFlip { path: "data/1/raft/000004.log".to_owned(), byte: 7, bit: 1, anchored: false }.apply(&mut changed);
         assert_eq!(changed.files["data/1/raft/000004.log"][7], b'a' ^ 2);

@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_durable_with_their_file_and_names_with_their_directory() {
+    fn file_contents_are_durable_after_a_file_sync_and_names_after_a_directory_sync() {
         let mut changes = begun();
         let lost = |changes: &[FileChange]| content(&disk(changes).after_power_cut(UnsyncedData::Lost), "data/1/a");
         for known in 0..changes.len() {
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_dirty_when_a_sync_failed_is_never_durable() {
+    fn dirty_bytes_of_a_failed_fsync_are_not_persisted_by_a_later_fsync() {
         let mut changes = begun();
         changes.push(write("data/1/a", 0, "Z"));
         changes.push(FileChange { succeeded: false, ..change(Operation::Sync, "data/1/a") });
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_write_leaves_the_others_and_a_torn_one_its_first_half() {
+    fn a_lost_write_does_not_affect_other_writes_and_a_torn_write_keeps_its_first_half() {
         let mut disk = disk(&begun());
         disk.lose(&write("data/1/a", 0, "ZZ"));
         disk.apply(&write("data/1/a", 4, "e"));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_write_leaves_what_it_wrote_and_a_failed_rename_nothing() {
+    fn a_failed_write_keeps_its_partial_bytes_and_a_failed_rename_changes_nothing() {
         let mut changes = begun();
         changes.push(FileChange { succeeded: false, ..write("data/1/a", 4, "e") });
         let target = Some("data/1/b".to_owned());

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_journal_is_read_up_to_the_record_that_was_cut() {
+    fn journal_parsing_ignores_a_truncated_last_record_and_rejects_malformed_records() {
         let text = b"ok write data/1/4.log 7 3\na\nc\nfailed rename a 0 0 b\n\nok write x 0 9\ncut";
         let changes = parse(text).unwrap();
         assert_eq!(changes.len(), 2);

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_claim_is_a_violation_unless_the_disk_lied_and_the_replica_asks() {
+    fn a_lost_claim_is_a_violation_unless_the_disk_faked_a_sync_and_the_replica_starts_recovery() {
         let granted = [grant(0), grant(1)];
         let judge = |held: StoreSummary, disk| check_store(&InspectionResult::Held(held), &granted, None, disk);
         assert_eq!(judge(held(0..2), DiskReliability::Honest), DiskFaultVerdict::Continues);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_that_somebody_was_told_of_is_held() {
+    fn losing_or_changing_a_raft_vote_that_was_already_sent_is_a_violation() {
         let judge =
             |term, disk| check_store(&InspectionResult::Held(held(0..2)), &[], Some(SentVote { term, candidate: 2 }), disk);
         assert_eq!(judge(3, DiskReliability::Honest), DiskFaultVerdict::Continues);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn another_root_is_always_a_violation() {
+    fn a_stored_root_that_was_never_granted_is_a_violation_even_on_a_faulty_disk() {
         let mut other = StoreSummary { proven: false, ..held(0..2) };
         other.roots.insert(1, B256::repeat_byte(9));
         assert!(is_violation(&check_store(
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_may_not_make_a_store_unusable_and_a_refusal_names_the_case() {
+    fn a_store_may_refuse_to_open_only_on_a_faulty_disk_and_must_state_the_cause() {
         let refused = |message: &str| InspectionResult::Refused { message: message.to_owned() };
         assert!(is_violation(&check_store(&refused("damaged"), &[], None, DiskReliability::Honest)));
         assert_eq!(
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_changes_nothing_or_is_refused_or_cuts_a_torn_end_that_is_not_believed() {
+    fn data_loss_from_a_bit_flip_is_a_violation_unless_it_looks_torn_and_triggers_recovery() {
         let before = held(0..2);
         let cut = StoreSummary { last: Some((3, 8)), ..held(0..1) };
         let judge = |held: &StoreSummary, may_cut| check_bit_flip(&InspectionResult::Held(held.clone()), &before, may_cut);
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_snapshot_is_refused_by_its_name() {
+    fn accepting_a_damaged_snapshot_or_refusing_it_without_the_cause_is_a_violation() {
         let refused = |message: &str| check_damaged_snapshot(&InspectionResult::Refused { message: message.to_owned() });
         assert!(matches!(
             refused("the stored snapshot is damaged: the checksum does not match"),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_ends_in_order_or_with_the_error_that_it_got() {
+    fn a_disk_fault_run_must_finish_cleanly_or_stop_with_the_injected_io_error() {
         let stopped =
             |message: &str| [RunEvent::Ended(RunOutcome::Stopped { how: "fatal".to_owned(), message: message.to_owned() })];
         let named = check_run_end(&stopped("cannot sync: Input/output error"), Some("signal 6"), Some("Input/output error"));

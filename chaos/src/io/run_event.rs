@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_is_read_back_and_a_line_that_was_cut_is_not() {
+    fn run_events_round_trip_as_text_and_a_truncated_last_line_is_ignored() {
         let grant = RecordedGrant {
             number: 7,
             root: SigningRoot::new(B256::repeat_byte(3)),
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn every_claim_of_a_life_has_a_duty_of_its_own() {
+    fn each_claim_number_in_a_scripted_run_maps_to_a_distinct_duty() {
         let duties: std::collections::BTreeSet<Duty> = (0..100).map(duty_of_claim).collect();
         assert_eq!(duties.len(), 100);
     }

@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mishap_is_read_as_it_is_written() {
+    fn a_scripted_fault_round_trips_as_text_and_malformed_text_is_rejected() {
         let delay = Delay { late: DelayedPhase::Write, sync: 3, ms: 1_500 };
         let all = [
             ScriptedFault::Late(delay),

@@ -121,13 +121,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_that_differ_in_places_and_numbers_are_one() {
+    fn paths_and_numbers_in_an_error_message_are_replaced_with_placeholders() {
         let one = without_values("cannot open the store in /tmp/x/raft: entry 12 of 300");
         assert_eq!(one, "cannot open the store in PATH entry N of N");
     }
 
     #[test]
-    fn a_violation_is_counted_and_shown() {
+    fn the_disk_fault_tally_counts_and_prints_a_violation() {
         let mut tally = DiskFaultTally::default();
         let made =
             |verdict| FaultResult { role: SubjectRole::Leader, fault: "torn".to_owned(), place: "at 3".to_owned(), verdict };

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn compiled_tests_are_found_among_cargos_messages() {
+    fn test_binaries_are_located_from_cargo_json_output() {
         let text = r#"
             noise
 {"reason":"compiler-artifact","manifest_path":"/w/slashing-guard/Cargo.toml","target":{"kind":["lib"],"name":"ollin_guard"},"profile":{"test":false},"executable":null}

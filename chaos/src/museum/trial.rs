@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_red_for_the_named_reason_is_caught() {
+    fn a_planted_fault_counts_as_caught_only_if_the_test_fails_with_the_expected_message() {
         let trial = |passed, output: &str| Trial { passed, output: output.to_owned() };
         assert!(TrialOutcome::of(trial(false, "seed 3: S1: two roots"), "S1:").is_caught());
         assert!(!TrialOutcome::of(trial(true, "S1:"), "S1:").is_caught());
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_begins_with_the_panic() {
+    fn the_details_of_a_caught_fault_start_at_the_panic_message() {
         let said = "running 1 test\n\nthread 'x' panicked at a.rs:1:2:\nassertion failed\ntest x ... FAILED";
         assert!(TrialOutcome::Caught(said.to_owned()).details().starts_with("thread 'x' panicked"));
     }

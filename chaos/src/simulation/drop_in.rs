@@ -54,7 +54,7 @@ fn run(seed: u64) -> DropInRun {
 }
 
 #[test]
-fn signing_outlasts_faults_of_l1_and_no_duty_has_two_roots_or_two_builders() {
+fn drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot() {
     for seed in SEEDS {
         let DropInRun { granted, must_sign } = run(seed);
         let mut roots = BTreeMap::new();

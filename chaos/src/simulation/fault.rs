@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_outage_cuts_what_it_says() {
+    fn each_kind_of_network_outage_cuts_exactly_the_expected_links() {
         let hosts = [1, 2, 3].map(HostId);
         let cut = |outage: Outage| {
             let pairs = hosts.iter().flat_map(|from| hosts.iter().map(move |to| (*from, *to)));

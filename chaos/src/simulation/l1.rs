@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_attempts_the_dearer_one_is_mined_in_whatever_order_they_arrive() {
+    fn the_simulated_l1_mines_the_tx_with_double_the_fee_regardless_of_arrival_order() {
         for order in [[0, 1], [1, 0]] {
             let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
             for number in order {
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nonce_waits_for_those_before_it_and_a_spent_one_is_not_taken() {
+    fn the_simulated_l1_mines_in_nonce_order_and_ignores_a_used_nonce() {
         let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         l1.arrive(&world, attempt(1, 0, 1));
         assert_eq!(mined(&l1, &world), [0_u32; 0]);
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_reorg_takes_back_has_no_receipt_until_it_is_mined_again() {
+    fn a_simulated_reorg_reverts_the_receipt_nonce_and_checkpoint_of_a_transaction() {
         let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         let one = attempt(0, 0, 1);
         while l1.receipt(HOST, transaction_hash(&one)).is_none() {
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_in_trouble_sees_less_or_is_lied_to_and_others_are_not() {
+    fn a_simulated_l1_endpoint_fault_affects_only_the_targeted_host() {
         let (world, l1) = (SimulatedWorld::new(1), SimulatedL1::new(TrueTime::default()));
         l1.arrive(&world, attempt(0, 0, 1));
         (0..10).for_each(|_| drop(l1.make_block(&world)));

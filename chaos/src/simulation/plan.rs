@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_with_one_forgetful_disk_and_with_more_are_drawn_and_none_where_disks_are_to_be_honest() {
+    fn fault_plans_lose_data_on_zero_one_or_several_disks_unless_disk_loss_is_disabled() {
         let forgetful = |seed, honest_disks| {
             let plan = SimulationPlan::generate(seed, SimulationOptions { honest_disks });
             plan.faults.iter().filter_map(|(_, fault)| forgets(fault)).collect::<std::collections::BTreeSet<_>>().len()

@@ -25,7 +25,7 @@ fn chaos_judge(directory: &Path, more: &[&str]) -> Output {
 }
 
 #[test]
-fn the_binary_ends_with_0_on_a_clean_run_and_with_1_on_a_violation() {
+fn chaos_judge_exits_with_0_on_a_clean_run_and_1_on_a_violation() {
     let clean = written(&DoctoredRun::clean());
     let judged_with = |wakes: &str| {
         let file = clean.path().join("wakes.json");
@@ -47,7 +47,7 @@ fn the_binary_ends_with_0_on_a_clean_run_and_with_1_on_a_violation() {
 }
 
 #[test]
-fn evidence_that_cannot_be_read_is_no_clean_run() {
+fn chaos_judge_exits_with_2_on_missing_or_unreadable_input() {
     let empty = written(&DoctoredRun { files: vec![], ..DoctoredRun::clean() });
     assert_eq!(chaos_judge(empty.path(), &[]).status.code(), Some(2), "nothing recorded");
 

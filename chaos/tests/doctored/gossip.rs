@@ -27,7 +27,7 @@ fn with_follower(time_ms: u64, root: B256) -> DoctoredRun {
 }
 
 #[test]
-fn a_follower_may_gossip_from_the_millisecond_in_which_the_leader_has_signed() {
+fn gossiping_a_signature_is_a_violation_before_the_leader_signed_but_not_after() {
     let judgement = with_follower(120, attestation_root()).judge();
     assert_eq!(judgement.violations, []);
     assert_eq!((judgement.counts.signatures, judgement.counts.gossiped), (6, 1));
@@ -41,20 +41,20 @@ fn a_gossiped_second_root_is_an_equivocation() {
 }
 
 #[test]
-fn gossip_of_a_duty_that_no_keystore_signed_is_found() {
+fn gossip_for_a_duty_that_no_keystore_signed_is_a_violation() {
     let run = with_follower(300, attestation_root()).edited(1, 1, "slot", json!(SLOT + 1));
     assert!(matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]));
 }
 
 #[test]
-fn gossip_of_other_signature_bytes_is_found_even_if_the_signer_varies() {
+fn gossiping_unrecorded_signature_bytes_is_a_violation_even_with_a_nondeterministic_signer() {
     let mut run = with_follower(300, attestation_root()).edited(1, 1, "signature", json!(format!("0x{}", "11".repeat(65))));
     run.signer = SignerKind::Varying;
     assert!(matches!(run.judge().violations[..], [Violation::UnreleasedGossip { .. }]));
 }
 
 #[test]
-fn the_records_of_followers_alone_are_judged_for_one_root() {
+fn equivocation_is_detected_from_the_gossip_records_of_followers_alone() {
     let roots_violated = |second_root| {
         let files = vec![("a", vec![gossip(2, 300, attestation_root())]), ("b", vec![gossip(3, 300, second_root)])];
         one_root(&DoctoredRun { files, ..DoctoredRun::clean() }.read().unwrap(), SignerKind::Deterministic)
@@ -64,7 +64,7 @@ fn the_records_of_followers_alone_are_judged_for_one_root() {
 }
 
 #[test]
-fn a_gossip_line_does_not_stand_in_for_a_keystore_line() {
+fn a_gossip_record_does_not_count_as_proof_that_the_keystore_signed() {
     let run =
         with_follower(120, attestation_root()).without(|line| line["outlet"] == "keystore" && line["kind"] == "attestation");
     let violations = run.judge().violations;
@@ -73,7 +73,7 @@ fn a_gossip_line_does_not_stand_in_for_a_keystore_line() {
 }
 
 #[test]
-fn a_replica_that_woke_may_gossip_what_its_successor_has_signed() {
+fn a_replica_resumed_from_a_pause_may_gossip_signatures_made_by_another_replica() {
     let mut run = with_follower(300, attestation_root());
     run.wakes.push(Wake { replica: ReplicaId::new(3), woke_at_ms: 50, until_ms: None });
     assert_eq!(run.judge().violations, []);

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::run::*;
 
 #[test]
-fn a_clean_run_passes_and_is_counted() {
+fn a_clean_run_has_no_violations_and_reports_correct_event_counts() {
     let judgement = DoctoredRun::clean().judge();
     assert_eq!(judgement.violations, []);
     let counts = judgement.counts;
@@ -31,7 +31,7 @@ fn two_roots_for_one_duty_in_one_file_are_caught() {
 }
 
 #[test]
-fn another_attester_slot_index_rollup_or_chain_is_another_duty() {
+fn different_roots_are_allowed_if_attester_slot_index_rollup_or_chain_differ() {
     let other = signature(2, 250, "block_proposal", B256::repeat_byte(9));
     for (field, value) in
         [("attester", json!(ROLLUP)), ("slot", json!(8)), ("index", json!(1)), ("rollup", json!(ALICE)), ("chain_id", json!(1))]
@@ -43,7 +43,7 @@ fn another_attester_slot_index_rollup_or_chain_is_another_duty() {
 }
 
 #[test]
-fn two_signatures_of_one_root_are_caught_from_a_deterministic_signer_only() {
+fn two_signatures_of_one_root_are_a_violation_only_for_a_deterministic_signer() {
     let mut line = signature(2, 250, "attestation", attestation_root());
     line["signature"] = json!(format!("0x{}", "55".repeat(65)));
     let mut run = DoctoredRun::clean().with(2, line);
@@ -53,7 +53,7 @@ fn two_signatures_of_one_root_are_caught_from_a_deterministic_signer_only() {
 }
 
 #[test]
-fn a_bundle_sent_before_anybody_signed_it_is_caught() {
+fn sending_a_bundle_to_l1_before_it_is_signed_is_a_violation() {
     let run = DoctoredRun::clean().without(|line| line["kind"] == "attestations_and_signers");
     let violations = run.judge().violations;
     assert_eq!(violations.iter().filter(|found| matches!(found, Violation::UnsignedBundle { .. })).count(), 3);
@@ -70,7 +70,7 @@ fn a_bundle_sent_before_anybody_signed_it_is_caught() {
 }
 
 #[test]
-fn a_bundle_signed_before_the_checkpoint_or_the_own_attestation_is_caught() {
+fn signing_a_bundle_without_a_prior_checkpoint_proposal_or_attestation_is_a_violation() {
     for kind in ["checkpoint_proposal", "attestation"] {
         let violations = DoctoredRun::clean().without(|line| line["kind"] == kind).judge().violations;
         assert!(violations.iter().any(|found| matches!(found, Violation::Premature { .. })), "{kind}: {violations:?}");
@@ -78,7 +78,7 @@ fn a_bundle_signed_before_the_checkpoint_or_the_own_attestation_is_caught() {
 }
 
 #[test]
-fn a_checkpoint_signed_after_its_bundle_does_not_excuse_it() {
+fn signing_a_bundle_first_is_a_violation_even_if_its_checkpoint_is_signed_later() {
     let mut run = DoctoredRun::clean();
     run.files[0].1.swap(0, 3);
     let violations = run.judge().violations;
@@ -87,13 +87,13 @@ fn a_checkpoint_signed_after_its_bundle_does_not_excuse_it() {
 }
 
 #[test]
-fn a_signature_of_another_bundle_does_not_excuse_the_one_that_was_sent() {
+fn sending_an_unsigned_bundle_is_a_violation_even_if_another_bundle_was_signed() {
     let run = DoctoredRun::clean().edited(2, 4, "root", json!(B256::repeat_byte(9)));
     assert!(run.judge().violations.iter().any(|found| matches!(found, Violation::UnsignedBundle { .. })));
 }
 
 #[test]
-fn a_torn_last_line_is_tolerated_and_counted() {
+fn a_truncated_last_line_of_an_outlet_record_is_skipped_and_counted() {
     let run = DoctoredRun::clean();
     let text = run.text_of(0);
     for cut in [1, 2, 50, text.lines().last().map_or(0, str::len)] {
@@ -105,7 +105,7 @@ fn a_torn_last_line_is_tolerated_and_counted() {
 }
 
 #[test]
-fn a_torn_line_in_the_middle_is_an_error() {
+fn a_truncated_line_in_the_middle_of_an_outlet_record_is_an_error() {
     let text = DoctoredRun::clean().text_of(0);
     let end_of_first = text.find('\n').unwrap();
     let torn = [&text[..end_of_first - 20], &text[end_of_first..]].concat();
@@ -117,7 +117,7 @@ fn a_torn_line_in_the_middle_is_an_error() {
 }
 
 #[test]
-fn a_finished_last_line_that_is_no_outlet_line_is_an_error() {
+fn a_complete_but_invalid_last_line_of_an_outlet_record_is_an_error() {
     for text in ["{}\n", "{\"outlet\":\"keystore\"}\n", "\u{fffd}\n"] {
         assert!(
             matches!(OutletHistory::default().add_record("a", text.as_bytes()), Err(EvidenceReadError::Line { line: 1, .. })),

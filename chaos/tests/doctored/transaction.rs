@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::run::*;
 
 #[test]
-fn one_attempt_as_two_transactions_is_caught_across_replicas() {
+fn two_replicas_sending_different_transactions_for_one_l1_attempt_is_a_violation() {
     let run = DoctoredRun::clean().edited(2, 3, "transaction", json!(B256::repeat_byte(0xef)));
     let violations = run.judge().violations;
     let [Violation::TwoTransactions { first, second, first_origin, second_origin, .. }] = &violations[..] else {
@@ -16,20 +16,20 @@ fn one_attempt_as_two_transactions_is_caught_across_replicas() {
 }
 
 #[test]
-fn one_transaction_as_two_attempts_is_caught() {
+fn one_l1_transaction_recorded_under_two_attempt_numbers_is_a_violation() {
     let run = DoctoredRun::clean().with(2, transaction(2, 250, 2, BUMP));
     assert!(matches!(run.judge().violations[..], [Violation::TwoAttempts { .. }]));
 }
 
 #[test]
-fn one_attempt_for_two_slots_is_caught() {
+fn one_l1_attempt_recorded_with_and_without_a_bundle_root_is_a_violation() {
     let mut line = transaction(2, 250, 1, BUMP);
     line["root"] = json!(null);
     assert!(matches!(DoctoredRun::clean().with(2, line).judge().violations[..], [Violation::TwoDescriptions { .. }]));
 }
 
 #[test]
-fn a_later_attempt_for_an_earlier_slot_is_caught() {
+fn a_replacement_l1_transaction_for_an_earlier_slot_is_a_violation() {
     let mut cancellation = transaction(2, 250, 2, B256::repeat_byte(0xe2));
     cancellation["root"] = json!(null);
     assert_eq!(
@@ -42,7 +42,7 @@ fn a_later_attempt_for_an_earlier_slot_is_caught() {
 }
 
 #[test]
-fn the_same_number_at_another_nonce_or_publisher_is_another_attempt() {
+fn an_l1_attempt_number_may_be_reused_at_another_nonce_or_publisher() {
     for (field, value) in [("nonce", json!(4)), ("publisher", json!(Address::repeat_byte(0xb1)))] {
         let mut line = transaction(2, 250, 0, B256::repeat_byte(0xe5));
         line[field] = value;
@@ -51,7 +51,7 @@ fn the_same_number_at_another_nonce_or_publisher_is_another_attempt() {
 }
 
 #[test]
-fn slots_are_compared_within_one_nonce_only() {
+fn an_l1_transaction_at_a_later_nonce_may_be_for_an_earlier_slot() {
     let mut line = transaction(2, 250, 0, B256::repeat_byte(0xe5));
     line["nonce"] = json!(4);
     line["slot"] = json!(SLOT - 1);

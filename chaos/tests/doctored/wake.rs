@@ -18,13 +18,13 @@ fn woken_until(line: Value, until_ms: Option<u64>) -> Vec<Violation> {
 }
 
 #[test]
-fn what_somebody_emitted_before_may_be_repeated_after_a_pause() {
+fn a_replica_resumed_from_a_pause_may_repeat_earlier_signatures_and_transactions() {
     assert_eq!(woken(signature(1, 310, "attestation", attestation_root())), []);
     assert_eq!(woken(transaction(1, 310, 1, BUMP)), []);
 }
 
 #[test]
-fn a_new_signature_after_a_pause_is_caught() {
+fn a_new_signature_from_a_replica_resumed_from_a_pause_is_a_violation() {
     let mut line = signature(1, 310, "attestation", B256::repeat_byte(8));
     line["slot"] = json!(SLOT + 1);
     let violations = woken(line);
@@ -33,13 +33,13 @@ fn a_new_signature_after_a_pause_is_caught() {
 }
 
 #[test]
-fn a_new_transaction_after_a_pause_is_caught() {
+fn a_new_transaction_from_a_replica_resumed_from_a_pause_is_a_violation() {
     let violations = woken(transaction(1, 310, 2, B256::repeat_byte(0xe2)));
     assert!(matches!(violations[..], [Violation::NewAfterWake { .. }]), "{violations:?}");
 }
 
 #[test]
-fn what_another_replica_emits_later_does_not_excuse_the_woken_one() {
+fn a_new_transaction_after_a_pause_is_a_violation_even_if_another_replica_sends_it_later() {
     let late = transaction(2, 320, 2, B256::repeat_byte(0xe2));
     let mut run = DoctoredRun::clean().with(1, transaction(1, 310, 2, B256::repeat_byte(0xe2))).with(2, late);
     run.wakes.push(Wake { replica: ReplicaId::new(1), woke_at_ms: 300, until_ms: None });
@@ -47,7 +47,7 @@ fn what_another_replica_emits_later_does_not_excuse_the_woken_one() {
 }
 
 #[test]
-fn lines_before_the_wake_after_its_window_and_of_others_are_not_its_concern() {
+fn the_pause_invariant_checks_only_the_resumed_replica_within_its_time_window() {
     let new = |time_ms| transaction(1, time_ms, 2, B256::repeat_byte(0xe2));
     assert_eq!(woken(new(299)), []);
     assert_eq!(woken_until(new(401), Some(400)), []);

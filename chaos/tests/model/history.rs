@@ -27,7 +27,7 @@ pub(crate) fn kept<T: FromStr<Err = CounterexampleParseError>>(place: &str) -> B
 }
 
 #[test]
-fn every_switch_that_breaks_something_has_its_history() {
+fn every_rule_removal_that_violates_a_property_has_a_saved_counterexample() {
     let histories = kept::<Counterexample>("");
     for switch in RuleExperiment::ALL {
         let history = histories.get(&switch.name()).map(|script| (script.without.as_slice(), script.violates));
@@ -36,7 +36,7 @@ fn every_switch_that_breaks_something_has_its_history() {
 }
 
 #[test]
-fn a_history_violates_its_property_without_its_rules_and_is_not_possible_with_any_of_them() {
+fn each_counterexample_violates_its_property_only_if_all_its_listed_rules_are_disabled() {
     let histories = kept::<Counterexample>("");
     assert!(!histories.is_empty());
     for (name, script) in histories {
@@ -54,14 +54,14 @@ fn a_history_violates_its_property_without_its_rules_and_is_not_possible_with_an
 }
 
 #[test]
-fn a_history_is_written_as_it_is_read() {
+fn every_saved_counterexample_survives_printing_and_parsing() {
     for (name, script) in kept::<Counterexample>("") {
         assert_eq!(script.to_string().parse(), Ok(script), "{name}");
     }
 }
 
 #[test]
-fn a_file_that_is_no_history_is_refused() {
+fn a_malformed_counterexample_file_is_rejected_with_a_specific_error() {
     let read = |text: &str| text.parse::<Counterexample>().unwrap_err();
     assert_eq!(read("violates: S1 one root\n"), CounterexampleParseError::Missing("world: ..."));
     assert_eq!(read("world: quiet\n"), CounterexampleParseError::Missing("violates: ..."));

@@ -6,7 +6,7 @@ use crate::history::kept;
 use crate::world::CHECK_TIMEOUT;
 
 #[test]
-fn no_state_on_the_way_to_l1_breaks_s4_and_a_checkpoint_lands() {
+fn the_l1_publishing_model_is_safe_in_every_state_and_can_publish_a_checkpoint() {
     for world in LedgerConfig::SHORT {
         let outcome = exhaust(world, &[]);
         println!("model: {world}: {} states, depth {}, {:?}", outcome.states, outcome.depth, outcome.elapsed);
@@ -19,7 +19,7 @@ fn no_state_on_the_way_to_l1_breaks_s4_and_a_checkpoint_lands() {
 }
 
 #[test]
-fn every_rule_about_l1_has_its_history() {
+fn every_l1_publishing_rule_has_a_saved_counterexample() {
     let histories = kept::<LedgerCounterexample>("l1");
     assert_eq!(EXPERIMENTS.map(|switch| switch.rules), LedgerRule::ALL.each_ref().map(std::slice::from_ref));
     for switch in EXPERIMENTS {
@@ -29,7 +29,7 @@ fn every_rule_about_l1_has_its_history() {
 }
 
 #[test]
-fn a_history_on_the_way_to_l1_breaks_s4_without_its_rule_and_not_with_it() {
+fn each_l1_counterexample_violates_its_property_only_if_its_rule_is_disabled() {
     for (name, script) in kept::<LedgerCounterexample>("l1") {
         assert_eq!(script.play(&script.without), Ok(true), "{name}");
         let played = script.play(&[]);

@@ -17,7 +17,7 @@ const ROOTS: [(&str, SigningRoot); 2] =
 const SIGNATURES: [(&str, B256); 2] = [("S1", B256::repeat_byte(0x31)), ("S2", B256::repeat_byte(0x32))];
 
 #[test]
-fn the_state_machine_answers_as_the_histories_say() {
+fn the_state_machine_returns_the_expected_reply_to_every_scripted_command() {
     let mut differing = Vec::new();
     for (name, text) in files("state") {
         let mut replica = StandaloneState::default();

@@ -9,7 +9,7 @@ use ollin_chaos::model::{ModelConfig, ModelRule, RuleExperiment, exhaust};
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
-fn no_state_of_any_short_world_breaks_a_property_and_in_each_something_is_signed() {
+fn each_quick_signing_log_model_is_safe_in_every_state_and_can_reach_a_signature() {
     for world in ModelConfig::SHORT {
         let outcome = exhaust(world, Default::default());
         println!("model: {world}: {} states, depth {}, {:?}", outcome.states, outcome.depth, outcome.elapsed);
@@ -22,7 +22,7 @@ fn no_state_of_any_short_world_breaks_a_property_and_in_each_something_is_signed
 }
 
 #[test]
-fn the_chain_of_contents_alone_can_be_missed_only_while_no_leader_leads_by_memory() {
+fn disabling_only_the_log_hash_chain_violates_no_model_property() {
     let expected = |rules: &[ModelRule]| RuleExperiment::ALL.into_iter().find(|switch| switch.rules == rules);
     let chain = expected(&[ModelRule::ChainedContents]).unwrap();
     assert!(chain.search().violation.is_none());
@@ -30,7 +30,7 @@ fn the_chain_of_contents_alone_can_be_missed_only_while_no_leader_leads_by_memor
 }
 
 #[test]
-fn every_rule_can_be_dropped_by_a_switch() {
+fn every_model_rule_has_an_experiment_that_disables_only_that_rule() {
     for rule in ModelRule::ALL {
         assert!(RuleExperiment::ALL.iter().any(|switch| switch.rules == [rule]), "{rule}");
         assert_eq!(rule.name().parse(), Ok(rule));

@@ -234,7 +234,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn packing_reads_back_and_any_other_length_is_refused(signed in prop::collection::vec(any::<bool>(), 0..70), cut in 1usize..90) {
+        fn packed_attestations_round_trip_and_a_wrong_length_is_rejected(signed in prop::collection::vec(any::<bool>(), 0..70), cut in 1usize..90) {
             let entries: Vec<_> = signed.iter().zip(0u8..).map(|(signed, seed)| entry(*signed, seed)).collect();
             let packed = CommitteeAttestations::pack(&entries);
             prop_assert_eq!(packed.unpack(entries.len()).unwrap(), entries.clone());
@@ -257,14 +257,14 @@ mod tests {
     }
 
     #[test]
-    fn two_thirds_and_one_are_needed() {
+    fn a_committee_quorum_is_two_thirds_of_the_members_plus_one() {
         let expected = [(1, 1), (2, 2), (3, 3), (4, 3), (24, 17), (48, 33)];
         assert!(expected.into_iter().all(|(members, needed)| required_signatures(members) == needed));
         assert_eq!(required_signatures(usize::MAX), usize::MAX / 3 * 2 + 1);
     }
 
     #[test]
-    fn a_malformed_signature_is_a_fault_of_its_place() {
+    fn a_malformed_attestation_signature_is_reported_with_its_committee_index() {
         let committee = [Address::repeat_byte(0), Address::repeat_byte(1)];
         let mut packed = CommitteeAttestations::pack(&[entry(false, 0), entry(true, 1)]);
         packed.signatures_or_addresses[20] = 0;
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_alone_are_insufficient() {
+    fn unsigned_committee_entries_do_not_count_towards_the_attestation_quorum() {
         let committee = [Address::repeat_byte(0), Address::repeat_byte(1)];
         let packed = CommitteeAttestations::pack(&[entry(false, 0), entry(false, 1)]);
         let root = SigningRoot::new(B256::ZERO);

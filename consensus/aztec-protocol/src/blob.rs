@@ -202,12 +202,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_blob_with_an_element_above_the_curve_s_modulus_has_no_commitment() {
+    fn a_blob_with_an_element_above_the_bls_modulus_has_no_kzg_commitment() {
         assert_eq!(Blob::from_bytes(&[0xff; BLOB_BYTES]).unwrap().commitment(), Err(BlobCodecError::Kzg));
     }
 
     #[test]
-    fn noise_is_no_checkpoint_and_a_changed_one_reads_as_it_stands() {
+    fn checkpoint_blob_fields_decode_unless_an_end_marker_is_overwritten() {
         let end = BlockEnd {
             marker: BlockEndMarker { num_txs: 0, block_number: crate::units::BlockNumber::new(3), timestamp: 9 },
             state: BlockEndState {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_that_is_not_canonical_is_refused_also_in_the_padding() {
+    fn a_non_canonical_field_element_is_rejected_even_in_blob_padding() {
         let mut bytes = vec![0; BLOB_BYTES];
         bytes[BLOB_BYTES - FIELD_BYTES] = 0xff;
         let blob = Blob::from_bytes(&bytes).unwrap();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn blobs_of_another_length_and_seven_blobs_are_refused() {
+    fn the_blob_codec_rejects_a_wrong_blob_length_empty_input_and_more_than_six_blobs() {
         assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES - 1]), Err(BlobCodecError::Length(BLOB_BYTES - 1)));
         assert_eq!(Blob::from_bytes(&[0; BLOB_BYTES + 1]), Err(BlobCodecError::Length(BLOB_BYTES + 1)));
         assert_eq!(blobs_from_fields(&[]), Err(BlobCodecError::Empty));
@@ -257,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn blob_input_reads_back_and_no_other_length_does(commitments in prop::collection::vec(prop::collection::vec(any::<u8>(), 48), 1..8), extra in 1usize..60) {
+        fn blob_commitments_round_trip_and_truncated_or_extended_input_is_rejected(commitments in prop::collection::vec(prop::collection::vec(any::<u8>(), 48), 1..8), extra in 1usize..60) {
             let commitments: Vec<_> = commitments.into_iter().map(|bytes| BlobCommitment::new(bytes.try_into().unwrap())).collect();
             let encoded = encode_blob_input(&commitments).unwrap();
             prop_assert_eq!(decode_blob_input(&encoded).unwrap(), commitments);

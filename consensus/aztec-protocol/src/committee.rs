@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_committee_larger_than_the_set_is_refused_and_an_empty_one_has_no_proposer() {
+    fn a_committee_cannot_exceed_the_validator_set_and_an_empty_committee_has_no_proposer() {
         assert_eq!(sample_committee(U256::ZERO, 3, 4), Err(SampleTooLarge { size: 4, validators: 3 }));
         assert_eq!(proposer_index(Epoch::new(1), Slot::new(1), U256::ZERO, 0), None);
     }

@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_modulus_is_refused_and_its_predecessor_accepted() {
+    fn the_largest_accepted_field_element_is_the_modulus_minus_one() {
         assert_eq!(Fr::from_be_bytes(&MODULUS), Err(FieldError::NotCanonical(MODULUS)));
         let mut last = MODULUS;
         last[31] -= 1;
@@ -226,14 +226,14 @@ mod tests {
     }
 
     #[test]
-    fn a_field_element_of_another_length_is_refused() {
+    fn a_field_element_that_is_not_32_bytes_long_is_rejected() {
         assert_eq!(Fr::try_from_slice(&[0; 31]), Err(FieldError::Length(31)));
         assert_eq!(Fr::try_from_slice(&[0; 33]), Err(FieldError::Length(33)));
         assert!("0x12".parse::<Fr>().is_err());
     }
 
     #[test]
-    fn integers_and_addresses_sit_at_the_low_end() {
+    fn integers_and_addresses_occupy_the_low_bytes_of_a_field_element() {
         assert_eq!(Fr::from_u64(0x0102).to_u256(), U256::from(0x0102));
         assert_eq!(Fr::from_u128(u128::MAX).to_u256(), U256::from(u128::MAX));
         assert_eq!(Fr::from_u64(u64::MAX).to_u64(), Some(u64::MAX));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sum_wraps_at_the_modulus() {
+    fn a_sum_of_field_elements_wraps_at_the_modulus() {
         let mut last = MODULUS;
         last[31] -= 1;
         let last = Fr::from_be_bytes(&last).unwrap();
@@ -252,7 +252,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_encoding_reads_back_and_only_canonical_ones_are_read(bytes in any::<[u8; 32]>()) {
+        fn field_elements_round_trip_in_every_encoding_and_non_canonical_bytes_are_rejected(bytes in any::<[u8; 32]>()) {
             match Fr::from_be_bytes(&bytes) {
                 Ok(element) => {
                     prop_assert_eq!(Fr::from_ark(element.to_ark()), element);

@@ -56,7 +56,7 @@ fn fields(bytes: &[u8]) -> Vec<Fr> {
 }
 
 #[test]
-fn block_headers_are_read_as_they_are_hashed() {
+fn any_decoded_block_header_is_valid_and_reencodes_to_the_same_bytes() {
     Fuzz::new("block-header").seeds(each("state.json", "blockHeaders", |vector| bytes(&vector["bytes"]))).run(|bytes| {
         let Ok(header) = BlockHeader::from_bytes(bytes) else { return };
         assert_eq!(header.to_bytes().as_slice(), bytes);
@@ -65,7 +65,7 @@ fn block_headers_are_read_as_they_are_hashed() {
 }
 
 #[test]
-fn checkpoint_headers_are_read_as_they_are_hashed() {
+fn any_decoded_checkpoint_header_reencodes_to_the_same_bytes_and_hash() {
     Fuzz::new("checkpoint-header").seeds(each("state.json", "checkpointHeaders", |vector| bytes(&vector["bytes"]))).run(
         |bytes| {
             let Ok(header) = CheckpointHeader::from_bytes(bytes) else { return };
@@ -76,7 +76,7 @@ fn checkpoint_headers_are_read_as_they_are_hashed() {
 }
 
 #[test]
-fn a_stored_payload_has_one_spelling_and_its_root_can_be_computed() {
+fn any_decoded_duty_payload_reencodes_to_the_same_bytes_and_has_a_stable_signing_root() {
     Fuzz::new("duty-payload").seeds(crate::payload::samples().iter().map(DutyPayload::encode)).run(|bytes| {
         let Ok(payload) = DutyPayload::decode(bytes) else { return };
         assert_eq!(payload.encode(), bytes);
@@ -86,7 +86,7 @@ fn a_stored_payload_has_one_spelling_and_its_root_can_be_computed() {
 }
 
 #[test]
-fn calldata_of_propose_that_is_read_is_written_alike() {
+fn any_decoded_propose_call_survives_encoding_and_decoding() {
     let l1 = vectors("l1.json");
     let seeds = ["propose1", "propose2"].map(|name| bytes(&l1[name]["proposeCalldata"]));
     // The call has four dynamically sized arguments, and crafted calldata can make all of them point at the same bytes.
@@ -102,7 +102,7 @@ fn calldata_of_propose_that_is_read_is_written_alike() {
 }
 
 #[test]
-fn calldata_of_aggregate3_that_is_read_is_written_alike() {
+fn any_decoded_aggregate3_call_survives_encoding_and_decoding() {
     let call = |bytes| BundledCall { target: MULTICALL3, allow_failure: true, calldata: vec![7; bytes] };
     let seeds = [vec![], vec![call(0)], vec![call(33), call(64), call(5)]].map(|calls| encode_aggregate3(&calls));
     Fuzz::new("aggregate3").seeds(seeds).run(|bytes| {
@@ -116,7 +116,7 @@ fn calldata_of_aggregate3_that_is_read_is_written_alike() {
 
 /// Fuzzes the unpacking of attestations. The first input byte is the committee size, and the second is the length of the bitmap.
 #[test]
-fn packed_attestations_are_unpacked_as_they_are_packed() {
+fn any_unpacked_attestations_repack_to_the_same_signatures_and_addresses() {
     let seed = |vector: &Value| {
         let (bitmap, entries) = (bytes(&vector["signatureIndices"]), bytes(&vector["signaturesOrAddresses"]));
         let members = u8::try_from(vector["committee"].as_array().unwrap().len()).unwrap_or(u8::MAX);
@@ -138,7 +138,7 @@ fn packed_attestations_are_unpacked_as_they_are_packed() {
 }
 
 #[test]
-fn a_checkpoint_that_is_read_from_blob_fields_has_those_fields() {
+fn any_decoded_checkpoint_reencodes_to_the_same_blob_fields() {
     let seeds = each("state.json", "blobDecoding/cases", |case| words(&case["fields"]));
     Fuzz::new("checkpoint-fields").seeds(seeds).run(|bytes| {
         let fields = fields(bytes);
@@ -152,7 +152,7 @@ fn a_checkpoint_that_is_read_from_blob_fields_has_those_fields() {
 }
 
 #[test]
-fn a_transaction_that_is_read_from_blob_fields_has_those_fields() {
+fn any_decoded_transaction_reencodes_to_the_same_blob_fields() {
     let seeds = each("state.json", "txEffects", |vector| words(&vector["blobFields"]));
     Fuzz::new("transaction-fields").seeds(seeds).max_input_bytes(48 << 10).run(|bytes| {
         let fields = fields(bytes);
@@ -171,7 +171,7 @@ fn assert_effect_round_trip(transaction: crate::blob::TxFields) {
 }
 
 #[test]
-fn a_transaction_effect_is_read_as_it_is_written() {
+fn any_decoded_tx_effect_reencodes_to_the_same_bytes() {
     let seeds = each("state.json", "txEffects", |vector| bytes(&vector["bytes"]));
     Fuzz::new("transaction-effect").seeds(seeds).max_input_bytes(200 << 10).run(|bytes| {
         let Ok(effect) = TxEffect::from_bytes(bytes) else { return };
@@ -182,7 +182,7 @@ fn a_transaction_effect_is_read_as_it_is_written() {
 
 /// Fuzzes the round trip between blobs and fields. The input is the start of a blob, and the rest is filled with zeros.
 #[test]
-fn blobs_give_the_fields_that_they_were_made_of() {
+fn fields_decoded_from_any_blob_reencode_to_the_same_blob() {
     let seeds = each("state.json", "blobDecoding/cases", |case| words(&case["fields"]));
     Fuzz::new("blob").seeds(seeds).bytes_per_byte(1024).max_input_bytes(4096).run(|bytes| {
         assert!(Blob::from_bytes(bytes).is_err(), "{} bytes", bytes.len());
@@ -195,7 +195,7 @@ fn blobs_give_the_fields_that_they_were_made_of() {
 }
 
 #[test]
-fn blob_commitments_of_propose_are_read_as_they_are_written() {
+fn any_decoded_blob_commitments_reencode_to_the_same_bytes() {
     let l1 = vectors("l1.json");
     let seeds = [bytes(&l1["realBlob"]["blobInput"]), [vec![2], vec![9; 96]].concat()];
     Fuzz::new("blob-input").seeds(seeds).run(|bytes| {
@@ -205,7 +205,7 @@ fn blob_commitments_of_propose_are_read_as_they_are_written() {
 }
 
 #[test]
-fn signatures_are_read_in_all_forms_as_they_are_written() {
+fn any_decoded_signature_round_trips_in_every_encoding() {
     let signature = |vector: &Value| bytes(&vector["signature"]["hex65"]);
     let seeds = [each("p2p.json", "checkpointProposals", signature), each("p2p.json", "blockProposals", signature)].concat();
     let root = SigningRoot::new(B256::repeat_byte(7));
@@ -230,7 +230,7 @@ fn signatures_are_read_in_all_forms_as_they_are_written() {
 }
 
 #[test]
-fn fields_are_read_as_they_are_written() {
+fn any_decoded_field_element_round_trips_as_bytes_and_as_text() {
     Fuzz::new("field").seeds([vec![1; 32], b"0x0000000000000000000000000000000000000000000000000000000000000001".to_vec()]).run(
         |bytes| {
             if let Ok(field) = Fr::try_from_slice(bytes) {
@@ -244,13 +244,13 @@ fn fields_are_read_as_they_are_written() {
 }
 
 #[test]
-fn packed_votes_are_read_as_they_are_written() {
+fn any_unpacked_slashing_votes_repack_to_the_same_bytes() {
     let seeds = each("p2p.json", "slashingVotes", |vector| bytes(&vector["votes"]));
     Fuzz::new("votes").seeds(seeds).run(|bytes| assert_eq!(pack_votes(&unpack_votes(bytes)), bytes));
 }
 
 #[test]
-fn calls_of_votes_are_read_or_refused() {
+fn decoding_fuzzed_governance_and_slashing_vote_calls_never_panics() {
     let calls = |section| each("l1.json", section, |vector| bytes(&vector["calldata"]));
     let seeds = [calls("governanceSignal"), calls("slashVotes")].concat();
     Fuzz::new("vote-call").seeds(seeds).max_input_bytes(1024).run(|bytes| {
@@ -264,7 +264,7 @@ fn calls_of_votes_are_read_or_refused() {
 /// Fuzzes the deserialization of a stored `ChainState`. Any input must either be rejected or give trees whose roots can be
 /// computed.
 #[test]
-fn stored_trees_are_read_as_they_are_written() {
+fn any_decoded_chain_state_round_trips_and_has_one_archive_leaf_per_block() {
     Fuzz::new("chain-state").seeds([postcard::to_allocvec(&ChainState::genesis()).unwrap()]).max_input_bytes(2048).run(|bytes| {
         let Ok(state) = postcard::from_bytes::<ChainState>(bytes) else { return };
         let written = postcard::to_allocvec(&state).unwrap();

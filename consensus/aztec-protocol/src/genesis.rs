@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_switches_are_told_by_the_root_and_addresses_are_not() {
+    fn genesis_flags_can_be_inferred_from_the_archive_root_but_prefunded_addresses_cannot() {
         let funded = GenesisSettings { prefund_addresses: vec![Fr::from_u64(7)], ..GenesisSettings::TEST_ACCOUNTS };
         let found = |deployed: &GenesisSettings, given: &GenesisSettings| {
             Genesis::find_by_root(Genesis::new(deployed).unwrap().archive().root, given).map(|(_, settings)| settings)
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_twice_or_too_many_of_them_are_refused() {
+    fn genesis_rejects_duplicate_or_too_many_prefunded_addresses() {
         let known: Fr = SPONSORED_FPC.parse().unwrap();
         let twice = GenesisSettings { sponsored_fpc: true, prefund_addresses: vec![known], ..GenesisSettings::default() };
         assert_eq!(Genesis::new(&twice), Err(GenesisError::FundedTwice(known)));

@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_that_are_hashed_together_have_their_own_hashes() {
+    fn batched_poseidon2_hashing_equals_hashing_each_list_separately() {
         fn check<const N: usize>() {
             let large = |number| poseidon2_hash(&[Fr::from_u64(number as u64)]);
             let lists: Vec<[Fr; N]> = (0..17).map(|list| std::array::from_fn(|place| large(list * N + place))).collect();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_sponge_takes_nothing_more_and_keeps_its_state() {
+    fn a_blob_sponge_rejects_fields_beyond_its_capacity_and_keeps_its_state() {
         let mut sponge = SpongeBlob::new();
         sponge.absorb(&vec![Fr::ZERO; 24_575]).unwrap();
         let before = sponge.squeeze();

@@ -23,7 +23,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn block_headers_read_back_from_any_canonical_bytes(noise in prop::collection::vec(any::<u8>(), BLOCK_HEADER_BYTES)) {
+        fn any_canonical_block_header_survives_decoding_and_encoding(noise in prop::collection::vec(any::<u8>(), BLOCK_HEADER_BYTES)) {
             let bytes = canonical(&noise, &[0, 36, 72, 108, 144, 180, 212, 244, 312, 376, 408]);
             let header = BlockHeader::from_bytes(&bytes).unwrap();
             prop_assert_eq!(header.to_bytes().to_vec(), bytes);
@@ -33,7 +33,7 @@ mod tests {
         }
 
         #[test]
-        fn checkpoint_headers_read_back_from_any_canonical_bytes(noise in prop::collection::vec(any::<u8>(), CHECKPOINT_HEADER_BYTES)) {
+        fn a_checkpoint_header_round_trips_and_a_slot_over_32_bits_is_rejected(noise in prop::collection::vec(any::<u8>(), CHECKPOINT_HEADER_BYTES)) {
             let mut bytes = canonical(&noise, &[0, 32, 64, 96, 128, 220, 284]);
             bytes[160..188].fill(0);
             let header = CheckpointHeader::from_bytes(&bytes).unwrap();
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_without_a_wire_form_is_noticed() {
+    fn a_block_header_whose_slot_exceeds_32_bits_fails_validation() {
         let mut header = BlockHeader::default();
         header.global_variables.slot = crate::units::Slot::new(1 << 32);
         assert_eq!(header.check(), Err(HeaderError::TooLarge { what: "slot", number: 1 << 32 }));

@@ -84,7 +84,7 @@ mod tests {
     /// selectors come from `RollupAbi` in npm @aztec/l1-artifacts 4.1.2, and the publisher's tests show that the real contract
     /// accepts the calls.
     #[test]
-    fn each_fault_is_answered_by_its_own_call() {
+    fn invalid_and_insufficient_attestations_each_select_the_matching_invalidation_call() {
         let of = |fault: &AttestationFault| {
             let committee = vec![Address::repeat_byte(1); 4];
             Invalidation::for_fault(fault, CheckpointNumber::new(7), CommitteeAttestations::default(), committee)

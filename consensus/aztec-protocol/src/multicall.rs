@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_that_share_bytes_are_refused_before_they_are_copied() {
+    fn aggregate3_calldata_with_overlapping_entries_is_rejected() {
         let calls = vec![BundledCall { target: MULTICALL3, allow_failure: true, calldata: vec![7; 320] }; 3];
         let mut encoded = encode_aggregate3(&calls);
         // The offsets of the three entries follow the selector and the array header. The test makes all three point at the first
@@ -98,14 +98,14 @@ mod tests {
     }
 
     #[test]
-    fn another_selector_is_no_bundle() {
+    fn aggregate3_decoding_rejects_a_wrong_or_missing_selector() {
         assert!(matches!(decode_aggregate3(&[0; 68]), Err(MulticallError::Selector)));
         assert!(matches!(decode_aggregate3(&[]), Err(MulticallError::Selector)));
     }
 
     proptest! {
         #[test]
-        fn bundles_read_back_and_no_cut_one_does(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..80), 1..4)) {
+        fn aggregate3_calls_round_trip_and_truncated_calldata_is_rejected(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..80), 1..4)) {
             let calls: Vec<_> = bodies
                 .into_iter()
                 .map(|calldata| BundledCall { target: MULTICALL3, allow_failure: true, calldata })
@@ -118,7 +118,7 @@ mod tests {
         }
 
         #[test]
-        fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn decoding_random_aggregate3_calldata_never_panics(noise in prop::collection::vec(any::<u8>(), 0..300)) {
             let _ = decode_aggregate3(&[AGGREGATE3_SELECTOR.as_slice(), &noise].concat());
         }
     }

@@ -169,7 +169,7 @@ mod tests {
     /// Checks the EIP-712 digest of each type against the value that the JavaScript library viem computed for the version 6
     /// rollup on mainnet.
     #[test]
-    fn the_digests_of_version_6_are_those_of_its_own_library() {
+    fn the_eip712_digests_of_aztec_version_6_match_those_computed_by_viem() {
         let rollup = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
         let expected = [
             b256!("b91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"),

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn single_and_grouped_permutations_equal_those_of_the_library() {
+    fn single_and_batched_poseidon2_permutations_match_the_reference_library() {
         let edges = [U256::ZERO, U256::ONE, U256::MAX >> 3, MODULUS - U256::ONE];
         let mut states: Vec<Poseidon2State> = (0..256).map(|choice| [0, 2, 4, 6].map(|bits| edges[choice >> bits & 3])).collect();
         // Each iteration permutes the results of the previous iteration, with a different group size.

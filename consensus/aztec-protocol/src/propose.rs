@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_out_of_range_are_refused_by_name() {
+    fn decoding_a_propose_call_names_the_field_that_is_out_of_range() {
         let calldata = ProposeCall {
             args: ProposeArgs::default(),
             attestations: CommitteeAttestations::default(),
@@ -306,7 +306,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn calls_read_back(
+        fn a_propose_call_survives_encoding_and_decoding(
             archive in any::<u64>(), modifier in -100i64..=100, slot in any::<u32>(), lengths in (0usize..70, 0usize..70, 0usize..5, 0usize..70), v in any::<u8>(),
         ) {
             let header = CheckpointHeader { slot: Slot::new(slot.into()), total_mana_used: Fr::from_u64(archive), ..CheckpointHeader::default() };
@@ -322,7 +322,7 @@ mod tests {
         }
 
         #[test]
-        fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..900)) {
+        fn decoding_random_propose_calldata_never_panics(noise in prop::collection::vec(any::<u8>(), 0..900)) {
             let _ = ProposeCall::decode(&[PROPOSE_SELECTOR.as_slice(), &noise].concat());
         }
     }

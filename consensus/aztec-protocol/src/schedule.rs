@@ -79,21 +79,21 @@ mod tests {
     }
 
     #[test]
-    fn there_is_no_slot_before_genesis_and_none_without_a_duration() {
+    fn a_timestamp_has_no_slot_before_genesis_or_if_the_slot_duration_is_zero() {
         assert_eq!(MAINNET.slot_at(999), None);
         assert_eq!(MAINNET.slot_at(1000), Some(Slot::new(0)));
         assert_eq!(Schedule { slot_duration: 0, ..MAINNET }.slot_at(2000), None);
     }
 
     #[test]
-    fn epochs_are_runs_of_slots() {
+    fn a_mainnet_epoch_spans_32_consecutive_slots() {
         assert_eq!(MAINNET.epoch_of(Slot::new(31)), Epoch::new(0));
         assert_eq!(MAINNET.epoch_of(Slot::new(32)), Epoch::new(1));
         assert_eq!(MAINNET.epoch_start(Epoch::new(2)), Slot::new(64));
     }
 
     #[test]
-    fn absurd_slots_saturate() {
+    fn the_end_time_of_the_largest_slot_saturates_instead_of_overflowing() {
         assert_eq!(MAINNET.slot_end(Slot::new(u64::MAX)), u64::MAX);
     }
 }

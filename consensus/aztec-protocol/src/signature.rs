@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_refuses_another_length() {
+    fn every_signature_encoding_rejects_input_of_the_wrong_length() {
         for length in (0..68).chain([69, 200]) {
             assert!(Signature::from_wire68(&vec![0x1b; length]).is_err());
         }
@@ -241,21 +241,21 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_order_is_the_greatest_s() {
+    fn a_signature_with_s_above_half_the_curve_order_is_rejected() {
         assert!(Signature::new(B256::ZERO, HALF_ORDER, 27).is_ok());
         let above = B256::from(alloy_primitives::U256::from_be_bytes(HALF_ORDER.0) + alloy_primitives::U256::from(1));
         assert_eq!(Signature::new(B256::ZERO, above, 27), Err(SignatureError::HighS));
     }
 
     #[test]
-    fn a_recovery_word_above_a_byte_is_not_taken_for_its_low_byte() {
+    fn a_signature_v_value_above_255_is_rejected_instead_of_truncated() {
         let mut wire = sample().to_wire68();
         wire[66] = 1;
         assert_eq!(Signature::from_wire68(&wire), Err(SignatureError::RecoveryByte(0x11c)));
     }
 
     #[test]
-    fn a_zero_signature_has_no_signer() {
+    fn signer_recovery_fails_for_an_all_zero_signature() {
         let zero = Signature::new(B256::ZERO, B256::ZERO, 27).unwrap();
         assert!(matches!(recover(&SigningRoot::new(B256::ZERO), &zero), Err(SignatureError::Unrecoverable(_))));
     }
@@ -269,7 +269,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_form_reads_back(r in any::<[u8; 32]>(), mut s in any::<[u8; 32]>(), v in 27u8..=28) {
+        fn a_signature_round_trips_in_every_encoding(r in any::<[u8; 32]>(), mut s in any::<[u8; 32]>(), v in 27u8..=28) {
             s[0] &= 0x3f;
             let signature = Signature::new(r.into(), s.into(), v).unwrap();
             prop_assert_eq!(Signature::from_wire68(&signature.to_wire68()).unwrap(), signature);

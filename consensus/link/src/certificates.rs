@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn each_replica_gets_its_files_and_only_the_operator_the_ca_key() {
+    fn each_replica_gets_its_certificate_files_but_not_the_ca_key() {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("cluster");
         let cluster = create(&out, &replicas()).unwrap();
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_overwritten_and_bad_addresses_are_refused() {
+    fn creating_certificates_refuses_existing_files_bad_addresses_and_duplicate_ids() {
         let directory = tempfile::tempdir().unwrap();
         create(directory.path(), &replicas()).unwrap();
         assert!(matches!(create(directory.path(), &replicas()), Err(CertificatesError::Exists { .. })));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_replica_is_listed_with_the_first_ones_and_names_are_not_given_twice() {
+    fn extending_the_cluster_file_adds_a_replica_unless_its_id_or_address_is_taken() {
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path();
         let first = create(out, &replicas()).unwrap();

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_as_it_was_written() {
+    fn a_cluster_file_loads_with_or_without_a_byte_order_mark() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("cluster.json");
         std::fs::write(&path, serde_json::to_vec(&file()).unwrap()).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_ids_and_shared_entries_are_refused() {
+    fn a_cluster_file_with_malformed_ids_or_duplicate_or_no_replicas_is_refused() {
         let mut bad = file();
         bad.cluster_id.pop();
         assert!(matches!(bad.cluster_id_bytes(), Err(ClusterFileError::ClusterId { .. })));

@@ -25,7 +25,7 @@ fn a_cluster_file_that_is_accepted_has_distinct_members() {
 }
 
 #[test]
-fn an_envelope_is_read_as_it_is_written() {
+fn a_decoded_service_envelope_encodes_to_the_same_bytes() {
     Fuzz::new("envelope").seeds([vec![7; 17], vec![1; 40]]).run(|bytes| {
         let read = ServiceEnvelope::decode(&Bytes::copy_from_slice(bytes));
         assert_eq!(read.map(|envelope| envelope.encode()).as_deref(), Some(bytes).filter(|bytes| bytes.len() > 16));

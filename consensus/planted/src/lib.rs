@@ -362,7 +362,7 @@ mod tests {
     use super::Fault;
 
     #[test]
-    fn no_two_faults_share_a_name() {
+    fn planted_faults_have_unique_names() {
         let names: BTreeSet<_> = Fault::ALL.iter().map(|fault| fault.name()).collect();
         assert_eq!(names.len(), Fault::ALL.len());
     }

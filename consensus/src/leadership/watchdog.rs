@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_stops_grants_and_ten_end_the_process() {
+    fn a_disk_counts_as_stalled_after_one_second_and_as_lost_after_ten() {
         let of = |ms| verdict(Duration::from_millis(ms), Duration::from_millis(ms));
         assert_eq!([of(0), of(1_000)], [DiskHealth::Well; 2]);
         assert_eq!([of(1_001), of(10_000)], [DiskHealth::Stalled; 2]);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_was_stopped_has_not_waited_for_its_disk() {
+    fn a_process_pause_does_not_count_towards_declaring_the_disk_lost() {
         let seconds = Duration::from_secs;
         let woke = waited(Duration::ZERO, seconds(24), seconds(24));
         assert_eq!((woke, verdict(seconds(24), woke)), (MAX_COUNTED_POLL_INTERVAL, DiskHealth::Stalled));

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_alone_grants_nothing_the_own_state_must_bind_the_very_root() {
+    fn a_grant_requires_the_local_state_to_bind_the_claimed_signing_root() {
         let granted = grants(&bound(), false, &[asked(1)], vec![GRANTED]).unwrap();
         assert_eq!(granted[0].as_ref().map(|grant| *grant.root()), Ok(asked(1).root));
         assert_eq!(grants(&bound(), false, &[asked(2)], vec![GRANTED]), None, "another root is bound");
@@ -234,7 +234,7 @@ mod tests {
     /// Checks that no grant is made if the slot is closed or the attester is frozen after the claim is applied, but before its
     /// verdict is turned into a grant. In both cases another payload may have been signed for the duty.
     #[test]
-    fn nothing_is_granted_that_was_closed_or_frozen_after_the_claim() {
+    fn a_grant_is_refused_if_the_slot_is_closed_or_the_attester_frozen_after_the_claim() {
         let refused = |later| grants(&bound_and([later]), false, &[asked(1)], vec![GRANTED]).unwrap().remove(0).err();
         let closed = refused(GuardCommand::Close { slot: Slot::new(9) });
         assert!(matches!(closed, Some(Refusal::Closed { .. })), "granted in a closed slot");
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_granted_while_a_closing_is_demanded() {
+    fn no_claim_is_granted_while_a_demand_to_close_slots_is_pending() {
         assert_eq!(grants(&bound(), true, &[asked(1)], vec![GRANTED]), None, "its slot may be about to be closed");
     }
 }

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_closed_covers_every_slot_that_a_claim_was_admitted_for() {
+    fn the_last_slot_to_close_exceeds_all_known_slots_and_needs_a_fresh_horizon() {
         let (horizon, now, none) = (ClaimHorizon::default(), Instant::now(), Slot::new(0));
         assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), None, "without a clock nothing is closed");
         horizon.set(Slot::new(10), now);

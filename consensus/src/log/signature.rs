@@ -144,7 +144,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_the_attesters_own_signature_of_the_granted_root_is_taken() {
+    fn a_signature_verifies_only_for_the_granted_attester_and_signing_root() {
         let payload = Arc::new(attestation(7, 1));
         let root = payload.signing_root();
         let taken = |attester, signature| {

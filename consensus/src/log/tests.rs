@@ -29,7 +29,7 @@ use crate::store::directory::DirectoryError;
 use cluster::{Cluster, FLOOR, SECOND, attestation, bundle, duty_of, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_claim_is_granted_a_repeated_one_granted_again_and_another_root_refused_with_the_bound_payload() {
+async fn a_bound_duty_is_granted_again_for_the_same_root_and_refused_for_another() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
@@ -76,7 +76,7 @@ async fn many_duties_and_payloads_are_claimed_in_one_entry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_one_that_released() {
+async fn a_new_cluster_refuses_new_claims_up_to_the_last_slot_of_an_imported_history() {
     let old = Cluster::created().await;
     let leader = old.leader().await;
     let signed = attestation(10, 1);
@@ -135,7 +135,7 @@ async fn a_cluster_that_imports_signs_nothing_at_or_below_the_stop_line_of_the_o
 /// Checks that a cluster creation that was interrupted by a reboot of the machines continues only after the roll call. Without
 /// the roll call, the creating replica would vote for itself in a term in which it may already have voted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
+async fn cluster_creation_resumed_after_a_reboot_waits_for_the_other_replicas() {
     let mut cluster = Cluster::started().await;
     let first = cluster.log(1);
     first.bind(cluster::binding(), Instant::now() + SECOND * 20).await.unwrap();
@@ -164,7 +164,7 @@ async fn a_creation_that_goes_on_after_a_restart_waits_for_the_roll_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn elections_under_a_creation_only_delay_it() {
+async fn cluster_creation_completes_despite_repeated_elections() {
     let old = Cluster::created().await;
     let deadline = Instant::now() + SECOND * 5;
     for attester in cluster::binding().attesters.keys() {
@@ -202,7 +202,7 @@ async fn elections_under_a_creation_only_delay_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_largest_import_reaches_every_replica() {
+async fn an_import_of_the_maximum_number_of_duties_reaches_every_replica() {
     use ollin_guard::limit::{MAX_CLAIMS, MAX_IMPORTED_DUTIES};
     use ollin_guard::{Claim, DutyKind, Guard, GuardCommand};
     use ollin_protocol::units::{BlockIndex, SigningRoot};
@@ -235,7 +235,7 @@ async fn the_largest_import_reaches_every_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn five_hundred_attesters_attest_by_one_entry_of_the_log() {
+async fn attestations_of_five_hundred_attesters_are_claimed_in_one_log_entry() {
     let cluster = Cluster::started().await;
     let attesters: std::collections::BTreeSet<_> =
         (1_u64..=500).map(|number| alloy_primitives::Address::left_padding_from(&number.to_be_bytes())).collect();
@@ -275,7 +275,7 @@ async fn after_the_leaders_death_its_successor_grants_the_same_root_and_no_other
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_leader_that_shuts_down_hands_over() {
+async fn a_leader_transfers_leadership_when_it_shuts_down() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (replica, term) = (leader.replica(), leader.view().term);
@@ -287,7 +287,7 @@ async fn a_leader_that_shuts_down_hands_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nothing_is_left_of_a_log_that_was_shut_down() {
+async fn shutting_down_a_signing_log_frees_its_shared_state() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     cluster::claim_one(&leader, &attestation(10, 1)).await.unwrap();
@@ -301,7 +301,7 @@ async fn nothing_is_left_of_a_log_that_was_shut_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nothing_is_forgotten_when_all_replicas_restart() {
+async fn bound_duties_survive_a_restart_of_all_replicas() {
     let mut cluster = Cluster::created().await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
     cluster::claim_one(&cluster.leader().await, &ours).await.unwrap();
@@ -376,7 +376,7 @@ async fn without_a_quorum_a_claim_ends_at_its_deadline_and_nothing_is_granted() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn claims_that_contradict_themselves_or_come_too_early_are_not_logged() {
+async fn invalid_or_too_early_claims_are_refused_without_a_log_entry() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let before = leader.view().last_log;
@@ -412,7 +412,7 @@ async fn claims_that_contradict_themselves_or_come_too_early_are_not_logged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn before_the_cluster_exists_nothing_is_granted_and_creation_needs_everyone() {
+async fn claims_fail_before_cluster_creation_and_creation_needs_every_replica() {
     let mut cluster = Cluster::started().await;
     let first = cluster.log(1);
     let refused = first.claim(vec![request(&attestation(10, 1))], Instant::now() + SECOND).await;
@@ -429,7 +429,7 @@ async fn before_the_cluster_exists_nothing_is_granted_and_creation_needs_everyon
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_emptied_replica_is_refused_and_cannot_create_the_cluster_anew() {
+async fn a_wiped_replica_halts_and_cannot_create_the_cluster_again() {
     let mut cluster = Cluster::created().await;
     let victim = cluster.leader().await.replica();
     cluster.kill(victim).await;
@@ -445,7 +445,7 @@ async fn an_emptied_replica_is_refused_and_cannot_create_the_cluster_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn one_data_directory_and_one_replica_id_serve_one_process() {
+async fn a_second_process_with_the_same_data_directory_or_replica_id_cannot_start() {
     let cluster = Cluster::created().await;
     let same_directory = SigningLog::open(cluster.config(1)).await.err().unwrap();
     assert!(matches!(same_directory, OpenError::Directory(DirectoryError::InUse { pid: Some(_), .. })), "{same_directory}");
@@ -463,7 +463,7 @@ async fn one_data_directory_and_one_replica_id_serve_one_process() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_damaged_log_keeps_its_replica_from_starting_and_names_the_entry_and_what_heals_it() {
+async fn a_corrupt_log_entry_fails_startup_with_its_index_and_the_repair_commands() {
     let mut cluster = Cluster::created().await;
     cluster::claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     let victim = ReplicaId::new(2);
@@ -489,7 +489,7 @@ async fn a_damaged_log_keeps_its_replica_from_starting_and_names_the_entry_and_w
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_member_with_another_history_halts_and_the_others_close_the_slots_that_had_begun_and_go_on() {
+async fn a_diverged_follower_halts_and_the_others_close_begun_slots_and_keep_granting() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();

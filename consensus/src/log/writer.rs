@@ -200,7 +200,7 @@ mod tests {
     use crate::primitives::incarnation::tests::incarnation;
 
     #[test]
-    fn the_answer_at_a_proposals_index_counts_only_if_it_is_the_answer_to_this_proposal() {
+    fn a_proposal_counts_as_lost_if_another_proposal_is_applied_at_its_log_index() {
         let origin = ProposalId { process: incarnation(1, 20), sequence: 3 };
         let reply = StateMachineReply::Guard(GuardReply::Done);
         let answer = |origin| AppliedCommand { origin, reply: reply.clone() };

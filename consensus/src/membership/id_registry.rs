@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_the_index_of_its_reservation_unless_that_was_used() {
+    fn a_reserved_raft_id_is_its_log_index_or_else_the_next_id_above_all_used_ones() {
         let mut roster = RaftIdRegistry::default();
         roster.apply_membership(&MembershipRecord::default(), &membership(&[1, 2, 70]), 0);
         assert_eq!(roster.reserve(ReplicaId::new(4), 57), RaftId::new(71), "70 was a member's");
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn one_store_takes_an_id_and_no_other_does_after_it() {
+    fn only_one_store_can_enlist_under_a_reserved_raft_id() {
         let (own, other) = (EnlistToken::new([1; 16]), EnlistToken::new([2; 16]));
         let mut roster = RaftIdRegistry::default();
         let id = roster.reserve(ReplicaId::new(4), 57);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_is_retired_and_cannot_enlist_again() {
+    fn a_removed_members_raft_id_is_retired_and_cannot_be_taken_again() {
         let mut roster = RaftIdRegistry::default();
         let id = roster.reserve(ReplicaId::new(4), 57);
         roster.apply_membership(&membership(&[1]), &membership(&[1, id.get()]), 58);
@@ -214,7 +214,7 @@ mod tests {
         /// Checks that no Raft id is issued twice, for any sequence of reservations, additions, removals and snapshot round
         /// trips.
         #[test]
-        fn no_id_is_ever_given_twice(steps in prop::collection::vec((0u64..3, 0u64..40), 1..200)) {
+        fn no_raft_id_is_issued_twice(steps in prop::collection::vec((0u64..3, 0u64..40), 1..200)) {
             let mut roster = RaftIdRegistry::default();
             let mut members = vec![1, 2, 3];
             roster.apply_membership(&MembershipRecord::default(), &membership(&members), 0);

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn term_index_and_body_all_enter_the_chain() {
+    fn an_entry_hash_depends_on_the_term_index_body_and_previous_hash() {
         let chain = EntryHash::default().extend(1, 2, b"body");
         for other in [(9, 2, &b"body"[..]), (1, 9, b"body"), (1, 2, b"Body")] {
             assert_ne!(chain, EntryHash::default().extend(other.0, other.1, other.2));
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn another_chain_at_a_common_place_is_a_contradiction() {
+    fn logs_diverge_only_if_their_hashes_differ_at_the_same_term_and_index() {
         let index = index_of(5);
         let same = index.at(3).unwrap();
         assert!(!index.contradicts(&same));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn purging_keeps_the_chain_of_the_last_purged_entry() {
+    fn purging_the_log_keeps_the_hash_of_the_last_purged_entry() {
         let mut index = index_of(5);
         let third = index.at(3).unwrap();
         index.purge(PurgedEntry { term: 1, index: 3, chain: Some(third.chain) });

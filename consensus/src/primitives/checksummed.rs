@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_changed_bit_any_cut_and_anything_added_is_refused() {
+    fn a_corrupted_truncated_or_extended_checksummed_value_is_refused() {
         let value = (7u64, "text".to_owned());
         let bytes = encode(&value);
         assert_eq!(decode::<(u64, String)>(&bytes), Ok(value));

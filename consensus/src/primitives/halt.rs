@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_reason_stays() {
+    fn a_halt_switch_keeps_the_first_reason_when_halted_twice() {
         let halt = HaltSwitch::new();
         assert!(!halt.is_halted());
         halt.halt("first".to_owned());

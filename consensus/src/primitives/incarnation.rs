@@ -80,7 +80,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_incarnation_is_stored_and_sent_as_its_two_numbers() {
+    fn an_incarnation_encodes_as_its_raft_id_and_boot_nonce() {
         assert_eq!(crate::primitives::checksummed::to_bytes(&incarnation(57, 300)), [57, 0xac, 2]);
     }
 }

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_acts_only_after_an_entry_of_its_own_term_at_the_barrier() {
+    fn a_leader_starts_duties_only_after_applying_the_barrier_entry_of_its_own_term() {
         let mut role = Role::default();
         assert_eq!(role.step(ELECTED), None);
         assert_eq!(role.step(applied(2, 10)), None, "an entry of an earlier term proves nothing");
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_elections_of_one_term_change_nothing() {
+    fn a_repeated_election_event_for_the_same_term_leaves_the_leader_active() {
         let mut role = Role::Active { term: TERM };
         assert_eq!(role.step(RoleEvent::Elected { term: TERM, barrier: LogIndex::new(99) }), None);
         assert_eq!(role, Role::Active { term: TERM });
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_in_a_later_term_starts_over() {
+    fn a_leader_reelected_in_a_later_term_stops_duties_and_catches_up_again() {
         let mut role = Role::Active { term: TERM };
         assert_eq!(
             role.step(RoleEvent::Elected { term: Term::new(4), barrier: LogIndex::new(12) }),

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_supports_every_version_up_to_its_newest() {
+    fn a_release_supports_every_rules_version_up_to_its_newest() {
         let included =
             |supported: SupportedRules| (0..8).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(

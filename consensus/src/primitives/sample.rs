@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_of_the_latest_ones() {
+    fn the_median_covers_only_the_most_recent_samples() {
         let mut samples = Samples::default();
         assert_eq!(samples.median(), None);
         (0..100).for_each(|number| samples.add(Duration::from_millis(number)));

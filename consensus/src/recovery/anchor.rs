@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_store_that_the_last_process_left_is_told_from_an_older_and_from_another_one() {
+    fn the_anchor_file_accepts_a_current_store_and_detects_a_rolled_back_or_diverged_one() {
         let directory = tempfile::tempdir().unwrap();
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         assert_eq!(compare(&anchor, &held(&log(3)), &log(3)), Continuity::Unknown);
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_the_last_process_never_had_was_put_in_place_however_much_it_holds() {
+    fn a_store_without_the_anchors_boot_nonce_counts_as_swapped_even_with_a_longer_log() {
         // A re-created cluster starts with an empty log, so any store of the previous cluster holds at least as much as the
         // anchor.
         let (created_anew, of_before) = (word(durable_state(1, 1, None)), held(&log(9)));
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn an_anchor_of_an_earlier_boot_of_the_machine_or_a_damaged_one_says_nothing() {
+    fn an_anchor_file_that_is_corrupt_or_predates_a_reboot_is_ignored() {
         let directory = tempfile::tempdir().unwrap();
         let mut anchor = AnchorFile::new(directory.path(), "1").unwrap();
         anchor.write(RaftId::new(1), &word(held(&log(3)))).unwrap();
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_read_as_it_was_written_last_whatever_its_length() {
+    fn an_anchor_file_returns_the_last_written_record_of_any_length() {
         let directory = tempfile::tempdir().unwrap();
         let anchor = AnchorFile::new(directory.path(), "1").unwrap();
         for processes in [1, 9, 2, 0, 2000, 3, 2000, 1] {
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn an_anchor_that_was_taken_away_or_replaced_is_there_again_after_the_next_sync() {
+    fn a_deleted_or_replaced_anchor_file_is_restored_by_the_next_write() {
         let directory = tempfile::tempdir().unwrap();
         let (anchor, of_another) =
             (AnchorFile::new(directory.path(), "1").unwrap(), AnchorFile::new(directory.path(), "1").unwrap());
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_purged_log_still_continues_its_anchor() {
+    fn a_log_purged_past_the_anchors_position_does_not_count_as_rolled_back() {
         let mut purged = log(5);
         let anchor = held(&log(3));
         purged.purge(crate::primitives::chain::PurgedEntry { term: 1, index: 3, chain: purged.at(3).map(|at| at.chain) });

@@ -78,7 +78,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_older_term_another_vote_or_a_shorter_log_of_the_same_term_is_forgetting() {
+    fn an_older_term_a_changed_vote_or_a_shorter_log_in_the_same_term_counts_as_data_loss() {
         let promised = durable_state(3, 1, Some((3, 10)));
         for (store, forgets) in [
             (promised, false),
@@ -101,7 +101,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_vote_gives_way_to_the_elected_leader_of_its_term_and_not_back() {
+    fn a_committed_vote_may_replace_an_uncommitted_vote_of_its_term_but_not_the_reverse() {
         let (voted, mut elected) = (durable_state(3, 1, None), durable_state(3, 2, None));
         elected.vote.as_mut().unwrap().committed = true;
         assert!(!elected.has_lost(&voted));

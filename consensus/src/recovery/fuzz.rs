@@ -25,7 +25,7 @@ fn boot_history(boot: u64, gone: &[u64]) -> MemberBootHistory {
 }
 
 #[test]
-fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
+fn a_fuzzed_anchor_file_validates_only_a_store_with_its_log_entry_and_boot_nonce() {
     let directory = tempfile::tempdir().unwrap();
     let mut anchor = AnchorFile::new(directory.path(), "1").unwrap();
     // Use a fixed boot id so that saved fuzz inputs work on any machine.
@@ -65,7 +65,7 @@ fn an_anchor_proves_the_promise_that_it_holds_and_no_other() {
 }
 
 #[test]
-fn a_marker_is_of_one_directory() {
+fn a_fuzzed_directory_marker_matches_only_the_same_machine_file_system_and_inode() {
     type Fields = (String, u64, u64);
     let place = (70_000, 1_234_567);
     let marker = |machine: &str| checksummed::to_bytes(&(machine, place.0, place.1));
@@ -84,7 +84,7 @@ fn a_marker_is_of_one_directory() {
 /// Checks that the current process of a Raft id is never also listed as replaced. Each input is a sequence of boot histories from
 /// other replicas, which may contradict each other.
 #[test]
-fn whatever_is_said_of_a_raft_id_the_process_that_takes_part_is_not_gone() {
+fn merging_fuzzed_boot_histories_never_marks_the_current_process_as_replaced() {
     /// The size of the largest encoded boot history. It holds 64 earlier boot nonces and the current nonce at ten bytes each,
     /// plus a length byte.
     const MOST_BYTES: usize = 65 * 10 + 1;

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_marked_once_and_a_copy_of_it_is_told_apart() {
+    fn the_marker_file_detects_a_copied_data_directory() {
         let directory = tempfile::tempdir().unwrap();
         let (original, copy) = (directory.path().join("original"), directory.path().join("copy"));
         fs::create_dir(&original).unwrap();
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn another_machine_and_another_file_system_are_named() {
+    fn a_directory_marker_reports_a_changed_machine_or_file_system() {
         let marked = Marker { machine: "a".to_owned(), file_system: 1, inode: 2 };
         let elsewhere = Marker { machine: "b".to_owned(), ..marked.clone() };
         assert!(marked.difference(&elsewhere).unwrap().contains("machine b"));

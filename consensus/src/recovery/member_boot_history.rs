@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_replica_has_seen_later_counts_and_what_it_has_seen_earlier_does_not() {
+    fn merging_boot_histories_adopts_a_newer_process_and_ignores_an_older_one() {
         let learnt = |mut own: MemberBootHistory, seen: MemberBootHistory| {
             own.learn(&seen);
             own
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_frame_that_comes_later_takes_nothing_back() {
+    fn a_delayed_frame_does_not_roll_back_a_peers_recorded_durable_state() {
         let (less, more) = (durable_state(3, 1, Some((3, 10))), durable_state(3, 1, Some((3, 12))));
         let said = |durable_state| SenderReport {
             raft_id: RaftId::new(2),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_are_gone_are_remembered_up_to_a_bound() {
+    fn a_boot_history_keeps_a_bounded_number_of_replaced_processes() {
         let mut long = boot_history(0, []);
         (1..=100).for_each(|boot| long.pass_to(boot));
         assert_eq!((long.boot, long.gone.len(), long.gone.back()), (100, MAX_REPLACED_PROCESSES, Some(&99)));

@@ -99,7 +99,7 @@ mod tests {
     use crate::primitives::incarnation::tests::incarnation;
 
     #[test]
-    fn a_demand_is_open_until_a_closing_names_its_very_process() {
+    fn a_demand_to_close_slots_stays_open_until_it_is_settled_for_the_same_process() {
         let demands = CloseDemands::default();
         assert!(demands.is_empty());
         assert!(demands.adopt(&[incarnation(3, 31)]) && !demands.adopt(&[incarnation(3, 31)]));

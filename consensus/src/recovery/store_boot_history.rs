@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_are_remembered() {
+    fn a_store_keeps_only_its_newest_boot_nonces() {
         let mut store_boots = StoreBootHistory::default();
         (0..5000).for_each(|boot| store_boots.push(boot));
         assert_eq!((store_boots.0.len(), store_boots.last()), (MAX_BOOT_NONCES, Some(4999)));

@@ -64,7 +64,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn nothing_but_the_runtime_asks_for_time_tasks_or_chance() {
+fn only_the_runtime_module_reads_clocks_spawns_tasks_or_uses_randomness() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut all = Vec::new();
     sources(&root, &mut all);
@@ -81,7 +81,7 @@ fn nothing_but_the_runtime_asks_for_time_tasks_or_chance() {
 }
 
 #[test]
-fn each_breach_is_found_and_tests_and_comments_are_left_alone() {
+fn the_determinism_check_finds_banned_calls_but_ignores_tests_and_comments() {
     for (banned, _) in BANNED {
         assert_eq!(faults(&format!("let a = 1;\nlet b = {banned}();\n")).len(), 1, "{banned}");
         assert_eq!(faults(&format!("// {banned}\n#[cfg(test)]\nmod tests {{\n{banned}\n}}\n")), Vec::<String>::new());

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_outlives_a_process_and_not_the_machine() {
+    fn a_simulated_anchor_survives_a_process_restart_but_not_a_reboot() {
         let anchor = MemoryAnchor::default();
         assert_eq!(anchor.read(RaftId::new(1)), None);
         anchor.write(RaftId::new(1), &AnchorRecord::default()).unwrap();

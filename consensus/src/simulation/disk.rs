@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loses_a_tail_of_what_was_not_synced_and_nothing_else() {
+    fn a_simulated_disk_crash_loses_only_a_suffix_of_the_unsynced_writes() {
         for kept in 0..=3 {
             let disk = MemoryDisk::new("disk");
             disk.write(batch("a")).unwrap();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_sees_one_moment_and_an_image_is_a_backup() {
+    fn a_simulated_disks_scan_omits_later_writes_and_its_image_omits_unsynced_writes() {
         let disk = MemoryDisk::new("disk");
         disk.write(batch("a")).unwrap();
         disk.sync().unwrap();
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_during_a_sync_is_not_part_of_it() {
+    fn a_write_made_during_a_simulated_disk_sync_stays_unsynced() {
         let world = SimulatedWorld::new(1);
         let disk = MemoryDisk::new("disk");
         let time = Duration::from_millis(10);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_disk_fails_every_call_until_the_machine_restarts() {
+    fn a_failed_simulated_disk_fails_every_call_until_the_machine_restarts() {
         let disk = MemoryDisk::new("disk");
         disk.fail("no medium");
         assert!(disk.write(batch("a")).is_err() && disk.sync().is_err() && disk.get(StoreTable::Log, b"a").is_err());

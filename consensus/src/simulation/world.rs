@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_start_more_and_more_others_are_an_error_and_not_the_end_of_memory() {
+    fn the_simulation_reports_unbounded_task_spawning_as_a_livelock() {
         let world = SimulatedWorld::new(1);
         drop(world.spawn(breed()));
         let error = world.run_until(Duration::from_secs(60)).unwrap_err();
@@ -340,14 +340,14 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_gives_one_course_and_another_seed_another_one() {
+    fn a_simulation_repeats_with_the_same_seed_and_differs_with_another_seed() {
         assert_eq!(story(1), story(1));
         assert_ne!(story(1), story(2));
         assert_eq!(story(1).len(), 60);
     }
 
     #[test]
-    fn a_killed_process_runs_no_further_and_a_paused_one_goes_on_later() {
+    fn a_killed_simulated_process_stops_for_good_and_a_paused_one_can_resume() {
         let world = SimulatedWorld::new(3);
         let ticks = Arc::new(Mutex::new(BTreeMap::<ProcessId, u32>::new()));
         let (killed, paused) = (world.process(), world.process());
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_ends_one_task_and_is_reported() {
+    fn a_panic_in_a_simulated_task_ends_only_that_task_and_is_reported() {
         let world = SimulatedWorld::new(4);
         let process = world.process();
         let joined = world.spawn_in(process, async { panic!("expected by this test") });
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_wake_each_other_for_ever_are_noticed() {
+    fn the_simulation_fails_if_a_task_wakes_itself_forever() {
         let world = SimulatedWorld::new(5);
         drop(world.spawn(std::future::poll_fn(|context| {
             context.waker().wake_by_ref();

@@ -179,12 +179,12 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_read_as_it_was_written() {
+    fn a_command_survives_encoding_and_decoding() {
         assert_eq!(CommandEnvelope::decode(&envelope().encode()), Ok(envelope()));
     }
 
     #[test]
-    fn another_version_an_unknown_command_and_other_lengths_are_refused() {
+    fn a_command_with_an_unknown_version_unknown_kind_or_wrong_length_is_refused() {
         let bytes = envelope().encode();
         let mut newer = bytes.clone();
         newer[0] = VERSION + 1;

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_entry_is_read_as_it_was_written() {
+    fn every_kind_of_log_entry_survives_encoding_and_decoding() {
         for entry in entries() {
             let before = EntryHash::from_bytes([5; 32]);
             let chain = entry.chain_after(before);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn any_changed_bit_or_cut_of_a_record_is_refused() {
+    fn a_corrupted_truncated_or_misplaced_log_entry_is_refused() {
         for entry in entries() {
             let record = entry.to_record(EntryHash::default(), entry.chain_after(EntryHash::default()));
             for position in 0..record.len() {

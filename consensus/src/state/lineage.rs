@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_retired_cluster_is_remembered_with_the_memberships_that_ended_in_it() {
+    fn the_lineage_records_a_retired_cluster_and_which_log_indexes_belong_to_it() {
         let mut lineage = Lineage::default();
         assert!(!lineage.has_retired(&[1; 16]) && !lineage.is_from_retired_cluster(0));
         lineage.retire([1; 16], 40);
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_are_kept() {
+    fn the_lineage_keeps_a_bounded_number_of_retired_clusters() {
         let mut lineage = Lineage::default();
         for number in 0..=u8::try_from(MAX_RETIRED_CLUSTERS).unwrap() {
             lineage.retire([number; 16], u64::from(number));

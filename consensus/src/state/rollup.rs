@@ -53,7 +53,7 @@ pub(crate) mod tests {
     };
 
     #[test]
-    fn the_parameters_are_stored_from_rules_version_5_on_and_survive_a_snapshot() {
+    fn rollup_parameters_are_stored_from_rules_version_5_and_survive_a_snapshot() {
         for (rules, expected) in [(RulesVersion::VOTES, None), (RulesVersion::LOGINS_AND_TIME, Some(PARAMETERS))] {
             let mut state = ReplicatedState { rules, ..ReplicatedState::default() };
             state.execute(&Command::RecordRollup(PARAMETERS), 0);

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_holds_no_more_blocks_than_a_checkpoint() {
+    fn a_claim_for_a_block_index_beyond_the_checkpoint_limit_is_refused() {
         let state = open(Family::V5);
         let refusal = |index| {
             let mut claim = hold(SLOT, 1, "token");

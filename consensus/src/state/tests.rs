@@ -46,7 +46,7 @@ fn history() -> Vec<LogEntry> {
 }
 
 #[test]
-fn a_bundle_is_recorded_only_once_its_duty_is_bound() {
+fn an_l1_attempt_is_recorded_only_after_its_bundles_duty_is_bound() {
     let mut state = ReplicatedState::default();
     let replies: Vec<StateMachineReply> =
         history().iter().map(|entry| state.apply(entry, None).unwrap().unwrap().reply).collect();
@@ -129,7 +129,7 @@ fn a_snapshot_of_ten_thousand_live_duties_stays_under_five_mebibytes() {
 }
 
 #[test]
-fn equal_histories_give_equal_bytes_and_a_snapshot_goes_on_where_it_was_taken() {
+fn resuming_from_a_snapshot_gives_the_same_state_bytes_as_replaying_the_whole_log() {
     let mut whole = ReplicatedState::default();
     for entry in history() {
         whole.apply(&entry, None).unwrap();
@@ -149,7 +149,7 @@ fn equal_histories_give_equal_bytes_and_a_snapshot_goes_on_where_it_was_taken() 
 }
 
 #[test]
-fn an_unknown_command_and_a_repeated_entry_stop_before_anything_changes() {
+fn applying_an_unknown_command_or_a_repeated_entry_fails_and_leaves_the_state_unchanged() {
     let mut state = ReplicatedState::default();
     state.apply(&history()[0], None).unwrap();
     let before = state.clone();
@@ -162,7 +162,7 @@ fn an_unknown_command_and_a_repeated_entry_stop_before_anything_changes() {
 /// Checks that a replica halts at an upgrade to a rules version that it does not support, while the replicas that support it
 /// agree on the results (safety rule R13).
 #[test]
-fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_others_judge_alike() {
+fn a_rules_upgrade_entry_fails_on_an_old_release_and_applies_identically_on_new_ones() {
     let raise = |index, version| entry(index, Command::Upgrade { version });
     let claim = |index, slot: u64| {
         let duty = Duty { slot: Slot::new(slot), ..duty() };
@@ -207,14 +207,14 @@ fn a_version_that_is_not_supported_stops_a_replica_before_it_applies_and_the_oth
 }
 
 #[test]
-fn a_snapshot_under_rules_of_another_program_is_named_whatever_else_is_in_it() {
+fn a_snapshot_with_an_unknown_rules_version_is_refused_with_a_version_error() {
     let unknown = checksummed::encode(&(9_u16, "a form that is not known here"));
     assert_eq!(ReplicatedState::rules_of(&unknown).map(RulesVersion::get), Ok(9));
     assert!(matches!(ReplicatedState::decode(&unknown), Err(StateBytesError::Rules { .. })));
 }
 
 #[test]
-fn damaged_bytes_are_no_state() {
+fn a_corrupted_snapshot_fails_to_decode() {
     let mut state = ReplicatedState::default();
     for entry in history() {
         state.apply(&entry, None).unwrap();

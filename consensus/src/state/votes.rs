@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_carries_only_bound_votes() {
+    fn an_l1_attempt_is_refused_unless_its_governance_and_slashing_votes_are_bound() {
         let mut state = state_under(RulesVersion::VOTES);
         let unbound = |kind| Err(AttemptRefusal::UnboundVote { duty: duty(kind) });
         assert_eq!(record(&mut state, SIGNAL_ONLY, 1), unbound(DutyKind::GovernanceVote));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_rules_refuse_votes_and_keep_the_bytes_of_their_snapshot() {
+    fn older_rules_versions_refuse_l1_votes_and_omit_the_vote_policy_from_snapshots() {
         let version = RulesVersion::GOSSIP;
         let mut state = state_under(version);
         bind(&mut state, DutyKind::GovernanceVote);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_replaces_only_the_fields_that_it_sets_and_survives_a_snapshot() {
+    fn a_vote_policy_update_changes_only_the_given_fields_and_survives_a_snapshot() {
         let mut state = state_under(RulesVersion::VOTES);
         let first = VotePolicy { governance_payload: Some(ATTESTER), slash_always: validators(2), slash_never: None };
         state.set_vote_policy(&first).unwrap();

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_made_with_all_that_are_above_it_and_one_that_is_there_stays() {
+    fn durable_directory_creation_creates_parents_and_accepts_an_existing_directory() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a").join("b").join("c");
         for _ in 0..2 {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_taken_once_and_the_refusal_names_the_holder() {
+    fn a_directory_lock_is_exclusive_and_its_error_names_the_holders_pid() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new");
         let held = DirectoryLock::take(&path).unwrap();

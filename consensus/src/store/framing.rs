@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_a_reused_log_is_found_wherever_the_frames_lead() {
+    fn the_rocksdb_log_scan_finds_every_type_of_recycled_record() {
         for kind in [5, 6, 7, 8, 11, 131] {
             assert_eq!(find_recycled_record(&record(kind, 3)), Some((0, kind)));
             let behind = [record(1, 5), record(3, 8), record(kind, 0)].concat();
@@ -89,14 +89,14 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_of_a_block_that_holds_no_header_is_passed_over() {
+    fn the_rocksdb_log_scan_skips_the_padding_at_the_end_of_a_block() {
         let filled = u16::try_from(BLOCK_BYTES - HEADER_BYTES - 3).unwrap();
         let blocks = [record(1, filled), vec![0; 3], record(5, 1)].concat();
         assert_eq!(find_recycled_record(&blocks), Some((BLOCK_BYTES, 5)));
     }
 
     #[test]
-    fn zeros_and_lengths_beyond_the_block_are_left_to_rocksdb() {
+    fn the_rocksdb_log_scan_stops_at_zeros_or_an_oversized_record() {
         assert_eq!(find_recycled_record(&[record(1, 5), vec![0; 100], record(5, 1)].concat()), None);
         assert_eq!(find_recycled_record(&[record(1, u16::MAX), record(5, 1)].concat()), None);
     }

@@ -85,7 +85,7 @@ fn purged() -> Vec<FuzzedRecord> {
 
 /// Checks that opening arbitrary table contents gives either a typed error or a log with no gaps and an unbroken hash chain.
 #[test]
-fn a_store_that_opens_holds_an_unbroken_log() {
+fn a_fuzzed_store_that_opens_has_a_gapless_log_with_a_valid_hash_chain() {
     let whole = records();
     let parts = (1..whole.len()).map(|count| whole[..count].to_vec());
     let seeds = parts.chain([whole.clone(), purged()]).map(|records| checksummed::to_bytes(&records));
@@ -116,7 +116,7 @@ fn a_store_that_opens_holds_an_unbroken_log() {
 /// RocksDB hang. Each fuzz input is used both as the raw bytes of a file and as a list of record types and lengths to lay out as
 /// RocksDB would.
 #[test]
-fn a_record_of_a_reused_log_is_found_wherever_a_writer_puts_it() {
+fn the_rocksdb_log_scan_finds_the_first_recycled_record_in_any_fuzzed_layout() {
     let record = |kind: u8, length: u16| [&[kind][..], &length.to_le_bytes()].concat();
     let long = [record(1, 5), record(2, u16::MAX), record(3, u16::MAX), record(4, 9), record(5, 1)].concat();
     let seeds = [long, record(131, 0), record(1, 32_758), [record(1, 32_755), record(11, 3)].concat(), vec![0; 3]];

@@ -85,7 +85,7 @@ async fn close(opened: Opened) {
 /// Checks that dropping the last handle to the store blocks until RocksDB has closed. Otherwise the sync thread could still use
 /// RocksDB's locks while the exiting process destroys them, which aborts the process.
 #[tokio::test]
-async fn whoever_lets_go_of_the_store_last_finds_it_closed() {
+async fn dropping_the_last_store_handle_closes_the_database_before_returning() {
     let directory = tempfile::tempdir().unwrap();
     for _ in 0..10 {
         let mut opened = open(directory.path()).unwrap();
@@ -159,7 +159,7 @@ async fn openrafts_storage_suite_passes_on_the_simulated_disk() {
 }
 
 #[tokio::test]
-async fn the_log_is_read_as_it_was_written_after_closing() {
+async fn log_entries_survive_closing_and_reopening_the_store() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     let mut opened = open(directory.path()).unwrap();
@@ -181,7 +181,7 @@ async fn assert_reads_alike(log: &LogStore, until: u64) {
 }
 
 #[tokio::test]
-async fn entries_that_are_remembered_are_those_on_the_disk() {
+async fn cached_log_entries_match_the_entries_on_disk() {
     // Three of these entries fill the cache, and fourteen reach the size limit of one read.
     let large = |term, index| {
         let payload = openraft::EntryPayload::Normal(CommandBytes(vec![u8::try_from(index).unwrap(); 300 << 10].into()));
@@ -205,7 +205,7 @@ async fn entries_that_are_remembered_are_those_on_the_disk() {
 }
 
 #[tokio::test]
-async fn a_changed_byte_in_any_part_of_an_entry_stops_the_store_and_names_the_index() {
+async fn opening_a_store_with_a_corrupt_entry_fails_and_reports_its_index() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     for position in [1, 40, 70] {
@@ -230,7 +230,7 @@ fn rocksdb_raw(directory: &Path) -> rocksdb::DB {
 }
 
 #[tokio::test]
-async fn an_entry_with_a_chain_of_its_own_does_not_fit_and_a_missing_one_is_noticed() {
+async fn opening_a_store_detects_a_forged_or_missing_log_entry() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     // The forged entry's own hash is valid, so only the chain through its neighbours can reveal it.
@@ -249,7 +249,7 @@ async fn an_entry_with_a_chain_of_its_own_does_not_fit_and_a_missing_one_is_noti
 }
 
 #[tokio::test]
-async fn entries_continue_the_log_and_the_chain_after_truncation_and_purge() {
+async fn appends_continue_the_hash_chain_after_truncation_and_purge() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     let mut opened = open(directory.path()).unwrap();
@@ -273,7 +273,7 @@ async fn entries_continue_the_log_and_the_chain_after_truncation_and_purge() {
 }
 
 #[tokio::test]
-async fn an_own_committed_vote_of_an_earlier_process_is_not_committed_any_more() {
+async fn a_replicas_committed_vote_for_itself_is_read_as_uncommitted_after_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     for (voted_for, committed_after) in [(IDENTITY.id, false), (RaftId::new(IDENTITY.id.get() + 1), true)] {
         let mut opened = open(directory.path()).unwrap();
@@ -317,7 +317,7 @@ async fn a_store_of_another_replica_or_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn a_snapshot_survives_closing_and_one_of_another_history_halts() {
+async fn a_snapshot_survives_reopening_and_installing_a_diverged_one_halts_the_replica() {
     let directory = tempfile::tempdir().unwrap();
     let mut opened = open(directory.path()).unwrap();
     opened.log.blocking_append([blank(1, 0), blank(1, 1)]).await.unwrap();
@@ -358,7 +358,7 @@ async fn a_snapshot_that_was_built_late_does_not_take_the_place_of_a_newer_one()
 }
 
 #[tokio::test]
-async fn an_entry_that_does_not_continue_what_was_applied_halts() {
+async fn applying_an_entry_out_of_order_halts_the_replica() {
     let directory = tempfile::tempdir().unwrap();
     let mut opened = open(directory.path()).unwrap();
     opened.log.blocking_append([blank(1, 0), blank(1, 1)]).await.unwrap();
@@ -396,7 +396,7 @@ impl Disk for Unsyncable {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_outlives_a_crash_and_so_does_a_vote() {
+async fn acknowledged_entries_and_votes_survive_a_crash() {
     let disk = MemoryDisk::new("memory");
     let mut opened = open_on(Box::new(disk.clone()), IDENTITY).unwrap();
     let vote = Vote::new(3, RaftId::new(9));
@@ -412,7 +412,7 @@ async fn what_was_acknowledged_outlives_a_crash_and_so_does_a_vote() {
 }
 
 #[tokio::test]
-async fn after_a_failed_sync_nothing_is_acknowledged() {
+async fn saving_a_vote_keeps_failing_on_a_disk_that_cannot_sync() {
     let disk = MemoryDisk::new("memory");
     close(open_on(Box::new(disk.clone()), IDENTITY).unwrap()).await;
     let mut opened = open_on(Box::new(Unsyncable(disk)), IDENTITY).unwrap();
@@ -423,7 +423,7 @@ async fn after_a_failed_sync_nothing_is_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_store_that_cannot_keep_its_id_halts_the_replica_and_says_why() {
+async fn a_failure_to_persist_the_raft_id_halts_the_replica_with_the_disk_error() {
     let database = Database::open(Box::new(Unsyncable(MemoryDisk::new("memory")))).unwrap().0;
     let (database, halt) = (Arc::new(database), HaltSwitch::new());
     let enlistment = Enlistment::new(&database, IDENTITY, false, halt.clone());
@@ -498,14 +498,14 @@ fn saves_a_vote_behind(gate: &RwLock<()>, opened: Opened) {
 }
 
 #[test]
-fn the_watchdog_sees_a_write_that_does_not_return_and_no_vote_is_acknowledged_before_it() {
+fn a_hung_disk_write_is_seen_by_the_watchdog_and_blocks_saving_a_vote() {
     let gate = Arc::new(RwLock::new(()));
     let disk = Gated { written: MemoryDisk::new("memory"), gate: Arc::clone(&gate) };
     saves_a_vote_behind(&gate, open_on(Box::new(disk), IDENTITY).unwrap());
 }
 
 #[test]
-fn the_watchdog_sees_an_anchor_that_does_not_answer_and_no_vote_is_acknowledged_before_it() {
+fn a_hung_anchor_write_is_seen_by_the_watchdog_and_blocks_saving_a_vote() {
     let gate = Arc::new(RwLock::new(()));
     let opened = open_on(Box::new(MemoryDisk::new("memory")), IDENTITY).unwrap();
     let anchor = Gated { written: MemoryAnchor::default(), gate: Arc::clone(&gate) };
@@ -514,14 +514,14 @@ fn the_watchdog_sees_an_anchor_that_does_not_answer_and_no_vote_is_acknowledged_
 }
 
 #[test]
-fn what_another_version_of_the_program_has_written_is_not_laid_aside_as_damaged() {
+fn an_unknown_format_version_does_not_count_as_store_damage() {
     let value = |source| StoreError::Value { name: "vote", source };
     assert!(!value(ChecksummedError::Version { found: 9 }).is_damage());
     assert!(value(ChecksummedError::Checksum).is_damage());
 }
 
 #[tokio::test]
-async fn a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_the_damage() {
+async fn a_store_with_corruption_in_the_middle_of_its_write_ahead_log_fails_to_open() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     let files = std::fs::read_dir(directory.path().join("raft")).unwrap().map(|entry| entry.unwrap().path());
@@ -539,7 +539,7 @@ async fn a_write_ahead_log_that_is_damaged_before_its_end_is_not_opened_up_to_th
 /// Checks that the store refuses to open if corruption marks a RocksDB log record as belonging to a reused log file. RocksDB
 /// would otherwise reread that record forever.
 #[tokio::test]
-async fn a_record_whose_kind_has_flipped_into_one_of_a_reused_log_is_refused_and_does_not_hang_the_opening() {
+async fn a_rocksdb_record_corrupted_into_a_recycled_type_fails_the_open_without_hanging() {
     let directory = tempfile::tempdir().unwrap();
     with_ten_commands(directory.path()).await;
     let files = std::fs::read_dir(directory.path().join("raft")).unwrap().map(|entry| entry.unwrap().path());

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn only_where_nobody_has_a_log_may_a_cluster_be_created() {
+    fn a_cluster_may_be_created_only_if_no_peer_reports_a_log() {
         assert_eq!(decide(OWN, &[]), AdmissionDecision::Fresh);
         let fresh = CertificateReport { has_log: false, ..says(CertificateStatus::Stranger) };
         assert_eq!(decide(OWN, std::slice::from_ref(&fresh)), AdmissionDecision::Fresh);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reserved_id_is_taken_and_one_that_was_taken_means_that_the_store_is_lost() {
+    fn an_empty_store_joins_under_a_reserved_raft_id_and_is_refused_if_the_id_is_taken() {
         let open = says(CertificateStatus::Member { id: RaftId::new(57), open: true });
         assert_eq!(decide(OWN, std::slice::from_ref(&open)), AdmissionDecision::Join { id: RaftId::new(57) });
         let taken = says(CertificateStatus::Member { id: RaftId::new(57), open: false });
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_file_of_a_retired_cluster_is_named_and_whoever_is_of_the_own_cluster_counts_first() {
+    fn admission_is_refused_if_the_only_peers_with_a_log_belong_to_another_cluster() {
         let elsewhere =
             CertificateReport { cluster: [9; 16], ..says(CertificateStatus::Member { id: RaftId::new(57), open: true }) };
         let (listed, found) = ("07".repeat(16), "09".repeat(16));
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_lags_does_not_outvote_whoever_has_seen_the_removal() {
+    fn admission_is_refused_if_any_member_reports_the_id_as_retired() {
         let open = says(CertificateStatus::Member { id: RaftId::new(57), open: true });
         let retired = says(CertificateStatus::Retired { id: RaftId::new(57), index: 60 });
         for order in [[open.clone(), retired.clone()], [retired, open]] {

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_append_waits_for_the_one_before_it_but_not_for_ever() {
+    async fn an_append_waits_for_the_preceding_append_until_a_timeout() {
         let turns = AppendOrder::new();
         turns.advance(Some((1, 4)));
         assert!(turns.wait_for(Some((1, 4))).now_or_never().is_some());

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn it_prevails_where_it_leaves_no_quorum_of_a_configuration_in_force() {
+    fn divergence_is_fatal_if_the_agreeing_voters_lack_a_quorum_in_any_configuration() {
         let prevails = |configurations: &[&[u64]], contradicting_replicas: &[u64]| {
             let mut divergence = of_voters(configurations);
             assert!(contradicting_replicas.iter().all(|id| divergence.note(incarnation(*id, 7), (1, 1))));
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_contradicts_until_it_holds_the_disputed_entry_or_another_one_takes_its_place() {
+    fn a_peer_counts_as_diverged_until_it_agrees_on_the_disputed_entry_or_restarts() {
         let mut divergence = of_voters(&[&[1, 2, 3]]);
         assert!(divergence.note(incarnation(3, 7), (2, 10)) && !divergence.note(incarnation(3, 7), (1, 5)), "it is known");
         divergence.agrees(RaftId::new(3), 9);

@@ -135,7 +135,7 @@ fn responses() -> Vec<FrameResponse> {
 }
 
 #[test]
-fn requests_that_are_accepted_are_read_as_they_are_written_and_nothing_in_them_panics() {
+fn a_fuzzed_request_frame_that_decodes_survives_a_round_trip_and_causes_no_panic() {
     Fuzz::new("request").seeds(requests().into_iter().map(|request| frame(request).encode().to_vec())).run(|bytes| {
         let Ok(frame) = ReplicaFrame::<FrameRequest>::decode(bytes) else { return };
         let written = frame.encode();
@@ -158,7 +158,7 @@ fn requests_that_are_accepted_are_read_as_they_are_written_and_nothing_in_them_p
 }
 
 #[test]
-fn answers_that_are_accepted_are_read_as_they_are_written() {
+fn a_fuzzed_response_frame_that_decodes_survives_a_round_trip() {
     Fuzz::new("response").seeds(responses().into_iter().map(|response| frame(response).encode().to_vec())).run(|bytes| {
         let Ok(frame) = ReplicaFrame::<FrameResponse>::decode(bytes) else { return };
         let written = frame.encode();
@@ -174,7 +174,7 @@ fn answers_that_are_accepted_are_read_as_they_are_written() {
 }
 
 #[test]
-fn testimonies_that_are_accepted_are_read_as_they_are_written() {
+fn a_fuzzed_certificate_report_that_decodes_survives_a_round_trip() {
     let certificate_statuses = [
         CertificateStatus::Stranger,
         CertificateStatus::Member { id: RaftId::new(1), open: true },

@@ -67,7 +67,7 @@ mod tests {
     use crate::primitives::checksummed::{from_bytes, to_bytes};
 
     #[test]
-    fn the_first_versions_stand_where_the_first_release_reads_them() {
+    fn inline_messages_keep_the_wire_encoding_of_the_first_release() {
         let inline = || InlineMessage::of(&[VERSION, 0, 200]).unwrap();
         let asked = [FrameRequest::Report, FrameRequest::Ask, FrameRequest::Draft].map(|request| to_bytes(&request(inline())));
         assert_eq!(asked, [[7, 0, 200], [8, 0, 200], [16, 0, 200]]);

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_catches_up_knows_those_who_joined_later() {
+    fn known_members_follow_the_newer_of_the_local_log_and_a_peers_report() {
         let mut book = KnownMembers::new(members(&[1, 2, 3]));
         book.set_from_report(Some((4, 90)), members(&[1, 2, 57, 80]));
         // The catching-up replica's log starts with the cluster's first membership.
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_was_taken_back_counts_no_more_and_nothing_is_forgotten_for_nothing() {
+    fn known_members_revert_after_log_truncation_and_ignore_empty_memberships() {
         let mut book = KnownMembers::new(members(&[1, 2, 3]));
         book.set_from_log(Some((1, 1)), members(&[1, 2, 3]));
         book.set_from_log(Some((1, 40)), members(&[1, 2, 3, 39]));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_asked_about_once() {
+    fn repeated_contacts_by_unknown_peers_trigger_one_membership_lookup() {
         let mut book = KnownMembers::new(members(&[1]));
         assert!(!book.take_stranger());
         book.note_stranger();

@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_is_not_taken_for_the_first_until_it_answers_at_the_address() {
+    fn a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address() {
         let shared = shared();
         assert_eq!(shared.record_contact(incarnation(2, 10)), SenderProcess::Known);
         assert_eq!(shared.record_contact(incarnation(2, 11)), SenderProcess::Other { boot: 10 });
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_whose_place_another_one_has_taken_is_refused_unless_it_calls_the_roll() {
+    fn frames_from_a_superseded_process_are_refused_unless_it_is_recovering() {
         let here = shared();
         let at = |boot, durable_state| TransportState {
             me: LocalProcess { boot, raft_id: RaftId::new(2), ..here.me },
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubt_that_was_heard_goes_on_with_every_frame() {
+    fn frames_carry_pending_demands_to_close_slots_to_other_replicas() {
         let (first, second) = (shared(), shared());
         first.recovery.demands().adopt(&[incarnation(3, 30)]);
         first.recovery.demands().record_begun_slot(Slot::new(110));

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_witness_votes_stores_and_reports_and_gives_no_orders() {
+    fn a_witness_may_send_every_request_except_admin_commands_and_claims() {
         let all: Vec<FrameRequest> = requests().into_iter().chain([FrameRequest::Identify, evidence()]).collect();
         for request in &all {
             assert!(require(MemberKind::Full, request).is_ok(), "{request:?}");

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_follow_each_other_pass_and_all_others_are_named() {
+    fn frame_validation_refuses_index_gaps_and_impossible_terms_or_indexes() {
         let check = |prev, places: &[TermIndex]| append(&VOTE, prev, &entries(places));
         assert_eq!(check(None, &[]), Ok(()));
         assert_eq!(check(None, &[(1, 0), (1, 1), (5, 2)]), Ok(()));

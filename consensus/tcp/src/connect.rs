@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_that_drop_packets_or_refuse_do_not_hide_one_that_answers() {
+    async fn connect_skips_silent_and_refusing_addresses_and_reaches_one_that_accepts() {
         let ((_closed, closed), (full, silent)) = (refusing(), refusing());
         // The kernel drops the packets for a listener whose queue is full.
         full.listen(0).unwrap();
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_and_ipv4_take_turns_beginning_with_the_resolvers_first_choice() {
+    fn addresses_alternate_between_ipv6_and_ipv4_starting_with_the_first_resolved() {
         let [a, b, c, d] = ["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4"].map(|text| text.parse().unwrap());
         assert_eq!(alternate_ip_versions(vec![a, b, c, d]), [a, d, b, c]);
         assert_eq!(alternate_ip_versions(vec![d, a, b]), [d, a, b]);

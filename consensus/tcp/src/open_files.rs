@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_listeners_together_get_at_most_half_of_the_open_files() {
+    fn a_listeners_connection_limit_scales_with_the_open_file_limit_up_to_a_cap() {
         assert_eq!([256, 1024, 2048, 4096, u64::MAX].map(share_of), [16, 102, 204, 256, 256]);
     }
 }

@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn a_host_with_many_connections_displaces_its_own_oldest() {
+    fn the_host_with_the_most_waiting_connections_has_its_oldest_evicted() {
         let list = WaitingConnections::default();
         let connections = [1, 2, 2, 2, 2].map(|host| list.admit([192, 0, 2, host].into(), 3));
         assert_eq!(evicted(&connections), [false, true, true, false, false]);
     }
 
     #[test]
-    fn among_equal_hosts_the_oldest_is_evicted_and_a_finished_login_frees_its_place() {
+    fn the_oldest_waiting_connection_is_evicted_on_a_tie_and_a_dropped_one_frees_its_place() {
         let list = WaitingConnections::default();
         drop(list.admit([192, 0, 2, 9].into(), 2));
         let connections = [3, 1, 2].map(|host| list.admit([192, 0, 2, host].into(), 2));

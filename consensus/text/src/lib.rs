@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_is_passed_over_and_other_encodings_are_named() {
+    fn text_decoding_skips_a_utf8_byte_order_mark_and_names_other_encodings_in_its_error() {
         assert_eq!(["\u{feff}{}", "{}", ""].map(|text| decode(text.as_bytes()).unwrap()), ["{}", "{}", ""]);
         let others: [(&[u8], &str); 5] = [
             (b"\xff\xfe{\0", "UTF-16,"),

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_paths_of_the_official_layout_are_served() {
+    fn the_blob_server_accepts_only_well_formed_blob_and_healthcheck_paths() {
         let hash = b256!("010657f37554c781402a22917dee2f75def7ab966d7b770905398eba3c444014");
         let blob = format!("aztec-31337-1-0xab/blobs/{hash}.data");
         assert_eq!(BlobResource::parse(&blob), Some(BlobResource::Blob(hash)));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_holds_blob_and_commitment_and_nothing_that_is_no_blob() {
+    fn a_blob_file_holds_the_blob_and_its_commitment_and_invalid_blobs_yield_no_file() {
         let content = file_content(&vec![0; c_kzg::BYTES_PER_BLOB]).unwrap();
         let json = snap::raw::Decoder::new().decompress_vec(&content).unwrap();
         let json: Value = serde_json::from_slice(&json).unwrap();

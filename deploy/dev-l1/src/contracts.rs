@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tips_word_is_where_and_how_the_contract_keeps_it() {
+    fn the_storage_slot_and_packing_of_the_chain_tips_match_the_rollup_contract() {
         assert_eq!(B256::from(tips_slot()), b256!("0958201b72d64259285941dffd868dac55267471fcc73e8a06e1fd9cf8706361"));
         let word = tips_word(U256::from(0x12), U256::from(3));
         assert_eq!(word, b256!("0000000000000000000000000000001200000000000000000000000000000003"));

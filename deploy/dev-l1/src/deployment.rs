@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_result_is_found_among_other_lines() {
+    fn the_deployment_result_is_parsed_from_surrounding_forge_output() {
         let stdout = r#"== Logs ==
               JSON DEPLOY RESULT: {"registryAddress":"0x610178dA211FEF7D417bC0e6FeD39F05609AD788","rollupAddress":"0x4ed7c70F96B99c776995fB64377f0d4aB3B0e1C1","inboxAddress":"0xe61FDeDBcb68e8966c869E51eAb9020cFAAdf066","rollupVersion":4210401087,"coinIssuerAddress":"0x2279B7A0a67DB372996a5FaB50D91eAA73d2eBe6"}
             done"#;
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_carries_the_end_of_forges_errors() {
+    fn a_failed_deployment_reports_the_exit_status_and_stderr_of_forge() {
         let reason = read_result(&output(1, "", "noise\nError: out of gas\n")).unwrap_err();
         assert!(reason.contains("out of gas") && reason.contains("exit status: 1"), "{reason}");
         assert!(read_result(&output(0, "nothing\n", "")).is_err());

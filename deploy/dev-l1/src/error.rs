@@ -78,7 +78,7 @@ mod tests {
     use super::tail;
 
     #[test]
-    fn the_tail_keeps_the_last_lines_that_say_something() {
+    fn tail_returns_the_last_non_blank_lines() {
         assert_eq!(tail("a\n\nb\n   \nc\n", 2), "b\nc");
         assert_eq!(tail("a", 5), "a");
         assert_eq!(tail("", 5), "");

@@ -118,7 +118,7 @@ mod tests {
         [RollupProfile::Demo, RollupProfile::Failover, RollupProfile::Committee, RollupProfile::Prune];
 
     #[test]
-    fn every_profile_and_every_version_has_its_own_fingerprint() {
+    fn each_rollup_profile_and_version_has_a_distinct_deployment_cache_key() {
         let names: BTreeSet<_> = PROFILES
             .iter()
             .flat_map(|profile| {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_prune_profile_prunes() {
+    fn only_the_prune_profile_has_a_one_epoch_proof_submission_window() {
         for profile in PROFILES {
             let epochs =
                 DeployParameters::of(profile, FundedAccounts::Nobody).unwrap().variables["AZTEC_PROOF_SUBMISSION_EPOCHS"].clone();

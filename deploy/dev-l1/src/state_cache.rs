@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_and_the_first_writer_stays() {
+    fn a_cached_deployment_round_trips_and_is_not_overwritten_by_a_second_write() {
         let cache = TempDir::new().unwrap();
         let entry = cache.path().join("demo-0");
         write(&deployed("0x01"), cache.path(), &entry).unwrap();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_entry_is_named_in_the_error() {
+    fn reading_a_corrupt_cache_entry_fails_with_its_path() {
         let cache = TempDir::new().unwrap();
         let entry = cache.path().join("demo-0");
         write(&deployed("not a state"), cache.path(), &entry).unwrap();

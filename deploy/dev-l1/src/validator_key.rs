@@ -43,7 +43,7 @@ mod tests {
     use crate::account::DevAccount;
 
     #[test]
-    fn keys_equal_those_that_the_official_helper_registers() {
+    fn derived_bn254_validator_keys_match_the_official_aztec_vectors() {
         let fixture: Value = serde_json::from_str(include_str!("../fixtures/bn254.json")).unwrap();
         let registrations = fixture["registrations"].as_array().unwrap();
         assert_eq!(registrations.len(), 4);

@@ -51,7 +51,7 @@ fn process_exists(pid: u32) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_demo_profile_is_ready_to_take_a_checkpoint_and_leaves_nothing_behind() {
+async fn the_demo_l1_starts_with_a_working_rollup_obeys_mining_controls_and_stops_anvil() {
     let l1 = start(Options { prover: Prover::On, ..Options::new(RollupProfile::Demo) }).await.unwrap();
     let info = l1.info();
     assert_eq!((info.chain_id, info.slot_duration, info.epoch_duration, info.ethereum_slot_duration), (31337, 6, 4, 1));
@@ -130,7 +130,7 @@ async fn fee_after(provider: &RootProvider, number: u64) -> u64 {
 }
 
 #[tokio::test]
-async fn the_end_of_anvil_is_reported() {
+async fn the_dev_l1_reports_an_error_when_anvil_is_killed() {
     let mut l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
     kill("-KILL", l1.info().pid_anvil);
     let error = tokio::time::timeout(LIMIT, l1.wait_for_failure()).await.unwrap();
@@ -139,7 +139,7 @@ async fn the_end_of_anvil_is_reported() {
 }
 
 #[tokio::test]
-async fn the_program_announces_itself_and_anvil_does_not_outlive_it() {
+async fn the_dev_l1_binary_writes_its_info_file_and_anvil_exits_when_the_binary_is_killed() {
     let directory = tempfile::tempdir().unwrap();
     for signal in ["-TERM", "-KILL"] {
         let out = directory.path().join(format!("l1{signal}.json"));
@@ -174,7 +174,7 @@ async fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_named() {
+async fn starting_the_dev_l1_on_a_busy_port_fails_with_the_port_number() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
 

@@ -85,7 +85,7 @@ fn forged(text: &str, from: &str, to: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_file_is_read_as_it_was_written_with_every_kind_of_duty() {
+fn an_interchange_file_with_every_duty_kind_round_trips_through_json() {
     for guard in [worked(), released()] {
         let interchange = exported(&guard);
         assert_eq!(interchange.duties().len(), 7);
@@ -94,7 +94,7 @@ fn a_file_is_read_as_it_was_written_with_every_kind_of_duty() {
 }
 
 #[test]
-fn the_stop_line_is_the_release_or_else_whatever_is_highest_by_now() {
+fn the_exported_stop_line_is_the_release_slot_or_else_the_highest_floor_or_signed_slot() {
     let lines = |guard: &Guard| {
         exported(guard).attesters().values().map(|attester_entry| attester_entry.stop_line.get()).collect::<Vec<_>>()
     };
@@ -113,7 +113,7 @@ fn the_stop_line_is_the_release_or_else_whatever_is_highest_by_now() {
 /// Checks that an export omits a bound duty if the attester's key has also signed a different root for that duty elsewhere.
 /// Signing the bound root in any cluster would then be an equivocation.
 #[test]
-fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
+fn an_export_omits_bound_duties_in_slots_where_the_key_also_signed_elsewhere() {
     let stolen = duty(ALICE, 20, DutyKind::Attestation);
     let mut frozen = worked();
     done(&mut frozen, &foreign_in(stolen));
@@ -148,7 +148,7 @@ fn what_a_key_that_signed_elsewhere_had_bound_is_not_handed_on() {
 /// Checks that an export omits the duties of a closed slot. A lost claim may have been signed in that slot, so no cluster may
 /// sign the roots that are bound there now.
 #[test]
-fn what_is_bound_in_a_closed_slot_is_not_handed_on() {
+fn an_export_omits_the_duties_of_closed_slots() {
     let mut guard = worked();
     done(&mut guard, &GuardCommand::Close { slot: Slot::new(20) });
     let file = exported(&guard);
@@ -157,7 +157,7 @@ fn what_is_bound_in_a_closed_slot_is_not_handed_on() {
 }
 
 #[test]
-fn whoever_cannot_see_everything_raises_the_stop_lines_of_those_that_were_not_released() {
+fn raising_the_stop_lines_of_an_export_affects_only_unreleased_attesters() {
     let lines = |interchange: &Interchange| interchange.attesters().values().map(|one| one.stop_line.get()).collect::<Vec<_>>();
     let mut unreleased = exported(&worked());
     unreleased.raise_stop_lines(Slot::new(19));
@@ -171,7 +171,7 @@ fn whoever_cannot_see_everything_raises_the_stop_lines_of_those_that_were_not_re
 }
 
 #[test]
-fn an_export_can_be_of_some_attesters_but_not_of_strangers_nor_of_a_sealed_cluster() {
+fn an_export_can_select_attesters_but_fails_for_an_unknown_attester_or_an_unopened_guard() {
     let only = Interchange::of(&worked(), Some(&[BOB].into())).unwrap();
     assert_eq!((only.attesters().len(), only.duties().len()), (1, 1));
     assert_eq!(Interchange::of(&worked(), Some(&[CAROL].into())), Err(ExportRefusal::Unbound { attester: CAROL }));
@@ -179,7 +179,7 @@ fn an_export_can_be_of_some_attesters_but_not_of_strangers_nor_of_a_sealed_clust
 }
 
 #[test]
-fn nothing_new_is_granted_at_or_below_the_stop_line_of_an_import() {
+fn an_import_blocks_new_duties_up_to_the_last_slot_of_the_previous_signer() {
     let command = exported(&released()).command(&binding(), &BTreeSet::new()).unwrap();
     let mut next = Guard::new();
     done(&mut next, &GuardCommand::Bind(binding()));
@@ -199,7 +199,7 @@ fn nothing_new_is_granted_at_or_below_the_stop_line_of_an_import() {
 }
 
 #[test]
-fn an_attester_that_was_not_released_needs_a_word_and_so_does_a_frozen_one() {
+fn importing_an_unreleased_or_frozen_attester_requires_accepting_that_risk() {
     let interchange = exported(&worked());
     let none = BTreeSet::new();
     assert_eq!(interchange.command(&binding(), &none), Err(ImportRefusal::Unreleased { attester: ALICE }));
@@ -217,7 +217,7 @@ fn an_attester_that_was_not_released_needs_a_word_and_so_does_a_frozen_one() {
 }
 
 #[test]
-fn a_file_of_another_chain_or_rollup_or_with_a_stranger_is_refused_whole() {
+fn an_import_for_another_chain_another_rollup_or_an_unknown_attester_is_refused() {
     let interchange = exported(&released());
     let none = BTreeSet::new();
     for other in [Binding { chain_id: 1, ..binding() }, Binding { rollup: CAROL, ..binding() }] {
@@ -228,7 +228,7 @@ fn a_file_of_another_chain_or_rollup_or_with_a_stranger_is_refused_whole() {
 }
 
 #[test]
-fn an_attester_is_taken_over_to_be_used_by_another_way_only_after_its_release() {
+fn an_import_can_change_the_mode_of_an_attester_only_if_the_old_cluster_released_it() {
     let mut file = exported(&released());
     let none = BTreeSet::new();
     let drop_in = Binding { attesters: [(ALICE, Usage::Native), (BOB, Usage::DropIn)].into(), ..binding() };
@@ -242,7 +242,7 @@ fn an_attester_is_taken_over_to_be_used_by_another_way_only_after_its_release() 
 }
 
 #[test]
-fn a_changed_character_or_a_cut_is_found() {
+fn a_corrupted_or_truncated_interchange_file_is_rejected() {
     let text = exported(&released()).to_json();
     for (position, character) in text.char_indices().filter(|(_, character)| character.is_ascii_alphanumeric()) {
         let other = if character == '7' { "8" } else { "7" };
@@ -258,7 +258,7 @@ fn a_changed_character_or_a_cut_is_found() {
 }
 
 #[test]
-fn another_version_is_refused_by_name_whatever_else_it_holds() {
+fn an_interchange_file_of_unknown_version_or_format_fails_with_the_matching_error() {
     let newer = br#"{"format":"ollin-interchange","version":3,"novelty":true}"#;
     assert!(matches!(Interchange::parse(newer), Err(InterchangeError::Version { found: 3 })));
     let other = br#"{"format":"eip-3076","version":2}"#;
@@ -266,7 +266,7 @@ fn another_version_is_refused_by_name_whatever_else_it_holds() {
 }
 
 #[test]
-fn a_file_that_no_export_writes_is_refused_even_under_a_right_checksum() {
+fn an_invalid_interchange_file_is_rejected_even_with_a_correct_checksum() {
     let text = exported(&released()).to_json();
     let refusals = [
         (forged(&text, "\"stop_line\": 30", "\"stop_line\": 29"), "stop line is 29"),
@@ -284,7 +284,7 @@ fn a_file_that_no_export_writes_is_refused_even_under_a_right_checksum() {
 }
 
 #[test]
-fn an_import_with_a_record_above_its_stop_line_is_refused_whole() {
+fn an_import_with_a_duty_beyond_its_declared_last_slot_is_rejected_entirely() {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
     let above = duty(ALICE, 31, DutyKind::Attestation);

@@ -12,7 +12,7 @@ fn a_bound_duty_refuses_another_root_and_regrants_its_own() {
 }
 
 #[test]
-fn a_conflict_hands_back_the_payload_of_the_first_claim() {
+fn a_conflicting_claim_is_refused_with_the_payload_of_the_first_claim() {
     let mut guard = open_guard();
     let duty = block(ALICE, 11, 0);
     claim(&mut guard, duty, R1);
@@ -21,7 +21,7 @@ fn a_conflict_hands_back_the_payload_of_the_first_claim() {
 }
 
 #[test]
-fn attester_slot_kind_and_index_each_make_a_duty_of_their_own() {
+fn duties_that_differ_in_attester_slot_kind_or_block_index_do_not_conflict() {
     let mut guard = open_guard();
     let base = block(ALICE, 11, 0);
     let others = [
@@ -42,7 +42,7 @@ fn attester_slot_kind_and_index_each_make_a_duty_of_their_own() {
 }
 
 #[test]
-fn a_batch_gets_a_verdict_for_each_duty_and_one_refusal_spares_the_others() {
+fn refusing_one_duty_of_a_batch_claim_does_not_affect_the_other_duties() {
     let mut guard = open_guard();
     let (alice, bob, carol) = (attestation(ALICE, 11), attestation(BOB, 11), attestation(CAROL, 11));
     claim(&mut guard, bob, R2);
@@ -53,7 +53,7 @@ fn a_batch_gets_a_verdict_for_each_duty_and_one_refusal_spares_the_others() {
 }
 
 #[test]
-fn claims_of_one_entry_are_decided_in_order() {
+fn claims_in_one_log_entry_are_decided_in_order() {
     let mut guard = open_guard();
     // Repeat for many slots, because an implementation that used a random order would sometimes pass a single round.
     for number in 11..60 {
@@ -64,7 +64,7 @@ fn claims_of_one_entry_are_decided_in_order() {
 }
 
 #[test]
-fn a_batch_stores_its_payload_once() {
+fn a_claim_for_several_duties_stores_its_payload_once() {
     let mut guard = open_guard();
     let payload = vec![7; 10_000];
     let batch = Claim::native(vec![attestation(ALICE, 11), attestation(BOB, 11)], R1, payload);
@@ -74,7 +74,7 @@ fn a_batch_stores_its_payload_once() {
 }
 
 #[test]
-fn the_first_payload_of_a_root_stays() {
+fn a_later_claim_for_the_same_root_does_not_replace_the_stored_payload() {
     let mut guard = open_guard();
     let first = Claim { payload: b"first".to_vec(), ..claim_of(&[attestation(ALICE, 11)], R1) };
     let second = Claim { payload: b"second".to_vec(), ..claim_of(&[attestation(ALICE, 11), attestation(BOB, 11)], R1) };
@@ -94,7 +94,7 @@ fn a_refused_duty_stores_no_payload() {
 }
 
 #[test]
-fn a_slot_shows_what_is_bound_in_it_and_nothing_of_its_neighbours() {
+fn listing_the_bound_duties_of_a_slot_excludes_adjacent_slots() {
     let mut guard = open_guard();
     let duties = [block(ALICE, 12, 0), block(ALICE, 12, 1), attestation(BOB, 12)];
     for duty in [block(ALICE, 11, 9), duties[0], duties[1], duties[2], block(ALICE, 13, 0)] {
@@ -105,7 +105,7 @@ fn a_slot_shows_what_is_bound_in_it_and_nothing_of_its_neighbours() {
 }
 
 #[test]
-fn a_dropped_payload_leaves_the_root_bound_and_does_not_come_back() {
+fn dropping_a_payload_keeps_the_root_bound_and_a_repeated_claim_does_not_restore_the_payload() {
     let mut guard = open_guard();
     let duty = block(ALICE, 11, 0);
     claim(&mut guard, duty, R1);
@@ -118,7 +118,7 @@ fn a_dropped_payload_leaves_the_root_bound_and_does_not_come_back() {
 }
 
 #[test]
-fn payloads_of_the_highest_slots_stay_whatever_l1_calls_final() {
+fn dropping_payloads_always_keeps_those_of_the_two_newest_slots() {
     let mut guard = open_guard();
     for number in [17, 18, 19, 20] {
         claim(&mut guard, block(ALICE, number, 0), R1);

@@ -7,7 +7,7 @@ fn out_of_order(phase: SetupPhase) -> GuardReply {
 }
 
 #[test]
-fn nothing_is_granted_before_the_log_is_opened() {
+fn the_guard_refuses_every_claim_until_it_is_opened() {
     let mut guard = Guard::new();
     let sealed = Verdict::Refused(Refusal::Sealed);
     assert_eq!(claim(&mut guard, block(ALICE, 11, 0), R1), sealed);
@@ -20,7 +20,7 @@ fn nothing_is_granted_before_the_log_is_opened() {
 }
 
 #[test]
-fn bind_import_and_open_are_taken_once_and_in_this_order_only() {
+fn the_setup_commands_bind_import_and_open_are_accepted_only_once_and_in_that_order() {
     let commands = [GuardCommand::Bind(binding()), import(vec![], 10), GuardCommand::Open { floor: slot(10) }];
     let [bind, import, open] = &commands;
     let mut guard = Guard::new();
@@ -47,7 +47,7 @@ fn a_second_binding_cannot_move_the_cluster_to_another_chain_or_rollup() {
 }
 
 #[test]
-fn everything_else_waits_for_open() {
+fn maintenance_commands_are_rejected_until_the_guard_is_opened() {
     let commands = [
         GuardCommand::RaiseFloor { slot: slot(50) },
         GuardCommand::RaiseWatermark { slot: slot(50) },
@@ -65,7 +65,7 @@ fn everything_else_waits_for_open() {
 }
 
 #[test]
-fn imported_records_bind_like_claims_without_payloads() {
+fn an_imported_duty_is_bound_to_its_root_without_a_payload() {
     let mut guard = Guard::new();
     let (old, beside, new) = (block(ALICE, 40, 0), block(ALICE, 40, 1), block(ALICE, 41, 0));
     done(&mut guard, &GuardCommand::Bind(binding()));
@@ -79,7 +79,7 @@ fn imported_records_bind_like_claims_without_payloads() {
 }
 
 #[test]
-fn an_import_in_conflict_with_itself_is_refused_whole() {
+fn an_import_with_two_roots_for_one_duty_is_rejected_entirely() {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
     let (good, twice) = (block(ALICE, 40, 0), block(BOB, 40, 0));
@@ -90,7 +90,7 @@ fn an_import_in_conflict_with_itself_is_refused_whole() {
 }
 
 #[test]
-fn an_import_of_an_unknown_attester_is_refused_whole() {
+fn an_import_with_an_unknown_attester_is_rejected_entirely() {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
     let records = vec![(block(ALICE, 40, 0), R1), (block(CAROL, 40, 0), R1)];
@@ -100,7 +100,7 @@ fn an_import_of_an_unknown_attester_is_refused_whole() {
 }
 
 #[test]
-fn a_binding_without_attesters_is_rejected() {
+fn a_bind_command_without_attesters_is_rejected() {
     let mut guard = Guard::new();
     let empty = Binding { attesters: [].into(), ..binding() };
     assert_eq!(guard.apply(&GuardCommand::Bind(empty)), GuardReply::Rejected(CommandRejection::NoAttesters));

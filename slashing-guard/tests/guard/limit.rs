@@ -24,7 +24,7 @@ fn blocks(count: usize) -> Vec<Duty> {
 }
 
 #[test]
-fn a_command_has_claims_and_a_claim_has_duties() {
+fn a_command_without_claims_or_a_claim_without_duties_is_rejected() {
     rejects(vec![], CommandRejection::ClaimCount { count: 0, limit: MAX_CLAIMS });
     let good = claim_of(&[block(ALICE, 11, 0)], R1);
     let empty = CommandRejection::DutyCount { claim: 1, count: 0, limit: MAX_CLAIM_DUTIES };
@@ -32,21 +32,21 @@ fn a_command_has_claims_and_a_claim_has_duties() {
 }
 
 #[test]
-fn more_claims_than_the_limit_are_rejected_whole() {
+fn a_command_with_too_many_claims_is_rejected_entirely() {
     let claims: Vec<_> = blocks(MAX_CLAIMS + 1).into_iter().map(|duty| claim_of(&[duty], R1)).collect();
     rejects(claims.clone(), CommandRejection::ClaimCount { count: MAX_CLAIMS + 1, limit: MAX_CLAIMS });
     assert_eq!(claim_all(&mut open_guard(), &claims[1..]).len(), MAX_CLAIMS);
 }
 
 #[test]
-fn more_duties_than_the_limit_are_rejected_whole() {
+fn a_claim_with_too_many_duties_is_rejected_entirely() {
     let batch = claim_of(&[attestation(ALICE, 11)].repeat(MAX_CLAIM_DUTIES + 1), R1);
     let count = MAX_CLAIM_DUTIES + 1;
     rejects(vec![batch], CommandRejection::DutyCount { claim: 0, count, limit: MAX_CLAIM_DUTIES });
 }
 
 #[test]
-fn a_payload_is_neither_empty_nor_over_the_limit() {
+fn a_claim_with_an_empty_or_oversized_payload_is_rejected() {
     for bytes in [0, MAX_PAYLOAD_BYTES + 1] {
         rejects(vec![with_payload(0, bytes)], CommandRejection::PayloadSize { claim: 0, bytes, limit: MAX_PAYLOAD_BYTES });
     }
@@ -54,7 +54,7 @@ fn a_payload_is_neither_empty_nor_over_the_limit() {
 }
 
 #[test]
-fn payloads_of_one_command_share_a_limit() {
+fn a_command_whose_payloads_together_exceed_the_size_limit_is_rejected() {
     let full = MAX_COMMAND_PAYLOAD_BYTES / MAX_PAYLOAD_BYTES;
     let mut claims: Vec<_> = (0..).map(|index| with_payload(index, MAX_PAYLOAD_BYTES)).take(full).collect();
     claims.push(with_payload(99, 1));
@@ -63,7 +63,7 @@ fn payloads_of_one_command_share_a_limit() {
 }
 
 #[test]
-fn a_batch_is_of_one_slot_and_one_kind() {
+fn a_claim_that_mixes_slots_duty_kinds_or_block_indices_is_rejected() {
     let first = attestation(ALICE, 11);
     for other in [attestation(BOB, 12), block(BOB, 11, 0)] {
         rejects(vec![claim_of(&[first, other], R1)], CommandRejection::MixedBatch { claim: 0, first, other });
@@ -74,7 +74,7 @@ fn a_batch_is_of_one_slot_and_one_kind() {
 }
 
 #[test]
-fn a_binding_has_a_limited_number_of_attesters() {
+fn the_guard_rejects_attesters_beyond_the_maximum_count() {
     let mut attesters: Vec<_> =
         (1_u64..).map(|number| Address::left_padding_from(&number.to_be_bytes())).take(MAX_ATTESTERS).collect();
     let full = binding_of(attesters.iter().copied());
@@ -89,7 +89,7 @@ fn a_binding_has_a_limited_number_of_attesters() {
 }
 
 #[test]
-fn a_full_state_still_regrants_what_is_bound() {
+fn a_guard_at_capacity_rejects_new_duties_but_regrants_bound_duties() {
     let attesters: Vec<Address> =
         (1_u64..).map(|number| Address::left_padding_from(&number.to_be_bytes())).take(MAX_CLAIM_DUTIES).collect();
     let mut guard = Guard::new();
@@ -108,7 +108,7 @@ fn a_full_state_still_regrants_what_is_bound() {
 }
 
 #[test]
-fn an_import_within_its_limit_fits_in_one_command_and_one_beyond_is_rejected_whole() {
+fn the_largest_import_encodes_in_under_7_mib_and_one_more_duty_is_rejected() {
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding()));
     let records = |count| import(blocks(count).into_iter().map(|duty| (duty, R1)).collect(), 11);

@@ -4,7 +4,7 @@ use ollin_guard::{GuardCommand, Refusal, Verdict};
 use crate::fixture::*;
 
 #[test]
-fn nothing_new_is_bound_at_or_below_the_floor() {
+fn a_new_duty_at_or_below_the_floor_slot_is_refused() {
     let mut guard = open_guard();
     let at = block(ALICE, FIRST_FLOOR, 0);
     assert_eq!(claim(&mut guard, at, R1), below_floor(at, FIRST_FLOOR));
@@ -12,7 +12,7 @@ fn nothing_new_is_bound_at_or_below_the_floor() {
 }
 
 #[test]
-fn what_is_bound_stays_claimable_below_a_raised_floor() {
+fn a_bound_root_is_granted_again_after_the_floor_rises_above_its_slot() {
     let mut guard = open_guard();
     let (bound, unbound) = (block(ALICE, 11, 0), block(ALICE, 11, 1));
     claim(&mut guard, bound, R1);
@@ -24,7 +24,7 @@ fn what_is_bound_stays_claimable_below_a_raised_floor() {
 }
 
 #[test]
-fn floor_and_watermark_never_fall() {
+fn the_floor_and_watermark_slots_never_decrease() {
     let mut guard = open_guard();
     claim(&mut guard, block(ALICE, 1_000, 0), R1);
     done(&mut guard, &GuardCommand::RaiseWatermark { slot: slot(300) });
@@ -35,7 +35,7 @@ fn floor_and_watermark_never_fall() {
 }
 
 #[test]
-fn nothing_is_granted_at_or_below_a_closed_slot_not_even_what_is_bound() {
+fn every_claim_up_to_the_closed_slot_is_refused_even_for_a_bound_root() {
     let mut guard = open_guard();
     let (bound, above) = (block(ALICE, 11, 0), block(ALICE, 31, 0));
     claim(&mut guard, bound, R1);
@@ -51,7 +51,7 @@ fn nothing_is_granted_at_or_below_a_closed_slot_not_even_what_is_bound() {
 }
 
 #[test]
-fn records_at_the_watermark_are_gone_and_every_claim_there_is_refused() {
+fn raising_the_watermark_deletes_the_duties_at_that_slot_and_refuses_their_claims() {
     let mut guard = open_guard();
     let (at, above) = (block(ALICE, 20, 0), block(ALICE, 21, 0));
     claim(&mut guard, at, R1);
@@ -66,7 +66,7 @@ fn records_at_the_watermark_are_gone_and_every_claim_there_is_refused() {
 }
 
 #[test]
-fn a_lying_l1_cannot_raise_the_watermark_over_the_present() {
+fn the_watermark_is_capped_at_a_fixed_distance_behind_the_newest_bound_slot() {
     let mut guard = open_guard();
     let present = block(ALICE, 100, 0);
     claim(&mut guard, present, R1);
@@ -76,7 +76,7 @@ fn a_lying_l1_cannot_raise_the_watermark_over_the_present() {
 }
 
 #[test]
-fn the_watermark_stays_where_less_than_keep_slots_were_bound() {
+fn the_watermark_stays_unset_until_the_newest_bound_slot_passes_the_retention_window() {
     let mut guard = open_guard();
     done(&mut guard, &GuardCommand::RaiseWatermark { slot: slot(5) });
     assert_eq!(guard.watermark(), None, "nothing is bound");
@@ -86,7 +86,7 @@ fn the_watermark_stays_where_less_than_keep_slots_were_bound() {
 }
 
 #[test]
-fn the_floor_rises_with_the_watermark() {
+fn raising_the_watermark_also_raises_the_floor_slot() {
     let mut guard = open_guard();
     claim(&mut guard, block(ALICE, 200, 0), R1);
     done(&mut guard, &GuardCommand::RaiseWatermark { slot: slot(90) });
@@ -94,7 +94,7 @@ fn the_floor_rises_with_the_watermark() {
 }
 
 #[test]
-fn the_watermark_takes_payloads_along() {
+fn raising_the_watermark_deletes_old_duties_and_their_payloads() {
     let mut guard = open_guard();
     claim(&mut guard, block(ALICE, 20, 0), R1);
     claim(&mut guard, block(ALICE, 20 + KEEP_SLOTS, 0), R2);

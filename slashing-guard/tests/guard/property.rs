@@ -138,7 +138,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn no_history_grants_two_roots_for_one_duty(history in any_history()) {
+    fn no_command_sequence_grants_two_roots_for_one_duty(history in any_history()) {
         let mut guard = Guard::new();
         let mut ever: Vec<(Duty, SigningRoot)> = vec![];
         for command in &history {
@@ -155,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn floor_and_watermark_never_fall_and_never_cross(history in any_history()) {
+    fn slot_limits_never_decrease_and_the_watermark_and_closed_slot_never_exceed_the_floor(history in any_history()) {
         let mut guard = Guard::new();
         for command in &history {
             let (floor, closed, watermark) = (guard.floor(), guard.closed(), guard.watermark());
@@ -166,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn what_was_granted_is_granted_again_until_watermark_closing_or_freeze_and_not_after_a_thaw(history in any_history()) {
+    fn a_granted_root_is_granted_again_unless_its_slot_is_pruned_closed_or_covered_by_a_freeze(history in any_history()) {
         let (mut guard, mut model) = (Guard::new(), Model::default());
         let mut ever: BTreeSet<(Duty, SigningRoot)> = BTreeSet::new();
         for command in &history {
@@ -187,7 +187,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_is_granted_while_sealed(history in vec(any_command(), 1..40)) {
+    fn no_command_sequence_yields_a_grant_before_the_guard_is_opened(history in vec(any_command(), 1..40)) {
         let mut guard = Guard::new();
         for command in &history {
             let open = guard.phase() == SetupPhase::Open;
@@ -197,7 +197,7 @@ proptest! {
     }
 
     #[test]
-    fn the_guard_answers_as_the_naive_model_does(history in any_history()) {
+    fn the_guard_matches_the_reference_model_for_any_command_sequence(history in any_history()) {
         let (mut guard, mut model) = (Guard::new(), Model::default());
         for command in &history {
             prop_assert_eq!(guard.apply(command), model.apply(command), "{:?}", command);
@@ -213,7 +213,7 @@ proptest! {
     }
 
     #[test]
-    fn a_replica_that_restarts_from_snapshots_ends_with_the_same_bytes(
+    fn a_guard_restored_from_snapshots_matches_a_guard_that_never_restarted(
         history in any_history(),
         restarts in vec(any::<bool>(), 70),
     ) {
@@ -229,7 +229,7 @@ proptest! {
     }
 
     #[test]
-    fn a_rejected_or_refused_command_changes_nothing(history in any_history()) {
+    fn a_rejected_command_or_refused_claim_leaves_the_guard_unchanged(history in any_history()) {
         let mut guard = Guard::new();
         for command in &history {
             let before = guard.clone();
@@ -244,7 +244,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic_and_never_decode(bytes in vec(any::<u8>(), 0..200)) {
+    fn random_bytes_are_rejected_as_a_guard_snapshot_without_panicking(bytes in vec(any::<u8>(), 0..200)) {
         prop_assert!(Guard::decode(&bytes).is_err());
         let mut sealed = [&[1], &bytes[..]].concat();
         sealed.extend(crc32fast::hash(&sealed).to_le_bytes());

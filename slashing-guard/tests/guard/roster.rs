@@ -4,7 +4,7 @@ use ollin_guard::{Binding, Claim, CommandRejection, ForeignSignature, Guard, Gua
 use crate::fixture::*;
 
 #[test]
-fn an_added_attester_has_a_floor_of_its_own() {
+fn the_floor_slot_of_an_added_attester_does_not_affect_other_attesters() {
     let mut guard = open_guard();
     done(&mut guard, &add(CAROL, 30));
     let at = block(CAROL, 30, 0);
@@ -14,7 +14,7 @@ fn an_added_attester_has_a_floor_of_its_own() {
 }
 
 #[test]
-fn the_clusters_floor_holds_for_an_added_attester_too() {
+fn the_cluster_floor_applies_to_an_attester_added_with_a_lower_floor() {
     let mut guard = open_guard();
     done(&mut guard, &add(CAROL, 3));
     let duty = block(CAROL, FIRST_FLOOR, 0);
@@ -22,7 +22,7 @@ fn the_clusters_floor_holds_for_an_added_attester_too() {
 }
 
 #[test]
-fn adding_a_bound_attester_again_does_not_touch_it() {
+fn adding_an_existing_attester_is_rejected_and_changes_nothing() {
     let mut guard = open_guard();
     let before = guard.clone();
     let reply = guard.apply(&add(ALICE, 0));
@@ -31,7 +31,7 @@ fn adding_a_bound_attester_again_does_not_touch_it() {
 }
 
 #[test]
-fn an_attester_is_granted_duties_only_by_the_way_that_it_is_bound_with() {
+fn a_claim_is_refused_unless_its_native_or_drop_in_mode_matches_the_attester() {
     let mut guard = Guard::new();
     let attesters = [(ALICE, Usage::Native), (BOB, Usage::DropIn)].into();
     done(&mut guard, &GuardCommand::Bind(Binding { attesters, ..binding() }));
@@ -49,7 +49,7 @@ fn an_attester_is_granted_duties_only_by_the_way_that_it_is_bound_with() {
 }
 
 #[test]
-fn the_way_that_an_attester_is_used_never_changes() {
+fn adding_an_attester_again_cannot_change_its_mode_even_after_its_release() {
     let mut guard = open_guard();
     let other = |attester| GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor: slot(30) };
     assert_eq!(guard.apply(&other(ALICE)), GuardReply::Rejected(CommandRejection::AlreadyBound { attester: ALICE }));
@@ -70,7 +70,7 @@ fn a_released_attester_is_granted_nothing_after_its_last_slot() {
 }
 
 #[test]
-fn a_release_is_irrevocable() {
+fn a_released_attester_cannot_be_added_again_or_given_a_different_last_slot() {
     let mut guard = open_guard();
     done(&mut guard, &release(ALICE, 20));
     done(&mut guard, &release(ALICE, 20));
@@ -81,7 +81,7 @@ fn a_release_is_irrevocable() {
 }
 
 #[test]
-fn an_attester_is_not_released_before_a_slot_that_it_is_bound_in() {
+fn releasing_an_attester_is_rejected_if_it_has_a_bound_duty_in_a_later_slot() {
     let mut guard = open_guard();
     claim(&mut guard, block(ALICE, 25, 0), R1);
     claim(&mut guard, block(BOB, 40, 0), R1);
@@ -92,7 +92,7 @@ fn an_attester_is_not_released_before_a_slot_that_it_is_bound_in() {
 }
 
 #[test]
-fn a_foreign_signature_freezes_its_attester_and_no_other() {
+fn a_signature_made_outside_the_cluster_freezes_only_the_attester_that_signed() {
     let mut guard = open_guard();
     done(&mut guard, &foreign(block(ALICE, 15, 0), R2));
     assert_eq!(claim(&mut guard, block(ALICE, 30, 0), R1), Verdict::Refused(Refusal::Frozen { attester: ALICE }));
@@ -103,7 +103,7 @@ fn a_foreign_signature_freezes_its_attester_and_no_other() {
 /// copy of the key signs that duty with a different root. If the successor were granted the claimed root, it would make a second,
 /// slashable signature.
 #[test]
-fn a_frozen_attester_is_not_granted_even_what_is_bound() {
+fn a_frozen_attester_is_refused_even_for_an_already_bound_root() {
     let mut guard = open_guard();
     let duty = block(ALICE, 15, 0);
     claim(&mut guard, duty, R1);
@@ -113,7 +113,7 @@ fn a_frozen_attester_is_not_granted_even_what_is_bound() {
 }
 
 #[test]
-fn the_latest_evidence_is_kept() {
+fn a_frozen_attester_keeps_the_first_foreign_signature_of_the_highest_slot_as_evidence() {
     let mut guard = open_guard();
     let (first, last) = (block(ALICE, 15, 0), block(ALICE, 16, 0));
     for (duty, root) in [(first, R2), (last, R1), (last, R2), (first, R1)] {
@@ -126,7 +126,7 @@ fn the_latest_evidence_is_kept() {
 /// Checks that `Unfreeze` is rejected if the other copy of the key has signed again since the operator checked. The operator may
 /// have stopped the wrong host, and both copies would then sign the next duty.
 #[test]
-fn who_has_signed_again_since_the_operator_looked_is_not_gone() {
+fn unfreezing_is_rejected_unless_it_names_the_slot_of_the_latest_foreign_signature() {
     let mut guard = open_guard();
     done(&mut guard, &foreign(block(ALICE, 15, 0), R2));
     done(&mut guard, &foreign(block(ALICE, 18, 0), R2));
@@ -148,7 +148,7 @@ fn who_has_signed_again_since_the_operator_looked_is_not_gone() {
 /// Checks that unfreezing an attester does not make a duty grantable that was bound before the freeze. Another copy of the key
 /// may have signed that duty with a different root.
 #[test]
-fn an_unfrozen_attester_signs_above_the_new_floor_and_nothing_below_it_not_even_what_is_bound() {
+fn an_unfrozen_attester_is_refused_up_to_its_new_floor_even_for_a_bound_root() {
     let mut guard = open_guard();
     let (duty, next) = (block(ALICE, 15, 0), block(ALICE, 21, 0));
     claim(&mut guard, duty, R1);
@@ -164,7 +164,7 @@ fn an_unfrozen_attester_signs_above_the_new_floor_and_nothing_below_it_not_even_
 }
 
 #[test]
-fn the_slots_of_the_evidence_and_of_what_is_bound_prevail_over_a_lower_floor() {
+fn unfreezing_raises_the_floor_to_cover_the_foreign_signature_and_all_bound_duties() {
     for (bound, evidence, line) in [(18, 30, 30), (40, 30, 40)] {
         let mut guard = open_guard();
         claim(&mut guard, block(ALICE, bound, 0), R1);
@@ -177,7 +177,7 @@ fn the_slots_of_the_evidence_and_of_what_is_bound_prevail_over_a_lower_floor() {
 }
 
 #[test]
-fn evidence_that_was_answered_freezes_nobody_again_and_later_evidence_does() {
+fn an_unfrozen_attester_is_frozen_again_only_by_a_foreign_signature_above_its_new_floor() {
     let mut guard = open_guard();
     done(&mut guard, &foreign(block(ALICE, 15, 0), R2));
     done(&mut guard, &unfreeze(ALICE, 20, 15));
@@ -197,7 +197,7 @@ fn evidence_that_was_answered_freezes_nobody_again_and_later_evidence_does() {
 }
 
 #[test]
-fn an_answer_needs_a_frozen_attester_and_a_reason_that_fits() {
+fn unfreezing_requires_a_frozen_attester_and_a_reason_of_valid_length() {
     let mut guard = open_guard();
     let rejected = |rejection| GuardReply::Rejected(rejection);
     assert_eq!(guard.apply(&unfreeze(ALICE, 20, 15)), rejected(CommandRejection::NotFrozen { attester: ALICE }));
@@ -215,7 +215,7 @@ fn an_answer_needs_a_frozen_attester_and_a_reason_that_fits() {
 }
 
 #[test]
-fn our_own_signature_heard_again_is_no_evidence() {
+fn reporting_a_signature_of_the_bound_root_does_not_freeze_the_attester() {
     let mut guard = open_guard();
     let duty = block(ALICE, 15, 0);
     claim(&mut guard, duty, R1);
@@ -225,7 +225,7 @@ fn our_own_signature_heard_again_is_no_evidence() {
 }
 
 #[test]
-fn what_is_signed_at_the_floor_or_after_the_release_is_no_evidence() {
+fn a_foreign_signature_at_the_floor_or_after_release_does_not_freeze_the_attester() {
     let mut guard = open_guard();
     let old = block(ALICE, FIRST_FLOOR, 0);
     let no_evidence = CommandRejection::NoEvidence { duty: old, floor: slot(FIRST_FLOOR) };

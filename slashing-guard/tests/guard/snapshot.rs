@@ -38,7 +38,7 @@ fn a_snapshot_restores_the_same_guard() {
 }
 
 #[test]
-fn no_truncated_snapshot_is_taken() {
+fn every_truncated_guard_snapshot_is_rejected() {
     let bytes = lived_in_guard().encode();
     for end in 0..bytes.len() {
         assert!(Guard::decode(&bytes[..end]).is_err(), "{end} of {} bytes", bytes.len());
@@ -50,7 +50,7 @@ fn no_truncated_snapshot_is_taken() {
 }
 
 #[test]
-fn trailing_bytes_are_refused_even_under_a_right_checksum() {
+fn a_snapshot_with_trailing_bytes_is_rejected_even_with_a_correct_checksum() {
     let bytes = lived_in_guard().encode();
     assert!(matches!(Guard::decode(&[&bytes[..], &[0]].concat()), Err(SnapshotError::Checksum { .. })));
     let longer = [body_of(&bytes), &[0]].concat();
@@ -58,7 +58,7 @@ fn trailing_bytes_are_refused_even_under_a_right_checksum() {
 }
 
 #[test]
-fn every_flipped_bit_is_found() {
+fn a_snapshot_with_any_single_flipped_bit_is_rejected() {
     let bytes = lived_in_guard().encode();
     for position in 0..bytes.len() {
         for bit in 0..8 {
@@ -70,14 +70,14 @@ fn every_flipped_bit_is_found() {
 }
 
 #[test]
-fn another_version_is_refused_by_name() {
+fn a_snapshot_of_an_unknown_version_is_rejected_with_a_version_error() {
     let bytes = lived_in_guard().encode();
     let other = bytes[0] + 1;
     assert_eq!(Guard::decode(&sealed(other, body_of(&bytes))), Err(SnapshotError::Version { found: other }));
 }
 
 #[test]
-fn another_spelling_of_the_same_state_is_refused() {
+fn a_non_canonical_snapshot_encoding_is_rejected() {
     // The body's first byte is the phase, here 3. Postcard also accepts a non-canonical two-byte encoding of that number.
     let bytes = lived_in_guard().encode();
     let body = body_of(&bytes);
@@ -87,7 +87,7 @@ fn another_spelling_of_the_same_state_is_refused() {
 }
 
 #[test]
-fn a_state_that_no_commands_lead_to_is_refused() {
+fn a_snapshot_whose_setup_phase_contradicts_its_contents_is_rejected() {
     // Overwrite the phase with an earlier phase that contradicts the rest of the state. An open guard without later commands
     // would be valid as `Imported` (2), so that case needs a guard with more history.
     for (phase, guard) in [(0, open_guard()), (1, open_guard()), (2, lived_in_guard())] {
@@ -100,7 +100,7 @@ fn a_state_that_no_commands_lead_to_is_refused() {
 }
 
 #[test]
-fn hostile_lengths_are_refused_without_reserving_memory() {
+fn a_snapshot_with_a_huge_length_prefix_is_rejected() {
     let bytes = open_guard().encode();
     let (head, tail) = body_of(&bytes).split_at(body_of(&bytes).len() - 2);
     assert_eq!(tail, [0, 0], "the lengths of records and payloads");
@@ -113,7 +113,7 @@ fn hostile_lengths_are_refused_without_reserving_memory() {
 /// Checks the snapshot size after 20 slots with 500 attesters. In each slot all of them attest, and one proposes three blocks, a
 /// checkpoint and a bundle.
 #[test]
-fn ten_thousand_live_duties_stay_under_five_mebibytes() {
+fn a_snapshot_of_ten_thousand_duties_is_smaller_than_5_mib() {
     let attesters: Vec<_> = (1_u64..=500).map(|number| Address::left_padding_from(&number.to_be_bytes())).collect();
     let mut guard = Guard::new();
     done(&mut guard, &GuardCommand::Bind(binding_of(attesters.iter().copied())));
@@ -139,7 +139,7 @@ fn ten_thousand_live_duties_stay_under_five_mebibytes() {
 }
 
 #[test]
-fn the_formats_do_not_drift_without_a_new_version() {
+fn guard_command_tags_and_the_snapshot_checksum_match_their_pinned_values() {
     let tag = |command: &GuardCommand| postcard::to_stdvec(command).map(|bytes| bytes[0]);
     let commands = [
         GuardCommand::Bind(binding()),

@@ -83,14 +83,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn two_harnesses_never_give_out_the_same_port() {
+    fn two_port_allocators_never_return_the_same_port() {
         let (mut one, mut other) = (PortAllocator::new(), PortAllocator::new());
         let ports = [one.take(100), other.take(200), one.take(100)].into_iter().flat_map(Result::unwrap);
         assert_eq!(ports.collect::<BTreeSet<_>>().len(), 400);
     }
 
     #[test]
-    fn a_port_that_something_listens_on_is_passed_over() {
+    fn the_port_allocator_skips_a_port_that_is_in_use() {
         let mut ports = PortAllocator::new();
         let first = ports.take(1).unwrap()[0];
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).unwrap();

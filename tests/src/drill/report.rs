@@ -156,13 +156,13 @@ mod tests {
     }
 
     #[test]
-    fn histories_of_one_drill_are_one_row_with_the_rule_of_three() {
+    fn reports_of_one_drill_merge_into_one_row_with_a_failure_rate_upper_bound() {
         let row = row(&[report(100), report(200)]);
         assert_eq!(row, ["leader-kill", "300", "2", "0", "0", "0.010", "70, worst 90", "4 of 6", "2", "10"]);
     }
 
     #[test]
-    fn reports_of_several_runs_are_one_table_in_the_order_of_the_list() {
+    fn saved_drill_reports_load_in_drill_order_and_a_malformed_report_is_an_error() {
         let place = tempfile::tempdir().unwrap();
         let of = |name: &str, faults| DrillReport { name: name.to_owned(), ..report(faults) };
         of("l1-down", 1).save(&place.path().join("8/0-l1-down")).unwrap();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_leaves_no_bound_and_a_drill_without_a_fault_has_not_passed() {
+    fn a_drill_fails_on_a_violation_a_stall_an_unexplained_lost_slot_or_zero_injected_faults() {
         let broken = DrillReport { violations: vec!["two roots".to_owned()], ..report(100) };
         assert_eq!(row(std::slice::from_ref(&broken))[5], "-");
         assert!(!broken.passed() && !report(0).passed() && report(1).passed());

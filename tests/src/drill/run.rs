@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thousand_rounds_are_ten_worlds_with_seeds_of_their_own() {
+    fn a_drill_of_950_rounds_is_split_into_ten_runs_with_distinct_seeds() {
         let request = DrillRequest { name: DrillName::LeaderKill, times: 950, seed: 7 };
         let parts: Vec<(u32, u64)> = split_request(&request).map(|part| (part.times, part.seed)).collect();
         assert_eq!(parts.len(), 10);

@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn typed_data_of_the_live_rollup_has_the_digests_that_viem_computes() {
+    fn eip712_digests_for_the_mainnet_rollup_match_those_computed_by_viem() {
         let address = address!("e37a2663cc9c119ba41572c40fab0bbb23a5402f");
         let rollup =
             TypedDataContracts { chain_id: 1, address, slashing_proposer: Address::ZERO, governance_proposer: Address::ZERO };

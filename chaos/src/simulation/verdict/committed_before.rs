@@ -30,7 +30,7 @@ mod tests {
     use crate::simulation::trace::DurabilityEvidence;
 
     #[test]
-    fn a_signature_without_a_quorums_disks_or_without_the_own_state_is_found() {
+    fn signing_before_the_claim_is_durable_on_a_quorum_and_applied_locally_is_a_violation() {
         assert_eq!(committed_before(&story([(1, signed(1, 7, 0xaa))])), []);
         for evidence in [
             DurabilityEvidence { durable: 1, quorum: 2, applied: true },

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_states_of_one_history_are_found() {
+    fn different_states_after_applying_the_same_log_are_a_violation() {
         let same = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 5, 1, 3)), (3, sampled(2, 6, 2, 3))]);
         assert_eq!(determinism(&same), []);
         let other = story([(1, sampled_of(1, 5, 7, 1)), (2, sampled_of(2, 5, 7, 9))]);
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn two_histories_are_found_unless_a_quorum_may_have_forgotten_one() {
+    fn diverging_logs_are_a_violation_unless_a_quorum_lost_its_disks() {
         let two = || [(1, sampled_of(1, 5, 7, 1)), (9, sampled_of(2, 5, 8, 2))];
         assert!(matches!(determinism(&story(two()))[..], [SimulationViolation::HistoriesDiffer { index: 5, .. }]));
         let [first, second] = two();

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unable_leader_must_hand_over_unless_more_is_wrong_or_nobody_is_better() {
+    fn an_unfit_leader_must_hand_over_unless_another_fault_occurs_or_no_replica_is_fitter() {
         let until = |mut events: Vec<(u64, SimulationEvent)>, rest: Vec<(u64, SimulationEvent)>| {
             events.extend(rest);
             events.push((9_900, class(3, FitnessClass::Degraded)));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn handing_down_and_going_to_and_fro_are_found() {
+    fn leadership_flapping_or_a_transfer_to_an_equally_unfit_replica_is_a_violation() {
         let down = [(1, acts(1)), (2, hands_over(1, FitnessClass::Degraded, 2, FitnessClass::Degraded))];
         assert!(matches!(fit_leader(&story(down))[..], [SimulationViolation::HandedDown { .. }]));
         let to_and_fro = (1..=20).map(|at| (at, hands_over(1, FitnessClass::Unable, 2, FitnessClass::Fit)));

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_whose_disk_was_taken_away_acts_only_after_the_roll_call() {
+    fn leading_or_signing_after_a_disk_loss_is_a_violation_until_recovery_completes() {
         let before = || vec![(1, opened(2, 2, RecoveryStatus::Recovering)), (2, taken(2, 2)), (3, started(2))];
         let told = |rest: Vec<(u64, SimulationEvent)>| no_amnesia(&story(before().into_iter().chain(rest)));
         let open = || (4, opened(2, 2, RecoveryStatus::Recovering));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_takes_itself_for_the_one_before_is_found_at_once() {
+    fn a_restart_that_skips_recovery_after_a_disk_loss_is_a_violation() {
         for memory in [RecoveryStatus::Whole, RecoveryStatus::Doubtful] {
             let bad = story([
                 (1, opened(2, 2, RecoveryStatus::Recovering)),
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn under_a_new_raft_id_it_is_another_replica_and_a_copy_is_not() {
+    fn a_wiped_replica_may_act_under_a_new_raft_id_but_a_clone_or_its_stale_original_may_not() {
         let healed = [
             (1, opened(2, 2, RecoveryStatus::Recovering)),
             (2, taken(2, 2)),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_has_one_leader_until_a_quorum_may_have_forgotten_its_votes() {
+    fn two_leaders_in_one_term_are_a_violation_unless_a_quorum_lost_its_disks() {
         let one = [(1, acts_in(1, 4)), (2, acts_in(2, 5)), (3, acts_in(2, 5))];
         assert_eq!(no_amnesia(&story(one)), []);
         let two = [(1, acts_in(1, 4)), (2, acts_in(2, 4))];

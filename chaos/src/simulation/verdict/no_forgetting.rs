@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_root_that_left_must_be_bound_at_the_end_or_lie_below_the_watermark() {
+    fn a_signed_root_missing_from_the_final_state_is_a_violation_unless_it_was_pruned() {
         let left = |end| story([(1, signed(1, 7, 0xaa)), (2, end)]);
         assert_eq!(no_forgetting(&left(end(vec![(7, 0xaa)], None, None))), []);
         assert_eq!(no_forgetting(&left(end(Vec::new(), Some(7), None))), []);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_quorum_forgot_must_lie_in_closed_slots_or_below_the_floor() {
+    fn a_claim_lost_by_a_quorum_is_a_violation_unless_the_closed_slot_or_floor_covers_it() {
         let left = |hosts: [u64; 2], end| {
             let [first, second] = hosts.map(|host| taken(host, host));
             story([(1, signed(1, 7, 0xaa)), (2, first), (3, second), (4, end)])
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_from_before_its_creation_is_closed_as_a_whole_if_a_quorum_forgot() {
+    fn a_claim_missing_from_an_unopened_guard_is_allowed_only_if_a_quorum_lost_its_disks() {
         let left = |phase, hosts: [u64; 2]| {
             let [first, second] = hosts.map(|host| taken(host, host));
             let end = SimulationEvent::Final { host: HostId(1), phase, bound: Vec::new(), lines: SlotLimits::default() };
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_floor_may_rise_over_the_log_but_not_fall() {
+    fn a_decreasing_floor_slot_is_a_violation_unless_a_quorum_lost_its_disks() {
         let rises = story([(1, sampled(1, 5, 1, 3)), (2, sampled(2, 9, 2, 4)), (3, sampled(1, 5, 1, 3))]);
         assert_eq!(no_forgetting(&rises), []);
         let falls = || [(1, sampled(1, 9, 1, 3)), (6, sampled(2, 5, 2, 4))];

@@ -150,19 +150,19 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_long_enough_to_judge_a_slot_after_its_healing() {
+    fn a_simulation_lasts_at_least_one_full_slot_after_recovery_from_all_faults() {
         assert!(whole_slots_between(HEALED_AT + RECOVERY_TIMEOUT, RUN_ENDS_AT).count() > 0);
     }
 
     #[test]
-    fn every_slot_after_the_healing_must_be_worked() {
+    fn an_unfinished_slot_after_all_faults_are_repaired_is_a_violation() {
         assert_eq!(no_stuck_duty(&story(healed_then(&[106, 107]))), []);
         let findings = no_stuck_duty(&story(healed_then(&[106])));
         assert_eq!(findings, [SimulationViolation::StuckSlot { slot: Slot::new(107) }]);
     }
 
     #[test]
-    fn a_disk_that_was_slow_is_whole_after_the_sync_that_it_was_at() {
+    fn a_slow_disk_counts_as_repaired_only_after_its_last_slow_sync_ends() {
         let with_slow_disk = |down_ms| {
             let (host, sync, down) = (HostId(1), Duration::from_millis(1_200), Duration::from_millis(down_ms));
             let slow = SimulationEvent::FaultInjected(SimulatedFault::SlowDisk { host, sync, down });
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_that_was_closed_is_not_worked() {
+    fn a_closed_slot_is_not_reported_as_stuck() {
         let closed_up_to = |slot| SlotLimits { closed: Some(Slot::new(slot)), ..SlotLimits::default() };
         let story_of = |lines| {
             let last = SimulationEvent::Final { host: HostId(1), phase: SetupPhase::Open, bound: Vec::new(), lines };
@@ -188,14 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn every_slot_that_is_worked_then_must_land() {
+    fn a_finished_slot_that_never_reaches_l1_after_faults_are_repaired_is_a_violation() {
         let mut events = healed_then(&[106, 107]);
         events.push((7_999, SimulationEvent::Landed { slots: vec![Slot::new(106)] }));
         assert_eq!(no_stuck_duty(&story(events)), [SimulationViolation::NotLanded { slot: Slot::new(107) }]);
     }
 
     #[test]
-    fn a_replica_that_stops_is_a_fault_of_ours_unless_a_disk_lied() {
+    fn a_halted_replica_is_a_violation_unless_it_had_lost_its_disk_or_been_removed() {
         let mut events = healed_then(&[106, 107]);
         events.insert(0, (0, started(1)));
         events.push((7_900, SimulationEvent::Halted { host: HostId(1), reason: "diverged".to_owned() }));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn two_that_remember_work_every_slot_unless_one_waits_for_the_word_of_the_third() {
+    fn a_stuck_slot_after_one_disk_loss_is_a_violation_unless_another_replica_is_recovering() {
         let memory = |memory| SimulationEvent::Memory { host: HostId(2), memory };
         let with = |event: SimulationEvent| {
             let mut events = healed_then(&[106]);

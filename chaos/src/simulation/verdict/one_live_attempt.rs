@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn attempts_that_outbid_each_other_at_one_nonce_after_the_other_are_as_they_should_be() {
+    fn l1_fee_bumps_followed_by_the_next_nonce_after_inclusion_are_not_a_violation() {
         let (first, second, third) = (attempt(0, 0, 7, 1), attempt(0, 1, 7, 2), attempt(0, 2, 8, 4));
         let late = sent(1, first);
         let next = attempt(1, 0, 9, 1);
@@ -105,14 +105,14 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_that_is_two_transactions_is_found() {
+    fn two_transactions_for_one_l1_attempt_are_a_violation_unless_a_quorum_lost_its_disks() {
         let (one, other) = (attempt(0, 0, 7, 1), attempt(0, 0, 7, 3));
         assert!(matches!(found([sent(1, one), sent(2, other)])[..], [SimulationViolation::TwoTransactions { .. }]));
         assert_eq!(found([sent(1, one), taken(1, 1), taken(2, 2), sent(2, other)]), [], "forgotten, and in closed slots");
     }
 
     #[test]
-    fn a_later_attempt_that_does_not_win_is_found_in_whatever_order_they_leave() {
+    fn an_l1_attempt_that_cannot_replace_its_predecessor_is_a_violation_in_any_send_order() {
         let first = attempt(0, 0, 7, 4);
         let no_blobs = RecordedAttempt { holds_blobs: false, ..attempt(0, 1, 7, 8) };
         for second in [attempt(0, 1, 7, 7), attempt(0, 1, 6, 8), no_blobs] {
@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn a_nonce_before_its_time_is_found() {
+    fn sending_a_nonce_before_the_previous_nonce_is_mined_is_a_violation() {
         let (first, next) = (attempt(3, 0, 7, 1), attempt(4, 0, 8, 1));
         assert!(matches!(found([sent(1, first), sent(1, next)])[..], [SimulationViolation::NonceSkipped { nonce: 4, .. }]));
         assert_eq!(found([sent(1, first), included(first), sent(1, next)]), []);
     }
 
     #[test]
-    fn a_bundle_that_was_signed_otherwise_is_found() {
+    fn sending_a_bundle_that_differs_from_the_signed_bundle_is_a_violation() {
         let other = RecordedAttempt { root: Some(root(0xbb)), ..attempt(0, 0, 7, 1) };
         assert!(matches!(found([signed(1, 7, 0xaa), sent(1, other)])[..], [SimulationViolation::OtherBundle { .. }]));
         assert!(matches!(found([sent(1, other), signed(1, 7, 0xaa)])[..], [SimulationViolation::OtherBundle { .. }]));

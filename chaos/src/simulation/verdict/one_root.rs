@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_roots_of_one_duty_are_found_wherever_and_whenever_they_left() {
+    fn two_signed_roots_for_one_duty_are_a_violation_on_any_host() {
         let same_again = story([(1, signed(1, 7, 0xaa)), (9000, signed(2, 7, 0xaa)), (9001, signed(1, 8, 0xbb))]);
         assert_eq!(one_root(&same_again), []);
         for host in [1, 2, 13] {

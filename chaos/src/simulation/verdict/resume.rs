@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_that_comes_late_is_found_unless_more_was_wrong() {
+    fn a_slow_failover_is_a_violation_unless_another_fault_interferes() {
         assert_eq!(resume(&story(death(700))), []);
         assert!(matches!(resume(&story(death(1500)))[..], [SimulationViolation::NoSuccessor { .. }]));
         let mut another_died = death(1500);

@@ -230,7 +230,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn markers_read_back_and_are_never_taken_for_one_another(
+        fn each_blob_marker_round_trips_and_never_decodes_as_another_marker_type(
             counts in any::<(u32, u8, u16, u16, u16, u16, u16, u16, u32, u16)>(), number in any::<u32>(), timestamp in any::<u64>(),
         ) {
             let tx = TxStartMarker {
@@ -253,7 +253,7 @@ mod tests {
         }
 
         #[test]
-        fn states_read_back(sizes in (0u64..1 << 36, 0u64..1 << 42, 0u64..1 << 42, 0u64..1 << 40, 0u64..1 << 48)) {
+        fn a_block_end_state_round_trips_through_one_field_element(sizes in (0u64..1 << 36, 0u64..1 << 42, 0u64..1 << 42, 0u64..1 << 40, 0u64..1 << 48)) {
             let state = BlockEndState {
                 l1_to_l2_message_size: sizes.0,
                 note_hash_size: sizes.1,
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_without_room_are_refused() {
+    fn block_end_fields_reject_numbers_that_overflow_their_bit_width() {
         let marker = BlockEndMarker { num_txs: 0, block_number: BlockNumber::new(1 << 32), timestamp: 0 };
         assert_eq!(marker.to_field(), Err(BlobCodecError::TooLarge { what: "block number", number: 1 << 32 }));
         assert_eq!(BlockEndState::from_field(Fr::from_u256(U256::from(1) << 208).unwrap()), None);

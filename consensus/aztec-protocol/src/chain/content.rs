@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_the_decoder_does_not_need_must_be_right_all_the_same() {
+    fn a_block_is_rejected_if_a_tx_start_marker_declares_a_wrong_length() {
         assert_eq!(BlockContent::try_from(decoded()).unwrap().effects.len(), 1);
         let refusal = |change: fn(&mut DecodedBlock)| {
             let mut block = decoded();
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_larger_than_a_header_can_say_is_refused() {
+    fn a_decoded_block_whose_tree_size_exceeds_32_bits_is_rejected() {
         let mut block = decoded();
         block.end.state.nullifier_size = 1 << 32;
         let refusal = BlockContent::try_from(block).unwrap_err().to_string();

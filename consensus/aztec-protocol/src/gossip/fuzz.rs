@@ -24,7 +24,7 @@ fn samples() -> [ConsensusMessage; 3] {
 }
 
 #[test]
-fn hostile_gossip_is_refused_or_read_as_a_message_that_can_be_written_again() {
+fn any_decoded_gossip_message_survives_encoding_and_decoding() {
     Fuzz::new("gossip-message").seeds(samples().iter().map(ConsensusMessage::encode)).run(|bytes| {
         let _ = unwrap_message(bytes);
         for topic in GossipTopic::ALL {
@@ -36,7 +36,7 @@ fn hostile_gossip_is_refused_or_read_as_a_message_that_can_be_written_again() {
 }
 
 #[test]
-fn hostile_requests_and_responses_are_refused_or_read() {
+fn fuzzed_peer_messages_never_panic_and_decoded_block_txs_requests_round_trip() {
     let status = StatusMessage { version: "00-1".to_owned(), ..StatusMessage::default() };
     let wanted: BitVector = [true, false, true].into_iter().collect();
     let request = BlockTxsRequest { archive: Fr::ZERO, tx_hashes: vec![Fr::from_u64(1)], wanted: wanted.clone() };
@@ -51,7 +51,7 @@ fn hostile_requests_and_responses_are_refused_or_read() {
 }
 
 #[test]
-fn trailing_bytes_and_a_modifier_of_any_size_are_tolerated() {
+fn gossip_decoding_accepts_trailing_bytes_and_an_out_of_range_fee_price_modifier() {
     for message in samples() {
         let longer = [message.encode(), vec![0xff; 9]].concat();
         assert_eq!(ConsensusMessage::decode(message.topic(), &longer), Ok((message, None)));

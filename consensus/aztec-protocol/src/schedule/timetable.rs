@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn mainnet_has_four_blocks_and_publishes_halfway() {
+    fn the_mainnet_timetable_fits_four_blocks_and_its_publish_deadline_is_mid_slot() {
         let table = Timetable::new(&schedule(72, 12), seconds(36), seconds(2), Some(seconds(6))).unwrap();
         assert_eq!(table.finalization, seconds(41));
         assert_eq!(table.maximum_blocks, 4);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_package_defaults_have_eight_blocks() {
+    fn the_default_aztec_timetable_fits_eight_blocks_per_slot() {
         let table = Timetable::new(&schedule(72, 12), seconds(12), seconds(2), Some(seconds(6))).unwrap();
         assert_eq!((table.finalization, table.maximum_blocks), (seconds(17), 8));
         assert_eq!((table.block_deadline(0), table.block_deadline(7)), (Some(seconds(7)), Some(seconds(49))));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_block_has_the_same_deadlines_and_no_sub_slots() {
+    fn a_single_block_timetable_keeps_the_slot_deadlines_and_has_no_block_deadline() {
         let table = Timetable::new(&schedule(72, 12), seconds(12), seconds(2), None).unwrap();
         assert_eq!((table.maximum_blocks, table.block_deadline(0)), (1, None));
         assert_eq!(
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn six_second_slots_over_one_second_l1_slots_begin_within_two_seconds() {
+    fn a_six_second_slot_with_one_second_l1_slots_has_a_two_second_initialize_deadline() {
         let table = Timetable::new(&schedule(6, 1), seconds(1), seconds(2), None).unwrap();
         assert_eq!((table.maximum_blocks, table.initialize_deadline), (1, seconds(2)));
         assert_eq!((table.initialization, table.minimum_execution), (Duration::from_millis(500), seconds(1)));
@@ -164,14 +164,14 @@ mod tests {
     }
 
     #[test]
-    fn a_short_block_lowers_the_minimum_execution() {
+    fn a_short_block_duration_lowers_the_minimum_execution_time() {
         let table = Timetable::new(&schedule(72, 12), seconds(12), seconds(2), Some(Duration::from_millis(1500))).unwrap();
         assert_eq!(table.minimum_execution, Duration::from_millis(1500));
         assert_eq!(table.initialize_deadline, seconds(51));
     }
 
     #[test]
-    fn a_slot_without_time_is_refused() {
+    fn a_timetable_is_rejected_if_no_block_fits_in_the_slot() {
         let error = Timetable::new(&schedule(22, 12), seconds(12), seconds(2), None).unwrap_err();
         assert_eq!(error, TimetableError::SlotTooShort { slot_ms: 22_000, needed_ms: 22_000 });
         assert!(Timetable::new(&schedule(6, 1), seconds(9), seconds(2), None).is_err());

@@ -75,7 +75,7 @@ mod tests {
     const MAINNET: Schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
 
     #[test]
-    fn a_window_is_open_exactly_while_its_slot_is_that_of_now_or_of_the_next_l1_block() {
+    fn the_gossip_window_is_open_only_for_the_current_slot_and_the_slot_of_the_next_l1_block() {
         let slot = Slot::new(10);
         for second in 0..1_000 {
             let is_official = [MAINNET.slot_at(second), MAINNET.slot_of_next_block(second)].contains(&Some(slot));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_outside_its_window_is_early_near_or_far() {
+    fn a_message_outside_its_gossip_window_is_classified_by_its_distance_from_the_window() {
         let at = |ms| MAINNET.timing(Slot::new(10), Duration::from_millis(ms));
         assert_eq!([707_999, 707_000].map(at), [MessageTiming::Early; 2]);
         assert_eq!([706_999, 636_000, 792_000, 863_999].map(at), [MessageTiming::Near; 4]);

@@ -213,7 +213,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(48))]
         #[test]
-        fn every_size_roots_as_the_whole_tree_and_survives_storage(leaves in prop::collection::vec(0u64..3, 0..=16)) {
+        fn a_merkle_frontier_has_the_same_root_as_the_full_tree_and_survives_serialization(leaves in prop::collection::vec(0u64..3, 0..=16)) {
             let mut tree = Frontier::new(4);
             for leaf in &leaves {
                 tree.append(Fr::from_u64(*leaf)).unwrap();
@@ -227,7 +227,7 @@ mod tests {
         }
 
         #[test]
-        fn a_padded_subtree_equals_its_leaves_and_zeros(first in prop::collection::vec(0u64..3, 0..=4), second in prop::collection::vec(0u64..3, 0..=4)) {
+        fn appending_a_padded_subtree_equals_appending_its_leaves_followed_by_zeros(first in prop::collection::vec(0u64..3, 0..=4), second in prop::collection::vec(0u64..3, 0..=4)) {
             let mut by_subtree = Frontier::new(4);
             let mut leaves = Vec::new();
             for part in [&first, &second] {
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_tree_takes_no_leaf_and_stays_as_it_was() {
+    fn a_full_merkle_tree_rejects_a_new_leaf_and_stays_unchanged() {
         let mut tree = Frontier::new(2);
         tree.append_padded_subtree(2, &[Fr::from_u64(1)]).unwrap();
         let before = tree.clone();
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_stays_within_the_four_bytes_of_a_snapshot() {
+    fn a_merkle_tree_rejects_an_append_that_would_overflow_its_u32_leaf_count() {
         let mut tree = Frontier::new(36);
         for _ in 0..63 {
             tree.append_padded_subtree(26, &[]).unwrap();
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_frontier_with_a_node_too_many_is_refused() {
+    fn a_stored_merkle_frontier_with_an_invalid_node_count_size_or_height_is_rejected() {
         let stored = StoredFrontier { height: 4, size: 1, nodes: vec![Fr::ZERO; 2] };
         assert!(Frontier::try_from(stored).is_err());
         assert!(Frontier::try_from(StoredFrontier { height: 4, size: 17, nodes: vec![Fr::ZERO; 2] }).is_err());

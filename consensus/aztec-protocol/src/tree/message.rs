@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_lists_have_the_published_roots() {
+    fn the_in_hash_and_epoch_out_hash_of_no_messages_match_the_known_constants() {
         assert_eq!(in_hash(&[]).unwrap().to_string(), EMPTY_IN_HASH);
         assert_eq!(epoch_out_hash(&[]).unwrap().to_string(), EMPTY_EPOCH_OUT_HASH);
         assert_eq!(epoch_out_hash(&[Fr::ZERO; 32]).unwrap().to_string(), EMPTY_EPOCH_OUT_HASH);
     }
 
     #[test]
-    fn one_leaf_too_many_is_refused() {
+    fn the_in_hash_and_epoch_out_hash_reject_too_many_leaves() {
         assert_eq!(in_hash(&[Fr::ZERO; 1025]), Err(TooManyLeaves { count: 1025, limit: 1024 }));
         assert_eq!(epoch_out_hash(&[Fr::ZERO; 33]), Err(TooManyLeaves { count: 33, limit: 32 }));
     }

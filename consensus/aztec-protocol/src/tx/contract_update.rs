@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_registry_announces_and_the_class_changes_on_the_second() {
+    fn a_contract_update_must_come_from_the_registry_and_takes_effect_at_its_timestamp() {
         let fields = [INSTANCE_UPDATED_MAGIC.parse().unwrap()].into_iter().chain([9, 0, 7, 100].map(Fr::from_u64)).collect();
         let log = PublicLog { contract_address: CONTRACT_INSTANCE_REGISTRY, fields };
         let update = ContractUpdate::from_log(&log).unwrap();

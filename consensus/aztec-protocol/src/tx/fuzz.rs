@@ -62,7 +62,7 @@ fn expand(input: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_transaction_that_is_read_is_written_as_the_same_bytes() {
+fn any_decoded_transaction_reencodes_to_the_same_bytes() {
     Fuzz::new("transaction").seeds(seeds()).base_memory_bytes(8 << 20).run(|input| {
         let bytes = expand(input);
         let Ok(tx) = Tx::from_bytes(&bytes) else { return };
@@ -84,7 +84,7 @@ fn a_transaction_that_is_read_from_json_has_the_hash_of_its_contents() {
 
 /// Fuzzes the parsing of logs that publish contracts. The first input byte is the address of the emitting contract.
 #[test]
-fn a_published_contract_is_read_or_refused() {
+fn fuzzed_contract_logs_never_panic_and_any_parsed_class_has_the_correct_id() {
     let vectors = vectors();
     let instances = vectors["contractInstances"].as_array().unwrap().iter().map(|instance| {
         let fields =

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_priority_fee_is_paid_as_far_as_the_maximum_reaches() {
+    fn the_priority_fee_is_capped_by_the_max_fee_per_gas() {
         let settings =
             GasSettings { max_fees_per_gas: fees(10, 100), max_priority_fees_per_gas: fees(3, 30), ..GasSettings::default() };
         assert_eq!(settings.effective_fees(&fees(0, 0)).unwrap(), fees(3, 30));
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_fee_is_still_a_field_element() {
+    fn the_largest_possible_fee_fits_in_a_field_element() {
         let gas = Gas { da_gas: u32::MAX, l2_gas: u32::MAX };
         let fee = gas.fee(&fees(u128::MAX, u128::MAX)).to_u256();
         assert_eq!(fee, U256::from(u128::MAX) * U256::from(u32::MAX) * U256::from(2));

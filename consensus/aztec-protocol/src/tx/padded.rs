@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_that_are_written_alike_are_equal() {
+    fn padded_lists_that_differ_only_in_trailing_zeros_are_equal() {
         let [one, two] = [1, 2].map(Fr::from_u64);
         let short = Padded::<Fr, 4>::new(vec![Fr::ZERO, one]).unwrap();
         assert_eq!(short, Padded::new(vec![Fr::ZERO, one, Fr::ZERO]).unwrap());

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_replica_keeps_its_address_and_its_old_key_is_not_lost() {
+    fn renewing_a_certificate_keeps_the_replicas_address_and_archives_the_old_key() {
         let (out, before) = cluster();
         let old_key = read(out.path(), "replica-1/key.pem").unwrap();
         let after = renew(out.path(), IDS[0]).unwrap();
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_authority_stays_until_every_replica_is_renewed() {
+    fn the_old_ca_cannot_be_retired_until_every_replica_certificate_is_renewed() {
         let (directory, _) = cluster();
         let out = directory.path();
         let (old, old_key) = (authorities(out).unwrap().remove(0), read(out, CA_KEY).unwrap());
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_or_foreign_key_issues_nothing_and_is_cured_by_a_new_authority() {
+    fn renewal_fails_with_a_missing_or_wrong_ca_key_until_a_new_ca_is_added() {
         let (directory, _) = cluster();
         let out = directory.path();
         fs::write(out.join(CA_KEY), KeyPair::generate().unwrap().serialize_pem()).unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_key_issues_nothing_if_it_is_restored_during_a_rotation() {
+    fn an_old_ca_key_restored_during_a_rotation_cannot_issue_certificates() {
         let (directory, _) = cluster();
         let out = directory.path();
         add_authority(out).unwrap();

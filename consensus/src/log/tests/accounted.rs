@@ -13,7 +13,7 @@ use crate::primitives::seen_signature::SeenSignature;
 use crate::{NonDutyMessage, Unaccounted};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_follower_gossips_only_the_signature_that_its_own_state_binds() {
+async fn a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_duty() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();

@@ -74,7 +74,7 @@ async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
+async fn one_of_several_racing_drop_in_claims_wins_and_a_claim_waits_out_a_failover() {
     let mut cluster = created().await;
     let race = (1..=9).map(|node| ask(cluster.log(u64::from(node % 3) + 1), hold(10, node % 2, &node.to_string())));
     assert_eq!(futures::future::join_all(race).await.iter().flatten().count(), 1);
@@ -89,7 +89,7 @@ async fn one_of_a_race_at_all_replicas_wins_and_the_leaders_death_is_a_wait() {
 /// Checks that the leader itself lets only one official node build a slot (safety rule R28). The test relays the claims without
 /// any check of its own, as a follower of an earlier release would.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_leader_lets_no_second_node_build_a_slot() {
+async fn the_leader_lets_only_one_official_node_build_a_slot() {
     let cluster = created().await;
     let [_, first, second] = roles(&cluster).await.map(|id| cluster.log(id.get()));
     let claim = |kind, hash, node| {
@@ -109,7 +109,7 @@ async fn the_leader_lets_no_second_node_build_a_slot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_follower_grants_from_its_own_state_whatever_the_leader_says() {
+async fn a_follower_refuses_a_drop_in_claim_for_a_slot_closed_in_its_local_state() {
     let cluster = created().await;
     let follower = cluster.log(roles(&cluster).await[1].get());
     ask(follower.clone(), hold(10, 1, "a")).await.unwrap();
@@ -120,7 +120,7 @@ async fn a_follower_grants_from_its_own_state_whatever_the_leader_says() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_other() {
+async fn any_replica_accepts_a_reported_signature_but_only_of_the_bound_root() {
     let cluster = created().await;
     let [_, first, second] = roles(&cluster).await;
     ask(cluster.log(first.get()), hold(10, 1, "a")).await.unwrap();
@@ -137,7 +137,7 @@ async fn another_replica_takes_the_attesters_signature_of_the_bound_root_and_no_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_closing_by_a_slower_clock_reaches_what_a_faster_one_granted_and_all_forgot() {
+async fn slots_closed_after_a_rollback_cover_a_claim_granted_under_a_faster_clock() {
     let mut cluster = created().await;
     let all = cluster.ids();
     back_up(&mut cluster, &all).await;
@@ -153,7 +153,7 @@ async fn a_closing_by_a_slower_clock_reaches_what_a_faster_one_granted_and_all_f
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_deposed_leaders_entry_that_outlives_a_signed_block_is_not_granted_to_its_token() {
+async fn a_deposed_leaders_claim_that_resurfaces_after_a_rollback_is_not_granted() {
     let mut cluster = created().await;
     let [deposed, others @ ..] = roles(&cluster).await;
     let (block_a, block_b) = (hold(1000, 1, "a"), hold(1000, 2, "b"));

@@ -37,7 +37,7 @@ async fn claim_for(log: &SigningLog, attester: Address, slot: u64) -> Result<cra
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_foreign_signature_that_a_follower_sees_freezes_its_attester_everywhere_until_an_operator_answers() {
+async fn a_foreign_signature_freezes_its_attester_on_all_replicas_until_it_is_unfrozen() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
@@ -73,7 +73,7 @@ async fn a_foreign_signature_that_a_follower_sees_freezes_its_attester_everywher
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_the_cluster_has_bound_is_no_evidence_even_to_a_leader_that_is_told_so() {
+async fn the_leader_rejects_a_foreign_signature_report_for_a_root_the_cluster_bound() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, duty) = signed(&attestation(20, 1));
@@ -98,7 +98,7 @@ async fn what_the_cluster_has_bound_is_no_evidence_even_to_a_leader_that_is_told
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_cluster_whose_attesters_are_all_frozen_reports_that_it_grants_nothing() {
+async fn the_leader_reports_that_it_cannot_grant_when_all_attesters_are_frozen_or_released() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (seen, Duty { attester, .. }) = signed(&attestation(20, 2));
@@ -115,7 +115,7 @@ async fn a_cluster_whose_attesters_are_all_frozen_reports_that_it_grants_nothing
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_signature_that_was_heard_by_gossip_freezes_its_attester_from_version_3_of_the_rules_on() {
+async fn a_gossiped_foreign_signature_freezes_its_attester_from_rules_version_3() {
     let payload = attestation(20, 2);
     let (duty, root) = (duty_of(&payload), payload.signing_root());
     let signature = crate::log::signature::tests::signed(&root, 1);

@@ -51,7 +51,7 @@ pub(super) async fn refused(client: &TransportClient, to: u64, request: FrameReq
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn only_the_members_own_certificate_speaks_for_it() {
+async fn a_replica_refuses_a_wrong_certificate_a_wrong_cluster_id_and_a_duplicate_process() {
     let mut cluster = Cluster::created().await;
     let (members, id) = {
         let first = cluster.log(1);
@@ -102,7 +102,7 @@ async fn only_the_members_own_certificate_speaks_for_it() {
 /// Checks that idle connections without a certificate cannot lock members out by using up a replica's connection limit, although
 /// each stays open for five seconds before its handshake times out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn connections_without_a_certificate_do_not_keep_the_members_out() {
+async fn idle_unauthenticated_connections_do_not_block_a_members_tls_handshake() {
     let cluster = Cluster::created().await;
     let member = cluster.log(1).inner.shared.members().remove(&RaftId::new(1)).unwrap();
     let mut silent = Vec::new();
@@ -121,7 +121,7 @@ async fn connections_without_a_certificate_do_not_keep_the_members_out() {
 /// Checks that a replica closes the idle connections of non-members. Otherwise they could use up its limit of 128 connections and
 /// lock the members out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
+async fn an_idle_connection_is_closed_unless_it_belongs_to_a_current_member() {
     let mut cluster = Cluster::created().await;
     drop(cluster.add(4, MemberKind::Full).await);
     cluster.prepare_replica(5, MemberKind::Full);
@@ -147,7 +147,7 @@ async fn a_silent_connection_lasts_as_long_as_its_owner_is_a_member() {
 /// Checks that a paused process halts if it was replaced in the meantime. A machine is paused, a copy of it votes and
 /// acknowledges entries under the same Raft id and exits, and the original resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
+async fn a_paused_process_halts_on_resuming_if_a_copy_has_taken_over_its_raft_id() {
     let mut cluster = Cluster::created().await;
     let (members, id) = {
         let first = cluster.log(1);
@@ -175,7 +175,7 @@ async fn a_process_that_stood_still_while_another_one_took_its_place_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_three_halt_who_hears_them() {
+async fn a_replica_refuses_diverged_peers_and_halts_once_two_of_three_voters_diverge() {
     let mut cluster = Cluster::created().await;
     let first = cluster.log(1);
     let known = first.inner.shared.chain.read().at(1).unwrap();
@@ -204,7 +204,7 @@ async fn a_frame_with_another_chain_at_a_common_entry_is_refused_and_two_of_thre
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_has_applied_what_a_later_leader_lacks_stops_and_says_what_heals_it() {
+async fn a_replica_halts_if_a_later_leader_would_overwrite_an_applied_entry() {
     let mut cluster = Cluster::created().await;
     let first = cluster.log(1);
     let files = cluster.config(2).cluster_directory;

@@ -18,7 +18,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_latency_of_a_claim_is_printed_with_its_floor() {
+async fn claim_latency_is_printed_beside_the_fsync_and_round_trip_times() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let mut claims = Vec::new();

@@ -7,7 +7,7 @@ use crate::leadership::{HandOverError, HandOverRefusal, LeaderExitDetector};
 use crate::log::ClaimError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
+async fn a_leadership_transfer_elects_the_chosen_replica_in_the_next_term() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let to = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
@@ -29,7 +29,7 @@ async fn leadership_goes_where_it_is_handed_without_waiting_for_a_lease() {
 /// Checks that a replica with campaigning disabled still campaigns when no other replica can win. In the test, the only other
 /// running replica has a shorter log, so Raft forbids electing it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_its_vote() {
+async fn a_replica_with_campaigning_disabled_is_elected_if_the_other_candidate_lags() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let mut others = cluster.ids().into_iter().filter(|id| *id != leader.replica());
@@ -51,7 +51,7 @@ async fn who_leaves_elections_to_others_campaigns_once_a_shorter_log_asks_for_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_again() {
+async fn a_leader_resumes_granting_after_a_failed_transfer_to_a_dead_replica() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let dead = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
@@ -78,7 +78,7 @@ async fn a_transfer_that_nobody_takes_ends_in_an_election_and_the_cluster_acts_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn claims_in_flight_when_leadership_moves_end_soon_and_the_successor_grants_their_roots() {
+async fn claims_in_flight_during_a_leadership_transfer_return_promptly_and_can_be_retried() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let to = cluster.ids().into_iter().find(|id| *id != leader.replica()).unwrap();
@@ -112,7 +112,7 @@ async fn claims_in_flight_when_leadership_moves_end_soon_and_the_successor_grant
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_leaders_death_is_seen_by_its_connections_long_before_its_lease_ends() {
+async fn a_killed_leader_is_replaced_without_waiting_for_the_election_timeout() {
     let lease = SECOND * 20;
     let mut cluster = Cluster::with_timers(Duration::from_millis(100), SECOND * 10, lease).await;
     let leader = cluster.leader().await.replica();
@@ -127,7 +127,7 @@ async fn a_leaders_death_is_seen_by_its_connections_long_before_its_lease_ends()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_broken_connection_to_a_living_leader_changes_nothing() {
+async fn a_suspected_exit_of_a_live_leader_causes_no_election() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let term = leader.view().term;
@@ -151,7 +151,7 @@ async fn a_broken_connection_to_a_living_leader_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership() {
+async fn a_leader_with_a_stalled_disk_sync_refuses_claims_and_gives_up_leadership() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     // Simulate a disk sync that starts and never returns. Replace it with a new stalled sync periodically, before the stall would
@@ -189,7 +189,7 @@ async fn a_leader_whose_sync_does_not_end_grants_nothing_and_gives_up_leadership
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_successor_is_the_preferred_voter_as_long_as_that_one_answers() {
+async fn the_best_successor_is_the_highest_ranked_voter_that_responds() {
     let mut cluster = Cluster::created().await;
     let [first, second, third] = cluster.ids().try_into().unwrap();
     let log = cluster.log(first.get());

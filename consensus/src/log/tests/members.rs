@@ -80,7 +80,7 @@ fn voters(log: &SigningLog) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_replaces_a_voter() {
+async fn members_are_added_promoted_demoted_removed_and_replaced_under_load() {
     let mut cluster = Cluster::created().await;
     let stop = std::sync::Arc::new(AtomicBool::new(false));
     let load = tokio::spawn(new_attestations(cluster.logs(), std::sync::Arc::clone(&stop)));
@@ -129,7 +129,7 @@ async fn under_load_a_replica_is_added_promoted_demoted_and_removed_and_another_
 /// Checks that the leader refuses to remove a voter right after another voter has died, although the dead voter's last message is
 /// still recent. Without the dead voter, the change could be neither committed nor undone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone() {
+async fn removing_or_demoting_a_voter_is_refused_right_after_another_voter_dies() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let mut others = cluster.ids().into_iter().filter(|id| *id != leader.replica());
@@ -145,7 +145,7 @@ async fn no_voter_leaves_while_another_one_that_was_heard_a_moment_ago_is_gone()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replica_that_catches_up_from_the_first_entry_takes_a_leader_that_joined_later() {
+async fn a_replica_catches_up_from_a_leader_that_its_own_log_does_not_list_yet() {
     let mut cluster = Cluster::created().await;
     let fourth = cluster.add(4, MemberKind::Full).await;
     cluster.change(MemberRequest::Promote { replica: name(4) }).await;
@@ -166,7 +166,7 @@ async fn a_replica_that_catches_up_from_the_first_entry_takes_a_leader_that_join
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired() {
+async fn a_wiped_replica_rejoins_under_a_new_raft_id_and_its_old_id_is_retired() {
     let mut cluster = Cluster::created().await;
     let (ours, other) = (attestation(10, 1), attestation(10, 2));
     let leader = cluster.leader().await;
@@ -217,7 +217,7 @@ async fn an_emptied_replica_comes_back_under_a_new_id_and_its_old_id_is_retired(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_emptied_replica_that_starts_before_the_others_takes_no_part_when_they_come() {
+async fn a_wiped_replica_that_starts_first_halts_when_the_other_replicas_start() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await.replica();
     let victim = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
@@ -268,7 +268,7 @@ async fn a_witness_brings_the_last_full_voter_up_to_date_and_hands_over_to_it() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_link_carries_the_bytes_of_full_members_and_of_no_witness() {
+async fn a_link_service_for_full_members_refuses_witnesses_and_oversized_requests() {
     let mut cluster = Cluster::created().await;
     let witness = cluster.add(4, MemberKind::Witness).await;
     let leader = cluster.leader().await;
@@ -291,7 +291,7 @@ async fn a_link_carries_the_bytes_of_full_members_and_of_no_witness() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_witness_votes_and_stores_but_never_acts() {
+async fn a_witness_counts_towards_the_quorum_but_never_grants_a_claim() {
     let mut cluster = Cluster::created().await;
     let witness = cluster.add(4, MemberKind::Witness).await;
     let leader = cluster.leader().await;

@@ -4,7 +4,7 @@ use super::*;
 use crate::offline::{OfflineError, OfflineLog};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_stopped_replicas_log_shows_what_was_committed_and_its_export_covers_what_may_have_been() {
+async fn an_offline_export_lists_committed_duties_and_its_stop_line_covers_uncommitted_ones() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let (bound, tail) = (attestation(10, 1), attestation(30, 1));

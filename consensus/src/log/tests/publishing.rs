@@ -21,7 +21,7 @@ fn attempt(slot: u64, nonce: u64, wei: u128) -> AttemptRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_attempt_is_granted_with_its_bundle_and_the_successor_resumes_it() {
+async fn an_l1_attempt_needs_a_bound_bundle_and_is_resumed_by_the_next_leader() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let deadline = || Instant::now() + SECOND * 10;

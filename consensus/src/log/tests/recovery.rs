@@ -35,7 +35,7 @@ fn frames_of_raft(term: u64, replica: u64) -> [FrameRequest; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_process_that_continues_the_one_before_asks_nobody() {
+async fn a_replica_restarted_with_its_anchor_file_recovers_without_the_other_replicas() {
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     for replica in cluster.ids() {
@@ -49,7 +49,7 @@ async fn a_process_that_continues_the_one_before_asks_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
+async fn a_replica_without_its_anchor_file_waits_for_both_peers_and_closes_no_slots() {
     let mut cluster = Cluster::created().await;
     let ours = attestation(10, 1);
     claim_one(&cluster.leader().await, &ours).await.unwrap();
@@ -89,7 +89,7 @@ async fn without_an_anchor_it_waits_for_all_others_and_nothing_is_closed() {
 /// Checks that a roll call response includes the newest membership in the log, even if it is not applied. With an older
 /// membership, the recovering replica could skip a voter that holds the entries that it lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_applied() {
+async fn a_roll_call_response_includes_a_membership_that_is_logged_but_not_applied() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let others: Vec<ReplicaId> = cluster.ids().into_iter().filter(|id| *id != leader.replica()).collect();
@@ -114,7 +114,7 @@ async fn who_calls_the_roll_is_told_of_a_membership_that_is_in_the_log_and_not_a
 /// Checks that a recovering replica cannot vote in a term reported by the roll call. Its previous process may already have voted
 /// in that term (safety rule R6).
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_term_that_was_heard_of_is_raised_durably_by_a_vote_for_nobody() {
+async fn recovery_raises_the_term_durably_by_voting_for_an_unused_raft_id() {
     let mut cluster = Cluster::created().await;
     let alone = cluster.log(1);
     for other in [2, 3] {
@@ -168,7 +168,7 @@ async fn one_behind_another() -> (Cluster, SigningLog, SigningLog, DurableState)
 /// Checks that a recovered replica does not campaign until its log has caught up with the logs reported in the roll call (safety
 /// rule R6).
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_far() {
+async fn a_recovered_replica_campaigns_only_after_its_log_has_caught_up() {
     let (cluster, restarted, alive, heard) = one_behind_another().await;
     let recovery = restarted.inner.shared.recovery.clone();
     let campaigns = tokio::time::timeout(SECOND, until(|| recovery.may_campaign())).await;
@@ -181,7 +181,7 @@ async fn who_is_behind_what_it_heard_of_campaigns_only_once_its_log_has_come_as_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_waits_for_the_entries_of_a_replica_that_is_lost_goes_on_without_it_when_told() {
+async fn an_operator_can_let_a_recovering_replica_proceed_without_a_lost_voter() {
     let (mut cluster, restarted, alive, _) = one_behind_another().await;
     let lost = alive.replica();
     drop(alive);
@@ -200,7 +200,7 @@ async fn who_waits_for_the_entries_of_a_replica_that_is_lost_goes_on_without_it_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn when_all_machines_lost_their_memory_the_slots_that_had_begun_are_closed_before_anything_is_granted() {
+async fn after_all_hosts_reboot_begun_slots_are_closed_before_any_claim_is_granted() {
     let mut cluster = Cluster::created().await;
     let (ours, _) = two_payloads();
     claim_one(&cluster.leader().await, &ours).await.unwrap();
@@ -221,7 +221,7 @@ async fn when_all_machines_lost_their_memory_the_slots_that_had_begun_are_closed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn no_leader_closes_before_it_knows_which_slot_it_is() {
+async fn a_leader_closes_no_slots_until_it_knows_the_current_slot() {
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     cluster.restart_all_machines().await;
@@ -240,7 +240,7 @@ async fn no_leader_closes_before_it_knows_which_slot_it_is() {
 /// Checks that a closing also covers slots that only another replica knows to have begun. The leader's own view is not enough,
 /// because a machine that was paused has an outdated clock and an outdated view of L1.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_another_replica_knows_to_have_begun_is_closed_too() {
+async fn a_leader_also_closes_slots_that_only_other_replicas_know_to_have_begun() {
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     cluster.restart_all_machines().await;
@@ -262,7 +262,7 @@ async fn what_another_replica_knows_to_have_begun_is_closed_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_seen_more() {
+async fn a_rolled_back_store_is_detected_by_the_anchor_file_or_by_the_other_replicas() {
     let mut cluster = Cluster::created().await;
     claim_one(&cluster.leader().await, &attestation(10, 1)).await.unwrap();
     let victim = cluster.ids().into_iter().find(|id| cluster.log(id.get()).view().leader != Some(*id)).unwrap();
@@ -304,7 +304,7 @@ async fn a_disk_that_was_rolled_back_is_refused_by_the_anchor_and_by_who_has_see
 /// Checks that a restored backup is refused even if it has all votes and entries. The only sign of the restore is that the store
 /// lacks the last process's boot nonce.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by_who_has_heard_that_process() {
+async fn a_restored_store_that_lacks_the_last_boot_nonce_is_refused() {
     let mut cluster = Cluster::created().await;
     cluster.leader().await;
     let victim = cluster.ids().into_iter().find(|id| cluster.log(id.get()).view().leader != Some(*id)).unwrap();
@@ -330,7 +330,7 @@ async fn a_store_that_the_last_process_never_had_is_refused_by_the_anchor_and_by
 /// then 3 goes down and 1 restarts on an older disk. Without the roll call, 1 and 2 would elect a leader and bind the duty to
 /// another root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_a_rolled_back_disk_and_a_lagging_one_have_forgotten_is_not_granted_anew() {
+async fn a_duty_lost_in_a_disk_rollback_is_not_granted_again() {
     let mut cluster = Cluster::created().await;
     let (first, lagging, third) = (ReplicaId::new(1), ReplicaId::new(2), ReplicaId::new(3));
     cluster.leader().await;
@@ -376,7 +376,7 @@ async fn a_copy_of_a_data_directory_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_vote_counts_only_for_the_process_at_the_members_address() {
+async fn raft_requests_are_refused_from_a_process_that_is_not_at_the_members_address() {
     let mut cluster = Cluster::created().await;
     let (voter, candidate) = (cluster.log(1), ReplicaId::new(2));
     let (members, id) = (voter.inner.shared.members(), voter.inner.shared.me.cluster);

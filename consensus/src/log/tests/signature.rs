@@ -10,7 +10,7 @@ use crate::log::signature::UnrecordedSignature;
 use crate::log::signature::tests::signed;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_leader_releases_the_signature_that_was_recorded_first() {
+async fn a_new_leader_returns_the_first_signature_recorded_for_a_duty() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let deadline = || Instant::now() + SECOND * 10;

@@ -43,7 +43,7 @@ async fn stopped() -> (Cluster, DutyPayload) {
 /// Checks that a survivor keeps all bound duties and grants nothing in the slots that had begun (safety rule R12). The lost
 /// replicas may have signed in those slots.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slots_that_had_begun() {
+async fn a_cluster_recovered_from_one_survivor_keeps_bound_duties_and_closes_begun_slots() {
     let (mut cluster, ours) = stopped().await;
     let before = ClusterFile::load(&cluster.config(3).cluster_directory.join("cluster.json")).unwrap();
     let recovered = recover(&cluster, 3, &[1, 2]).await.unwrap();
@@ -80,7 +80,7 @@ async fn the_survivor_goes_on_with_all_that_was_bound_and_grants_nothing_in_slot
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_stopped() {
+async fn a_member_of_a_retired_cluster_halts_and_stays_halted_after_a_restart() {
     let (mut cluster, _) = stopped().await;
     let recovered = recover(&cluster, 3, &[1, 2]).await.unwrap();
     let survivor = cluster.start(name(3)).await.unwrap();
@@ -107,7 +107,7 @@ async fn a_member_of_the_retired_cluster_stops_when_it_hears_of_it_and_stays_sto
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
+async fn a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluster_retired() {
     let (mut cluster, _) = stopped().await;
     let old_cluster = ClusterFile::load(&cluster.config(2).cluster_directory.join("cluster.json")).unwrap();
     let recovered = recover(&cluster, 3, &[1, 2]).await.unwrap();
@@ -136,7 +136,7 @@ async fn only_who_shows_the_recorded_certificate_can_stop_a_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file() {
+async fn a_lost_replica_rejoins_a_recovered_cluster_with_the_new_cluster_file() {
     let (mut cluster, ours) = stopped().await;
     recover(&cluster, 3, &[1, 2]).await.unwrap();
     let survivor = cluster.start(name(3)).await.unwrap();
@@ -175,7 +175,7 @@ async fn a_lost_host_is_taken_in_again_under_its_name_with_the_new_cluster_file(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_refused() {
+async fn survivor_recovery_refuses_a_live_quorum_unconfirmed_losses_and_unusable_stores() {
     let (mut cluster, _) = stopped().await;
     let code = async |cluster: &Cluster, lost: &[u64]| recover(cluster, 3, lost).await.unwrap_err().code();
     cluster.start(name(3)).await.unwrap();
@@ -218,7 +218,7 @@ async fn a_running_replica_a_living_quorum_unnamed_losses_and_an_older_disk_are_
 /// Checks that a second replica cannot be made a survivor while the first survivor already runs a new cluster. The second replica
 /// must detect this itself, because the new cluster no longer lists it and never connects to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_second_survivor_does_not_go_on_beside_the_first() {
+async fn survivor_recovery_is_refused_if_another_survivor_already_runs_a_new_cluster() {
     let (mut cluster, _) = stopped().await;
     let first = recover(&cluster, 1, &[2, 3]).await.unwrap();
     let running = cluster.start(name(1)).await.unwrap();
@@ -232,7 +232,7 @@ async fn a_second_survivor_does_not_go_on_beside_the_first() {
 /// Checks that recovery from a survivor is refused if a voter that the operator confirmed as lost still responds. In the test,
 /// two of five voters are in contact, and the other three could still form a quorum elsewhere and keep signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn no_voter_that_is_confirmed_as_lost_may_answer() {
+async fn survivor_recovery_is_refused_if_a_voter_declared_lost_still_responds() {
     let mut cluster = Cluster::created().await;
     for id in [4, 5] {
         cluster.add(id, MemberKind::Full).await;
@@ -273,7 +273,7 @@ impl Wire for GarbledWire {
 /// Checks that recovery from a survivor treats a replica as alive even if its response cannot be decoded. That replica may run a
 /// newer release and still be signing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_answer_that_is_not_understood_is_one() {
+async fn survivor_recovery_is_refused_if_a_peer_sends_an_unreadable_response() {
     let (cluster, _) = stopped().await;
     let config = cluster.config(3);
     let answers: [fn() -> Result<Bytes, WireError>; 3] = [
@@ -292,7 +292,7 @@ async fn an_answer_that_is_not_understood_is_one() {
 /// Checks that a replica cannot become the survivor if it was down while the other members were replaced, because it knows only
 /// the former members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_replica_that_missed_a_change_of_the_members_does_not_go_on() {
+async fn survivor_recovery_is_refused_on_a_replica_that_missed_a_membership_change() {
     let mut cluster = Cluster::created().await;
     let leader = cluster.leader().await;
     let away = cluster.ids().into_iter().find(|id| Some(*id) != leader.view().leader).unwrap();
@@ -307,7 +307,7 @@ async fn a_replica_that_missed_a_change_of_the_members_does_not_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_recovery_that_was_cut_off_before_the_cluster_file_is_finished_by_the_same_command() {
+async fn an_interrupted_survivor_recovery_completes_when_it_is_run_again() {
     let (mut cluster, _) = stopped().await;
     let file = cluster.config(3).cluster_directory.join("cluster.json");
     let old = std::fs::read(&file).unwrap();

@@ -41,7 +41,7 @@ async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_version_is_raised_only_when_every_member_supports_it() {
+async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();
     assert_eq!(nothing_newer, Upgraded { version: RulesVersion::LOGINS_AND_TIME, already: true });
@@ -93,7 +93,7 @@ async fn the_version_is_raised_only_when_every_member_supports_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn an_old_program_stops_in_front_of_the_new_rules() {
+async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised() {
     let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
         restart_with_next_rules(&mut cluster, id).await;
@@ -138,7 +138,7 @@ async fn an_old_program_stops_in_front_of_the_new_rules() {
 /// Checks that raising the rules version needs the support of learners as well as voters. A learner that has not started yet
 /// blocks the upgrade, because its supported versions are unknown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_learner_is_waited_for_too() {
+async fn a_rules_upgrade_also_needs_the_support_of_every_learner() {
     let mut cluster = under_todays_rules().await;
     for id in 1..=3 {
         restart_with_next_rules(&mut cluster, id).await;

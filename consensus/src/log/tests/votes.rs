@@ -33,7 +33,7 @@ fn policy() -> VotePolicy {
 /// Sends both requests to a follower. It refuses them itself, whereas a request that it tried to propose would fail with
 /// `NotLeader`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn votes_are_not_proposed_to_the_log_before_the_upgrade() {
+async fn l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade() {
     let cluster = Cluster::created().await;
     let leader = cluster.leader().await.replica();
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader).unwrap();
@@ -47,7 +47,7 @@ async fn votes_are_not_proposed_to_the_log_before_the_upgrade() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_policy_set_at_a_follower_and_an_attempts_vote_reach_the_next_leader() {
+async fn the_vote_policy_and_an_l1_attempt_with_a_governance_vote_survive_a_failover() {
     let mut cluster = under_todays_rules().await;
     let leader = cluster.leader().await;
     let follower = cluster.logs().into_iter().find(|log| log.replica() != leader.replica()).unwrap();

@@ -65,7 +65,7 @@ fn voters(added: &[u64], removed: &[u64]) -> MembershipPlan {
 }
 
 #[test]
-fn well_members_are_added_promoted_demoted_replaced_and_removed() {
+fn healthy_members_can_be_added_promoted_demoted_replaced_and_removed() {
     let now = four();
     assert_eq!(plan(&add(5), &now), Ok(MembershipPlan::Learner { member: member(5), dropped: BTreeSet::new() }));
     assert_eq!(plan(&promote(4), &now), Ok(voters(&[40], &[])));
@@ -77,7 +77,7 @@ fn well_members_are_added_promoted_demoted_replaced_and_removed() {
 }
 
 #[test]
-fn one_change_at_a_time_and_none_before_the_cluster_exists() {
+fn a_membership_change_is_refused_during_another_change_or_before_cluster_creation() {
     let all = [add(5), promote(4), demote(3), remove(3), replace(3, 4), renew(3)];
     for order in all {
         assert_eq!(plan(&order, &MembershipContext { committed: false, ..four() }), Err(MemberRefusal::UnderWay));
@@ -88,7 +88,7 @@ fn one_change_at_a_time_and_none_before_the_cluster_exists() {
 }
 
 #[test]
-fn names_addresses_and_certificates_are_not_shared() {
+fn a_new_member_needs_a_unique_name_and_certificate_and_a_unique_valid_address() {
     let now = four();
     let order = |change: fn(&mut Member)| {
         let mut other = member(5);
@@ -112,7 +112,7 @@ fn names_addresses_and_certificates_are_not_shared() {
 }
 
 #[test]
-fn unknown_names_and_wrong_parts_are_named() {
+fn a_membership_change_is_refused_for_an_unknown_replica_or_one_in_the_wrong_role() {
     let now = four();
     for order in [promote(9), demote(9), remove(9), replace(9, 4), replace(3, 9), renew(9)] {
         let members = [1, 2, 3, 4].map(name).to_vec();
@@ -124,7 +124,7 @@ fn unknown_names_and_wrong_parts_are_named() {
 }
 
 #[test]
-fn an_order_whose_answer_was_lost_is_answered_again_and_changes_nothing() {
+fn repeating_a_membership_request_is_a_no_op_or_completes_the_unfinished_change() {
     let mut now = four();
     now.retired = BTreeMap::from([(name(9), RaftId::new(9)), (name(3), RaftId::new(2))]);
     assert_eq!(plan(&add(4), &now), Ok(MembershipPlan::Already(RaftId::new(40))));
@@ -170,7 +170,7 @@ fn a_learner_that_lags_or_is_silent_is_not_promoted() {
 }
 
 #[test]
-fn a_dead_voter_may_leave_and_a_live_one_may_not_when_it_is_needed() {
+fn a_dead_voter_can_be_removed_but_a_live_voter_needed_for_quorum_cannot() {
     let mut now = four();
     now.health.insert(RaftId::new(2), GONE);
     let refused = |order| matches!(plan(&order, &now), Err(MemberRefusal::QuorumLost { needed: 2, .. }));
@@ -184,7 +184,7 @@ fn a_dead_voter_may_leave_and_a_live_one_may_not_when_it_is_needed() {
 }
 
 #[test]
-fn a_voter_that_takes_no_part_does_not_count_though_it_is_heard() {
+fn a_membership_change_counts_halted_recovering_and_silent_voters_as_unavailable() {
     let halted = MemberProbeStatus::Halted { reason: "wiped".to_owned(), has_id: false };
     for third in [Some(halted), Some(MemberProbeStatus::Recovers), None] {
         let mut now = four();
@@ -200,7 +200,7 @@ fn a_voter_that_takes_no_part_does_not_count_though_it_is_heard() {
 }
 
 #[test]
-fn the_leader_and_the_last_full_voter_stay() {
+fn the_leader_and_the_last_voter_cannot_be_demoted_or_removed() {
     let now = four();
     for order in [demote(1), remove(1), replace(1, 4), renew(1)] {
         assert_eq!(plan(&order, &now), Err(MemberRefusal::Leads { replica: name(1) }));
@@ -212,7 +212,7 @@ fn the_leader_and_the_last_full_voter_stay() {
 }
 
 #[test]
-fn witnesses_are_never_a_majority() {
+fn a_membership_change_that_makes_witnesses_a_majority_of_voters_is_refused() {
     let mut now = four();
     let witness =
         |now: &mut MembershipContext, id: u64| now.members.get_mut(&RaftId::new(id)).unwrap().kind = MemberKind::Witness;
@@ -224,7 +224,7 @@ fn witnesses_are_never_a_majority() {
 }
 
 #[test]
-fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted() {
+fn a_lost_voter_gets_a_new_raft_id_as_a_learner_and_drops_the_old_id_on_promotion() {
     let mut now = four();
     assert_eq!(plan(&renew(3), &now), Err(MemberRefusal::Recent { replica: name(3), raft_id: RaftId::new(3) }));
     now.health.insert(RaftId::new(3), GONE);
@@ -254,7 +254,7 @@ fn a_lost_member_is_renewed_beside_its_old_id_which_leaves_when_it_is_promoted()
 }
 
 #[test]
-fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new_id() {
+fn a_running_replica_gets_a_new_raft_id_only_if_its_store_is_empty() {
     let mut now = four();
     now.health.insert(RaftId::new(3), GONE);
     let halted = |has_id: bool| MemberProbeStatus::Halted { reason: "rolled back".to_owned(), has_id };
@@ -287,7 +287,7 @@ fn a_process_that_answers_is_not_healed_over_its_store_unless_that_takes_the_new
 }
 
 #[test]
-fn an_even_number_and_a_bare_majority_are_warned_about() {
+fn a_membership_plan_warns_of_an_even_voter_count_and_of_no_fault_tolerance() {
     let now = four();
     let plan_of = |order| plan(&order, &now).unwrap();
     assert_eq!(plan_of(promote(4)).warnings(&now).len(), 1);
@@ -324,7 +324,7 @@ proptest! {
     /// Checks that, for any request and cluster, a planned change leaves a majority of the voters available. The voters must
     /// still include the leader and a full replica.
     #[test]
-    fn no_planned_change_costs_the_quorum(now in situations(), which in 0u8..5, one in 1u64..9, other in 1u64..9) {
+    fn no_planned_membership_change_loses_the_quorum(now in situations(), which in 0u8..5, one in 1u64..9, other in 1u64..9) {
         let order = match which {
             0 => add(one),
             1 => promote(one),
@@ -349,7 +349,7 @@ proptest! {
 }
 
 #[test]
-fn a_member_moves_only_to_where_its_one_process_answers() {
+fn an_address_change_requires_the_members_only_process_to_answer_at_the_new_address() {
     let moved = |address: &str, occupants: &[(&str, u64)]| {
         let occupants = occupants.iter().map(|(address, boot)| ((*address).to_owned(), *boot)).collect();
         let order = MemberRequest::Move { replica: name(4), address: address.to_owned() };

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_survivor_alone_is_a_member_under_an_id_that_was_never_used_and_the_log_goes_on() {
+    fn a_survivor_continues_its_log_as_the_only_member_under_a_new_raft_id() {
         let held = survivor(&[(7, 1)]);
         let (before, audit) = (held.last, held.state.audit().head());
         let NewClusterStart { identity, vote, entries, held } = held.start_new_cluster(&IDENTITY, [9; 16], member(3), 6).unwrap();
@@ -171,7 +171,7 @@ mod tests {
         /// Checks that no duty can get a second root after a recovery. Once the slots that had begun are closed, nothing is
         /// granted in them, whatever the survivor holds and whatever the lost replicas signed.
         #[test]
-        fn nothing_that_the_lost_ones_may_have_signed_is_granted_again(
+        fn a_survivor_refuses_every_claim_in_the_slots_closed_after_recovery(
             held in prop::collection::vec((6u64..20, 1u8..4), 0..12),
             lost in prop::collection::vec((6u64..20, 1u8..4), 1..12),
         ) {

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_is_raised_when_every_member_supports_the_next_one() {
+    fn an_upgrade_is_planned_when_every_member_supports_the_next_rules_version() {
         assert_eq!(plan(&upgrade_context(&[Some(NEW); 4])), Ok(UpgradePlan::Raise(RulesVersion::DROP_IN)));
         let raised = UpgradeContext { version: RulesVersion::LOGINS_AND_TIME, ..upgrade_context(&[Some(NEW); 4]) };
         assert_eq!(plan(&raised), Ok(UpgradePlan::Newest));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_support_it_or_is_silent_is_named() {
+    fn a_refused_rules_upgrade_lists_the_outdated_or_unresponsive_members() {
         let (two, four) = (ReplicaId::new(2), ReplicaId::new(4));
         let refused = plan(&upgrade_context(&[Some(NEW), Some(OLD), Some(NEW), Some(OLD)])).unwrap_err();
         let lacking = vec![(two, OLD), (four, OLD)];
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn not_while_the_members_change() {
+    fn a_rules_upgrade_is_refused_during_a_membership_change() {
         let all = upgrade_context(&[Some(NEW); 3]);
         assert_eq!(plan(&UpgradeContext { settled: false, ..all }), Err(UpgradeRefusal::UnderWay));
     }
@@ -158,7 +158,7 @@ mod tests {
     proptest! {
         /// Checks that, whatever the members report, the version is never raised to one that some member does not support.
         #[test]
-        fn nobody_is_left_behind(reported in prop::collection::vec(prop::option::of(prop::bool::ANY), 1..8)) {
+        fn the_rules_version_is_never_raised_beyond_what_every_member_supports(reported in prop::collection::vec(prop::option::of(prop::bool::ANY), 1..8)) {
             let reported: Vec<_> = reported.into_iter().map(|new| new.map(|new| if new { NEW } else { OLD })).collect();
             if let Ok(UpgradePlan::Raise(version)) = plan(&upgrade_context(&reported)) {
                 prop_assert!(reported.iter().all(|supported| supported.is_some_and(|supported| supported.includes(version))));

@@ -52,7 +52,7 @@ fn said(takes_part: bool) -> SenderReport<'static> {
 }
 
 #[test]
-fn a_doubt_that_was_heard_makes_ones_own_word_doubtful_until_it_is_settled() {
+fn a_peers_demand_to_close_slots_sets_the_status_to_doubtful_until_it_is_settled() {
     let (recovery, _) = anchored();
     recovery.record_sender(&said(false)).unwrap();
     assert_eq!(recovery.status(), RecoveryStatus::Whole, "who takes no part yet demands nothing");
@@ -64,7 +64,7 @@ fn a_doubt_that_was_heard_makes_ones_own_word_doubtful_until_it_is_settled() {
 }
 
 #[test]
-fn there_is_no_anchor_while_anything_is_owed() {
+fn the_anchor_is_removed_while_slots_must_be_closed_or_the_log_must_catch_up() {
     let (recovery, anchor) = anchored();
     let promised = durable_state(3, 1, Some((3, 10)));
     recovery.synced(promised).unwrap();
@@ -81,7 +81,7 @@ fn there_is_no_anchor_while_anything_is_owed() {
 }
 
 #[test]
-fn what_is_not_all_that_was_promised_has_no_anchor_any_more() {
+fn distrusting_the_store_removes_the_anchor_and_returns_the_replica_to_recovery() {
     let (recovery, anchor) = anchored();
     recovery.synced(durable_state(3, 1, Some((3, 11)))).unwrap();
     assert!(anchor.durable_state().is_some());
@@ -91,7 +91,7 @@ fn what_is_not_all_that_was_promised_has_no_anchor_any_more() {
 }
 
 #[test]
-fn the_next_process_and_whoever_calls_the_roll_know_who_has_taken_whose_place() {
+fn superseded_processes_are_learned_from_the_anchor_and_from_roll_call_responses() {
     let undoubted = |boot| SenderReport { boot, demands: &[], ..said(true) };
     let (recovery, anchor) = anchored();
     for boot in [20, 21] {
@@ -118,7 +118,7 @@ fn the_next_process_and_whoever_calls_the_roll_know_who_has_taken_whose_place() 
 }
 
 #[test]
-fn a_candidate_with_less_than_the_awaited_entry_is_not_admitted() {
+fn a_recovered_replica_refuses_to_vote_for_a_candidate_behind_its_catch_up_target() {
     let (recovery, _) = anchored();
     assert!(recovery.may_vote_for(None), "nothing is awaited");
     *recovery.inner.target.lock() = Some((3, 10));

@@ -70,7 +70,7 @@ fn missing(ids: &[u64]) -> RollCallOutcome {
 const OLD: Option<(u64, u64)> = Some((3, 10));
 
 #[test]
-fn three_voters_wait_for_both_others_whoever_they_are() {
+fn recovery_among_three_voters_waits_for_both_other_voters() {
     let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[2, 3]));
     let case = case.heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
@@ -82,7 +82,7 @@ fn three_voters_wait_for_both_others_whoever_they_are() {
 }
 
 #[test]
-fn an_entry_that_only_a_learner_holds_is_not_awaited() {
+fn recovery_does_not_wait_for_an_entry_that_only_a_learner_holds() {
     let case = Case::of(&[1, 3], durable_state(3, 1, OLD)).heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD)).heard(
         2,
         RecoveryStatus::Whole,
@@ -92,7 +92,7 @@ fn an_entry_that_only_a_learner_holds_is_not_awaited() {
 }
 
 #[test]
-fn the_own_disk_counts_too() {
+fn recovery_keeps_the_local_term_and_awaits_no_entries_if_the_local_store_is_ahead() {
     let case = Case::of(&[1, 2, 3], durable_state(7, 1, Some((6, 9))))
         .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
         .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
@@ -100,7 +100,7 @@ fn the_own_disk_counts_too() {
 }
 
 #[test]
-fn five_voters_need_three_others_and_doubt_who_was_not_heard() {
+fn recovery_among_five_voters_needs_three_responses_and_is_doubtful_without_the_fourth() {
     let case = Case::of(&[1, 2, 3, 4, 5], durable_state(3, 1, OLD))
         .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
         .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
@@ -112,7 +112,7 @@ fn five_voters_need_three_others_and_doubt_who_was_not_heard() {
 }
 
 #[test]
-fn another_doubtful_memory_makes_this_one_doubtful() {
+fn recovery_is_doubtful_if_another_voter_is_recovering_or_doubtful() {
     for memory in [RecoveryStatus::Recovering, RecoveryStatus::Doubtful] {
         let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
             .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
@@ -122,7 +122,7 @@ fn another_doubtful_memory_makes_this_one_doubtful() {
 }
 
 #[test]
-fn the_log_of_a_voter_that_was_given_up_is_never_the_latest_again() {
+fn recovery_jumps_far_ahead_in_term_when_it_gives_up_on_a_missing_voter() {
     let heard = Case::of(&[1, 2, 3], durable_state(7, 1, OLD)).heard(2, RecoveryStatus::Recovering, durable_state(8, 1, OLD));
     let mut without = Case { excused: raft_ids([3]), ..heard };
     assert!(without.terms().term > 1_000_000, "it may be some terms further");
@@ -142,12 +142,12 @@ fn the_log_of_a_voter_that_was_given_up_is_never_the_latest_again() {
 }
 
 #[test]
-fn a_single_voter_is_always_in_doubt_and_waits_for_nobody() {
+fn recovery_of_a_single_voter_waits_for_no_peer_and_is_always_doubtful() {
     assert!(Case::of(&[1], durable_state(3, 1, OLD)).terms().doubtful);
 }
 
 #[test]
-fn an_unused_cluster_waits_for_all_and_has_nothing_to_close() {
+fn recovery_of_an_unused_cluster_waits_for_all_voters_and_closes_no_slots() {
     let mut case = Case::of(&[1, 2, 3], DurableState::default());
     case.membership.set_by = None;
     let case = case.heard(2, RecoveryStatus::Recovering, DurableState::default());
@@ -159,7 +159,7 @@ fn an_unused_cluster_waits_for_all_and_has_nothing_to_close() {
 }
 
 #[test]
-fn a_store_that_the_last_process_never_had_is_refused_if_who_knows_that_one_has_a_log() {
+fn recovery_refuses_a_store_that_lacks_a_boot_nonce_known_to_a_peer_with_a_log() {
     let knows = |promised| {
         let mut case = Case::of(&[1, 2, 3], durable_state(5, 1, Some((5, 99)))).heard(2, RecoveryStatus::Whole, promised);
         case.answers.get_mut(&RaftId::new(2)).unwrap().boot_histories.insert(RaftId::new(1), MemberBootHistory::of(8));
@@ -175,7 +175,7 @@ fn a_store_that_the_last_process_never_had_is_refused_if_who_knows_that_one_has_
 }
 
 #[test]
-fn a_log_that_no_voter_has_heard_of_is_in_doubt() {
+fn recovery_is_doubtful_if_no_voter_knows_a_previous_process_of_the_store() {
     let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
         .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
         .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
@@ -186,7 +186,7 @@ fn a_log_that_no_voter_has_heard_of_is_in_doubt() {
 }
 
 #[test]
-fn voters_without_a_log_do_not_vouch_for_one() {
+fn recovery_is_doubtful_if_another_voter_has_an_empty_log() {
     let heard = |by_3| {
         let case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
         case.heard(3, RecoveryStatus::Whole, by_3).terms().doubtful
@@ -197,14 +197,14 @@ fn voters_without_a_log_do_not_vouch_for_one() {
 }
 
 #[test]
-fn who_is_excused_is_not_waited_for_and_leaves_a_doubt() {
+fn recovery_proceeds_without_an_excused_voter_but_is_doubtful() {
     let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     case.excused.insert(RaftId::new(3));
     assert!(case.terms().doubtful);
 }
 
 #[test]
-fn the_latest_membership_says_who_must_be_heard() {
+fn recovery_waits_for_the_voters_of_the_latest_reported_membership() {
     let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD))
         .heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD))
         .heard(3, RecoveryStatus::Whole, durable_state(3, 1, OLD));
@@ -217,7 +217,7 @@ fn the_latest_membership_says_who_must_be_heard() {
 }
 
 #[test]
-fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
+fn a_store_is_refused_as_rolled_back_if_a_peer_saw_it_hold_a_longer_log() {
     let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(3, 1, OLD));
     case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you = Some(durable_state(3, 1, OLD));
     assert_eq!(case.conclude(), missing(&[3]));
@@ -228,7 +228,7 @@ fn a_promise_that_another_has_seen_and_the_store_lacks_is_a_rollback() {
 }
 
 #[test]
-fn a_vote_that_another_has_seen_counts_as_a_promise() {
+fn a_store_is_refused_as_rolled_back_if_a_peer_saw_it_cast_a_later_vote() {
     let mut case = Case::of(&[1, 2, 3], durable_state(3, 1, OLD)).heard(2, RecoveryStatus::Whole, durable_state(4, 2, OLD));
     let voted = VoteRecord { term: 4, voted_for: RaftId::new(2), committed: false };
     case.answers.get_mut(&RaftId::new(2)).unwrap().heard_of_you =
@@ -237,7 +237,7 @@ fn a_vote_that_another_has_seen_counts_as_a_promise() {
 }
 
 #[test]
-fn a_new_store_of_a_new_id_has_nothing_to_forget() {
+fn recovery_of_an_empty_store_needs_only_one_response_unless_its_id_is_a_voter() {
     let mut case = Case::of(&[2, 3, 4], DurableState::default());
     case.membership.set_by = None;
     assert_eq!(case.conclude(), missing(&[2, 3, 4]));

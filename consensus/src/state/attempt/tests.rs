@@ -44,7 +44,7 @@ fn mined(nonce: u64) -> NonceOutcome {
 }
 
 #[test]
-fn the_first_attempt_sets_the_base_nonce_and_the_next_opens_after_mined() {
+fn the_first_l1_attempt_sets_the_nonce_which_advances_only_once_it_is_mined() {
     let mut ledger = AttemptLedger::default();
     assert_eq!(ledger.publisher(PUBLISHER).next_nonce, None);
     assert_eq!(record(&mut ledger, &bundle(5, 40, 1)), Ok(0));
@@ -59,7 +59,7 @@ fn the_first_attempt_sets_the_base_nonce_and_the_next_opens_after_mined() {
 }
 
 #[test]
-fn every_fee_must_double_against_every_earlier_attempt() {
+fn a_replacement_l1_attempt_must_double_every_fee() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 100)).unwrap();
     for short in 0..3 {
@@ -88,7 +88,7 @@ fn every_fee_must_double_against_every_earlier_attempt() {
 }
 
 #[test]
-fn fees_of_nothing_are_refused() {
+fn an_l1_attempt_is_refused_if_its_priority_fee_is_zero_or_above_its_max_fee() {
     let mut ledger = AttemptLedger::default();
     let mut request = bundle(5, 0, 1);
     request.fees.max_priority_fee_per_gas = 0;
@@ -98,7 +98,7 @@ fn fees_of_nothing_are_refused() {
 }
 
 #[test]
-fn a_nonce_that_held_blobs_holds_blobs() {
+fn every_replacement_of_a_blob_transaction_also_carries_blobs() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &cancellation(5, 0, 1)).unwrap();
     record(&mut ledger, &bundle(5, 0, 2)).unwrap();
@@ -108,7 +108,7 @@ fn a_nonce_that_held_blobs_holds_blobs() {
 }
 
 #[test]
-fn a_transaction_of_a_past_slot_is_not_started_and_a_later_slot_replaces_at_the_same_nonce() {
+fn an_l1_attempt_for_a_later_slot_replaces_the_open_one_and_an_earlier_slot_is_refused() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 1)).unwrap();
     assert_eq!(record(&mut ledger, &bundle(6, 0, 2)), Ok(1));
@@ -119,7 +119,7 @@ fn a_transaction_of_a_past_slot_is_not_started_and_a_later_slot_replaces_at_the_
 }
 
 #[test]
-fn only_a_bound_bundle_of_the_same_slot_is_recorded() {
+fn an_l1_attempt_is_refused_unless_its_bundle_is_bound_in_the_same_slot() {
     let mut ledger = AttemptLedger::default();
     let request = bundle(5, 0, 1);
     let refused = Err(AttemptRefusal::NoBundle { duty: duty(5), slot: Slot::new(5) });
@@ -133,7 +133,7 @@ fn only_a_bound_bundle_of_the_same_slot_is_recorded() {
 }
 
 #[test]
-fn mined_is_not_final() {
+fn a_reorg_reopens_a_mined_nonce() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 0, 1)).unwrap();
     let not_mined = AttemptRefusal::NotMined { publisher: PUBLISHER, nonce: 0 };
@@ -157,7 +157,7 @@ fn mined_is_not_final() {
 }
 
 #[test]
-fn what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled() {
+fn a_reorg_reopens_a_finalized_nonce_and_replacements_must_still_double_the_fees() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 40, 7)).unwrap();
     ledger.record_outcome(&mined(40)).unwrap();
@@ -179,7 +179,7 @@ fn what_was_final_and_is_gone_opens_again_and_its_fees_are_still_doubled() {
 }
 
 #[test]
-fn a_nonce_that_is_final_is_forgotten_after_so_many_others() {
+fn the_attempt_ledger_keeps_a_bounded_number_of_finalized_nonces() {
     let mut ledger = AttemptLedger::default();
     let newest = 40 + REMEMBERED_NONCES;
     for nonce in 40..=newest {
@@ -194,7 +194,7 @@ fn a_nonce_that_is_final_is_forgotten_after_so_many_others() {
 }
 
 #[test]
-fn a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else() {
+fn a_foreign_transaction_drops_open_attempts_up_to_its_nonce_and_keeps_mined_ones() {
     let mut ledger = AttemptLedger::default();
     record(&mut ledger, &bundle(5, 3, 1)).unwrap();
     ledger.record_outcome(&mined(3)).unwrap();
@@ -208,7 +208,7 @@ fn a_foreign_spend_drops_the_open_nonces_up_to_it_and_nothing_else() {
 }
 
 #[test]
-fn the_ledger_is_bounded() {
+fn the_attempt_ledger_limits_attempts_per_nonce_and_the_number_of_publishers() {
     let mut ledger = AttemptLedger::default();
     for count in 0..MAX_ATTEMPTS {
         record(&mut ledger, &bundle(5, 0, 1 << count)).unwrap();
@@ -223,7 +223,7 @@ fn the_ledger_is_bounded() {
 }
 
 #[test]
-fn an_l1_that_does_not_finalize_keeps_nobody_from_publishing() {
+fn attempts_are_still_recorded_when_l1_stops_finalizing() {
     let mut ledger = AttemptLedger::default();
     let count = u64::try_from(MAX_NONCES).unwrap() + 9;
     for nonce in 0..count {
@@ -266,7 +266,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn in_whatever_order_attempts_reach_a_pool_the_newest_wins(
+    fn the_newest_l1_attempt_wins_in_the_mempool_in_any_delivery_order(
         wei in prop::collection::vec((1u128..1000, 1u128..1000, 1u128..1000, any::<bool>()), 1..40),
         order in prop::collection::vec(any::<prop::sample::Index>(), 1..60),
     ) {
@@ -288,7 +288,7 @@ proptest! {
     }
 
     #[test]
-    fn no_history_breaks_the_ledgers_own_rules(steps in prop::collection::vec(step(), 0..120)) {
+    fn the_attempt_ledger_stays_consistent_under_any_sequence_of_operations(steps in prop::collection::vec(step(), 0..120)) {
         let mut ledger = AttemptLedger::default();
         let mut newest_slot = 0;
         for step in steps {

@@ -57,7 +57,7 @@ fn record(slot: u64, hash: u8) -> Command {
 }
 
 #[test]
-fn the_family_needs_the_second_rules_and_is_for_good() {
+fn the_official_node_family_needs_rules_version_2_and_cannot_be_changed_once_set() {
     let (mut early, version) = (ReplicatedState::default(), RulesVersion::FIRST);
     assert_eq!(early.declare(Family::V4), Err(DropInRefusal::Rules { version }));
     assert_eq!(early.hold(&hold(9, 1, "a"), 0), Err(DropInRefusal::Rules { version }.into()));
@@ -68,7 +68,7 @@ fn the_family_needs_the_second_rules_and_is_for_good() {
 }
 
 #[test]
-fn of_two_that_find_a_holder_silent_one_takes_over() {
+fn only_the_first_of_two_nodes_takes_over_an_unsigned_duty_from_its_holder() {
     let mut state = open(Family::V5);
     let replacing = |token, old| HoldRequest { replaces: Some(word(old)), ..hold(9, 1, token) };
     assert_eq!(["a", "b", "a"].map(|token| state.hold(&hold(9, 1, token), 0)), [Ok(()), Err(HoldRefusal::Held), Ok(())]);
@@ -79,7 +79,7 @@ fn of_two_that_find_a_holder_silent_one_takes_over() {
 }
 
 #[test]
-fn a_signature_that_never_reached_a_node_leaves_the_duty_to_another() {
+fn a_duty_given_back_after_remote_signing_can_be_held_by_another_node() {
     let mut state = open(Family::V5);
     state.hold(&hold(9, 1, "a"), 0).unwrap();
     execute(&mut state, Command::RecordSignature { duty: duty(9), root: root(1), signature: signed(&root(1), 0) });
@@ -88,7 +88,7 @@ fn a_signature_that_never_reached_a_node_leaves_the_duty_to_another() {
 }
 
 #[test]
-fn a_signers_call_binds_nothing_and_leaves_the_holder() {
+fn a_remote_signer_request_neither_binds_a_duty_nor_changes_its_holder() {
     let (mut state, again) = (open(Family::V4), HoldRequest { holder: None, ..hold(9, 1, "-") });
     assert_eq!((state.hold(&again, 0), state.guard.live_duties()), (Err(HoldRefusal::Unclaimed), 0));
     state.hold(&hold(9, 1, "a"), 0).unwrap();
@@ -96,7 +96,7 @@ fn a_signers_call_binds_nothing_and_leaves_the_holder() {
 }
 
 #[test]
-fn one_hash_is_bound_under_one_duty() {
+fn a_message_hash_cannot_be_bound_to_two_duties() {
     let mut state = open(Family::V4);
     state.hold(&hold(9, 1, "a"), 0).unwrap();
     assert_eq!(state.hold(&hold(10, 1, "b"), 0), Err(HoldRefusal::SameHash { other: duty(9) }), "under two duties");
@@ -105,7 +105,7 @@ fn one_hash_is_bound_under_one_duty() {
 }
 
 #[test]
-fn a_bare_hash_is_signed_only_where_no_duty_looks_like_it() {
+fn an_authentication_hash_is_granted_only_for_active_drop_in_attesters_of_aztec_v5() {
     let is_waived = |state: &ReplicatedState, attester| {
         NonDutyGrant::of(state, attester, NonDutyMessage::Authentication(B256::ZERO)).is_some()
     };
@@ -117,7 +117,7 @@ fn a_bare_hash_is_signed_only_where_no_duty_looks_like_it() {
 }
 
 #[test]
-fn floors_reach_a_slot_further_where_official_nodes_sign() {
+fn the_slot_floor_is_one_slot_higher_in_drop_in_mode() {
     let floors =
         |state: ReplicatedState| [Usage::Native, Usage::DropIn].map(|usage| state.with_lookahead(Slot::new(10), usage).get());
     assert_eq!([ReplicatedState::default(), open(Family::V4)].map(floors), [[10, 11], [11, 11]], "without the lead");
@@ -138,7 +138,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(22), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn in_any_history_a_duty_has_one_root_and_one_holder_at_a_time(commands in prop::collection::vec(command(), 1..40)) {
+    fn a_drop_in_duty_always_has_one_root_and_at_most_one_holder_at_a_time(commands in prop::collection::vec(command(), 1..40)) {
         let (mut state, mut hashes, mut tokens) = (open(Family::V5), BTreeMap::new(), BTreeMap::new());
         for command in commands {
             match (execute(&mut state, command.clone()), command) {

@@ -56,7 +56,7 @@ fn propose(state: &mut ReplicatedState, hold: &HoldRequest) -> bool {
 }
 
 #[test]
-fn a_silent_holder_keeps_its_block_in_5_and_6_and_loses_it_in_4() {
+fn another_node_can_take_over_a_block_duty_in_aztec_v4_but_not_in_v5() {
     let taken_over = [Family::V4, Family::V5].map(|family| {
         let (mut state, first) = (open(family), Proposal::Block(0).claim_by("a"));
         assert!(propose(&mut state, &first) && propose(&mut state, &first), "its own token is granted again");
@@ -69,7 +69,7 @@ fn a_silent_holder_keeps_its_block_in_5_and_6_and_loses_it_in_4() {
 }
 
 #[test]
-fn later_blocks_and_the_checkpoint_go_only_to_the_holder_of_block_0() {
+fn only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint() {
     let mut state = open(Family::V5);
     let later = [Proposal::Block(1), Proposal::Block(7), Proposal::Checkpoint(0)];
     let refusals = |state: &ReplicatedState, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
@@ -97,7 +97,7 @@ fn begun_by_login(version: RulesVersion) -> ReplicatedState {
 }
 
 #[test]
-fn a_node_that_states_the_builders_id_or_lock_token_with_another_login_is_refused() {
+fn a_claim_with_the_builders_node_id_and_lock_token_but_another_login_is_refused() {
     let state = begun_by_login(RulesVersion::LOGINS_AND_TIME);
     for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
         let is_allowed = |login| state.keeps_one_builder(&proposal.claim_by("a").with_login(word(login)));
@@ -116,7 +116,7 @@ fn before_rules_version_5_no_login_is_sent_or_stored() {
 }
 
 #[test]
-fn no_new_block_follows_the_checkpoint() {
+fn a_new_block_claim_is_refused_once_the_slots_checkpoint_is_claimed() {
     let mut state = open(Family::V5);
     for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
         assert!(propose(&mut state, &proposal.claim_by("a")));
@@ -131,7 +131,7 @@ fn no_new_block_follows_the_checkpoint() {
 /// Checks that the one-builder rule (R28) does not apply to official nodes of version 4.x. Those nodes sign the checkpoint before
 /// its last block, and are not slashed for a block after the checkpoint.
 #[test]
-fn nodes_of_4_may_sign_in_any_order() {
+fn aztec_v4_nodes_may_claim_a_block_after_the_checkpoint() {
     let mut state = open(Family::V4);
     assert!(propose(&mut state, &Proposal::Checkpoint(1).claim_by("a")));
     assert!(propose(&mut state, &Proposal::Block(1).claim_by("b")));
@@ -194,7 +194,7 @@ impl World {
 }
 
 #[test]
-fn in_no_order_of_events_does_a_signed_block_lie_beyond_the_checkpoint() {
+fn no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint() {
     let start = World { state: open(Family::V5), wanted: [Some(Proposal::Block(0)); 2], signed: BTreeSet::new() };
     let (mut seen, mut unvisited) = (BTreeSet::new(), vec![start]);
     while let Some(world) = unvisited.pop() {

@@ -109,7 +109,7 @@ fn disk_bytes(directory: &Path) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_state_snapshot_and_disk_stay_flat_over_a_year() {
+async fn log_state_and_disk_usage_stay_bounded_over_a_year_of_slots() {
     let directory = tempfile::tempdir().unwrap();
     let mut replica = Replica { opened: open(directory.path()).unwrap(), index: 0, snapshot_at: 0 };
     let binding = Binding::native(1, Address::ZERO, attesters());

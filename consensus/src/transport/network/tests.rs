@@ -153,14 +153,14 @@ fn append(index: u64) -> AppendEntriesRequest<Raft> {
 }
 
 #[tokio::test]
-async fn what_a_process_has_stored_whose_place_was_taken_counts_for_no_quorum() {
+async fn an_append_response_from_a_superseded_process_is_treated_as_a_network_error() {
     let peer = replication_client(SupersededPeer { shared: shared(2) });
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "the answer counts: {answer:?}");
 }
 
 #[tokio::test]
-async fn who_is_halted_is_greeted_and_sent_nothing_until_it_answers() {
+async fn a_halted_follower_gets_only_hello_requests_until_it_serves_again() {
     let (started, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
     let peer = replication_client(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
     let option = RPCOption::new(Duration::from_secs(5));
@@ -177,7 +177,7 @@ async fn who_is_halted_is_greeted_and_sent_nothing_until_it_answers() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_read_anew_once_its_target_answers_and_not_for_every_greeting() {
+async fn a_snapshot_send_to_a_halted_follower_polls_until_it_responds_and_is_then_retried() {
     let (started, heard) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
     let mut peer = replication_client(Stopped { shared: shared(2), started: Arc::clone(&started), heard: Arc::clone(&heard) });
     peer.shared.recovery.synced(DurableState { vote: Some(LEADS), last: None }).unwrap();
@@ -204,7 +204,7 @@ async fn a_snapshot_is_read_anew_once_its_target_answers_and_not_for_every_greet
 /// Checks that a response cannot declare this replica elected in a term in which it never campaigned. openraft would otherwise
 /// make it lead in that term.
 #[tokio::test]
-async fn nobody_is_told_by_another_that_it_was_elected() {
+async fn a_response_cannot_declare_a_replica_elected_in_a_term_it_never_campaigned_in() {
     let peer = replication_client(FalseElectionPeer { shared: shared(2), term: 9 });
     let answer = peer.append(append(1), false, &RPCOption::new(Duration::from_secs(5))).await;
     assert!(matches!(answer, Err(RPCError::Network(_))), "it never stood in that term: {answer:?}");
@@ -216,7 +216,7 @@ async fn nobody_is_told_by_another_that_it_was_elected() {
 }
 
 #[tokio::test]
-async fn an_append_leaves_before_the_former_is_answered_and_is_no_conflict_if_it_overtakes_it() {
+async fn a_pipelined_append_that_arrives_out_of_order_is_a_network_error_not_a_conflict() {
     let mut peer = replication_client(Late { shared: shared(2), second: Notify::new() });
     let option = RPCOption::new(Duration::from_secs(5));
     let answers = peer.stream_append(stream::iter([1, 2, 3].map(append)), option).await.unwrap();

@@ -34,7 +34,7 @@ fn effect() -> impl Strategy<Value = TxEffect> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn effects_read_back_from_blob_fields_and_from_bytes(effect in effect(), at in any::<prop::sample::Index>(), change in any::<u64>()) {
+    fn a_tx_effect_round_trips_through_blob_fields_and_through_bytes(effect in effect(), at in any::<prop::sample::Index>(), change in any::<u64>()) {
         prop_assert_eq!(&TxEffect::from_bytes(&effect.to_bytes()).unwrap(), &effect);
         let mut fields = effect.to_fields().unwrap().to_fields();
         prop_assert_eq!(&TxEffect::try_from(decode_transaction(&fields).unwrap()).unwrap(), &effect);
@@ -46,13 +46,13 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..400)) {
+    fn decoding_random_bytes_as_a_tx_effect_never_panics(noise in prop::collection::vec(any::<u8>(), 0..400)) {
         let _ = TxEffect::from_bytes(&noise);
     }
 }
 
 #[test]
-fn one_item_too_many_is_refused() {
+fn a_tx_effect_with_too_many_items_or_an_empty_private_log_is_rejected() {
     let one = Fr::from_u64(1);
     let many = TxEffect { note_hashes: vec![one; 65], ..TxEffect::default() };
     assert_eq!(many.to_fields(), Err(EffectError::TooMany { what: "note hashes", count: 65, limit: 64 }));

@@ -46,7 +46,7 @@ fn block_of(state: &PartialState, fields: usize) -> BlockContent {
 }
 
 #[test]
-fn checkpoints_chain_by_their_archives() {
+fn each_checkpoint_builds_on_the_archive_root_of_the_previous_checkpoint() {
     let mut state = ChainState::genesis();
     for checkpoint in 1..=3 {
         let built = build_checkpoint(&state, inputs(&state, checkpoint), &[empty(&state)]).unwrap();
@@ -59,7 +59,7 @@ fn checkpoints_chain_by_their_archives() {
 }
 
 #[test]
-fn one_message_too_many_and_a_full_epoch_are_refused_before_the_first_block() {
+fn a_checkpoint_cannot_begin_with_over_1024_messages_or_in_a_full_epoch() {
     let state = ChainState::genesis();
     let crowded = CheckpointInputs { messages: vec![Fr::ZERO; 1025], ..inputs(&state, 1) };
     let refusal = CheckpointBuilder::begin(&state, crowded).unwrap_err();
@@ -70,14 +70,14 @@ fn one_message_too_many_and_a_full_epoch_are_refused_before_the_first_block() {
 }
 
 #[test]
-fn a_slot_without_a_wire_form_is_refused() {
+fn building_a_checkpoint_fails_if_its_slot_exceeds_32_bits() {
     let state = ChainState::genesis();
     let far = CheckpointInputs { slot: Slot::new(1 << 32), ..inputs(&state, 1) };
     assert!(matches!(build_checkpoint(&state, far, &[empty(&state)]), Err(CheckpointBuildError::Header(_))));
 }
 
 #[test]
-fn the_order_of_checkpoints_and_blocks_is_kept() {
+fn the_builder_rejects_a_skipped_checkpoint_number_or_block_number() {
     let state = ChainState::genesis();
     let refusal = CheckpointBuilder::begin(&state, inputs(&state, 2)).unwrap_err();
     assert!(matches!(refusal, CheckpointBuildError::Order { checkpoints: 0, .. }));
@@ -86,7 +86,7 @@ fn the_order_of_checkpoints_and_blocks_is_kept() {
 }
 
 #[test]
-fn only_the_first_block_may_be_empty_and_there_must_be_one() {
+fn a_checkpoint_needs_at_least_one_block_and_only_its_first_block_may_be_empty() {
     let state = ChainState::genesis();
     let mut builder = CheckpointBuilder::begin(&state, inputs(&state, 1)).unwrap();
     assert!(matches!(builder.clone().finish(), Err(CheckpointBuildError::NoBlock)));
@@ -98,7 +98,7 @@ fn only_the_first_block_may_be_empty_and_there_must_be_one() {
 }
 
 #[test]
-fn a_refused_block_leaves_no_trace() {
+fn a_rejected_block_leaves_the_checkpoint_builder_unchanged() {
     let state = ChainState::genesis();
     let first = block_of(state.partial(), 10);
     let expected = build_checkpoint(&state, inputs(&state, 1), std::slice::from_ref(&first)).unwrap();
@@ -120,7 +120,7 @@ fn a_refused_block_leaves_no_trace() {
 }
 
 #[test]
-fn mana_is_limited_over_all_blocks() {
+fn the_mana_limit_applies_to_the_sum_of_all_blocks_in_a_checkpoint() {
     let state = ChainState::genesis();
     let first = BlockContent { mana: 600, ..block_of(state.partial(), 10) };
     let second = BlockContent { mana: 400, ..block_of(&first.state, 10) };
@@ -134,7 +134,7 @@ fn mana_is_limited_over_all_blocks() {
 }
 
 #[test]
-fn a_block_without_transactions_changes_no_tree_and_costs_nothing() {
+fn an_empty_block_that_changes_a_tree_or_uses_mana_is_rejected() {
     let state = ChainState::genesis();
     let refusal = |content| build_checkpoint(&state, inputs(&state, 1), &[content]).unwrap_err();
     let mut changed = *state.partial();
@@ -145,7 +145,7 @@ fn a_block_without_transactions_changes_no_tree_and_costs_nothing() {
 }
 
 #[test]
-fn the_trees_grow_by_64_leaves_a_transaction() {
+fn a_block_is_rejected_unless_the_nullifier_tree_grows_by_64_leaves_per_tx() {
     let state = ChainState::genesis();
     let mut content = block_of(state.partial(), 10);
     content.state.nullifier.next_available_leaf_index += 1;
@@ -155,7 +155,7 @@ fn the_trees_grow_by_64_leaves_a_transaction() {
 }
 
 #[test]
-fn six_blobs_are_filled_to_the_last_field() {
+fn a_checkpoint_can_fill_six_blobs_exactly_and_one_more_field_is_rejected() {
     let state = ChainState::genesis();
     // The end fields take 38 fields in total: 7 for the first block, 6 for each of the other five, and 1 for the checkpoint.
     let room = usize::try_from(MAX_CHECKPOINT_FIELDS).unwrap() - 38;
@@ -176,7 +176,7 @@ fn six_blobs_are_filled_to_the_last_field() {
 }
 
 #[test]
-fn the_73rd_block_is_refused() {
+fn the_73rd_block_of_a_checkpoint_is_rejected() {
     let state = ChainState::genesis();
     let mut builder = CheckpointBuilder::begin(&state, inputs(&state, 1)).unwrap();
     let mut content = block_of(state.partial(), 10);

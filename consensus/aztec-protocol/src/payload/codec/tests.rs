@@ -78,7 +78,7 @@ pub(crate) fn samples() -> Vec<DutyPayload> {
 }
 
 #[test]
-fn every_payload_reads_back_and_no_cut_or_extended_one_does() {
+fn duty_payloads_round_trip_and_truncated_or_extended_bytes_are_rejected() {
     for payload in samples() {
         let stored = payload.encode();
         assert_eq!(DutyPayload::decode(&stored).unwrap(), payload);
@@ -90,7 +90,7 @@ fn every_payload_reads_back_and_no_cut_or_extended_one_does() {
 }
 
 #[test]
-fn another_version_is_refused() {
+fn an_empty_oversized_or_wrong_version_duty_payload_is_rejected() {
     let mut stored = checkpoint(0).encode();
     stored[0] = 1;
     assert!(matches!(DutyPayload::decode(&stored), Err(PayloadError::Version { found: 1 })));
@@ -99,7 +99,7 @@ fn another_version_is_refused() {
 }
 
 #[test]
-fn a_modifier_past_one_per_cent_is_refused() {
+fn a_fee_asset_price_modifier_beyond_one_percent_is_rejected() {
     for modifier in [-101, 101, i64::MIN, i64::MAX] {
         assert!(
             matches!(DutyPayload::decode(&checkpoint(modifier).encode()), Err(PayloadError::Modifier(found)) if found == modifier)
@@ -108,7 +108,7 @@ fn a_modifier_past_one_per_cent_is_refused() {
 }
 
 #[test]
-fn a_longer_form_of_a_number_is_refused() {
+fn a_duty_payload_with_an_overlong_varint_is_rejected() {
     // The last four bytes start with the number of transaction hashes, which is 0. The test re-encodes that number as an overlong
     // varint.
     let stored = DutyPayload::Block(block(Vec::new())).encode();
@@ -119,7 +119,7 @@ fn a_longer_form_of_a_number_is_refused() {
 }
 
 #[test]
-fn numbers_without_a_wire_form_are_refused() {
+fn a_payload_whose_block_number_block_index_or_slot_exceeds_32_bits_is_rejected() {
     let mut wide = block(Vec::new());
     wide.header.global_variables.block_number = BlockNumber::new(1 << 32);
     assert!(matches!(DutyPayload::Block(wide).check(), Err(PayloadError::Header(_))));
@@ -132,14 +132,14 @@ fn numbers_without_a_wire_form_are_refused() {
 }
 
 #[test]
-fn only_the_first_block_says_what_its_checkpoint_was_begun_on() {
+fn a_first_block_payload_without_its_checkpoint_start_is_rejected() {
     let mut first = block(Vec::new());
     first.index = BlockIndex::new(0);
     assert!(matches!(DutyPayload::Block(first).check(), Err(PayloadError::StartMissing)));
 }
 
 #[test]
-fn a_bundle_with_a_cut_blob_input_or_too_many_signers_is_refused() {
+fn a_bundle_with_truncated_blob_input_or_too_many_signers_or_members_is_rejected() {
     let mut cut = bundle();
     cut.blob_input.pop();
     assert!(matches!(DutyPayload::decode(&DutyPayload::Bundle(cut).encode()), Err(PayloadError::BlobInput(_))));
@@ -155,7 +155,7 @@ fn a_bundle_with_a_cut_blob_input_or_too_many_signers_is_refused() {
 }
 
 #[test]
-fn too_many_transactions_are_refused() {
+fn a_block_payload_with_too_many_tx_hashes_is_rejected() {
     let full = DutyPayload::Block(block(vec![Fr::ZERO; MAX_TX_HASHES]));
     assert!(full.encode().len() < MAX_PAYLOAD_BYTES && full.check().is_ok());
     assert!(DutyPayload::Block(block(vec![Fr::ZERO; MAX_TX_HASHES + 1])).check().is_err());
@@ -163,7 +163,7 @@ fn too_many_transactions_are_refused() {
 
 proptest! {
     #[test]
-    fn what_is_decoded_is_written_back_byte_for_byte(which in 0usize..4, at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+    fn a_mutated_duty_payload_is_rejected_or_reencodes_to_the_same_bytes(which in 0usize..4, at in any::<prop::sample::Index>(), byte in any::<u8>()) {
         let mut stored = samples()[which].encode();
         let place = at.index(stored.len());
         stored[place] = byte;
@@ -173,7 +173,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_panics(noise in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn decoding_random_bytes_as_a_duty_payload_never_panics(noise in prop::collection::vec(any::<u8>(), 0..600)) {
         let _ = DutyPayload::decode(&[vec![PAYLOAD_VERSION], noise].concat());
     }
 }

@@ -57,7 +57,7 @@ fn worked() -> AuditTrail {
 }
 
 #[test]
-fn every_change_makes_one_record_and_what_changes_nothing_makes_none() {
+fn the_audit_trail_records_each_guard_change_and_skips_no_op_commands() {
     let quiet = [
         claim(6, &[ALICE], 1),
         claim(6, &[ALICE], 9),
@@ -109,7 +109,7 @@ fn every_change_makes_one_record_and_what_changes_nothing_makes_none() {
 }
 
 #[test]
-fn what_was_written_checks_and_ends_at_the_states_head() {
+fn a_written_audit_file_verifies_and_ends_at_the_audit_trails_head() {
     let trail = worked();
     let summary = checked(&[&segment(&trail, 0)]).unwrap();
     assert_eq!((summary.head, summary.records, summary.duties), (trail.head(), 5, 4));
@@ -117,7 +117,7 @@ fn what_was_written_checks_and_ends_at_the_states_head() {
 }
 
 #[test]
-fn a_changed_character_a_record_taken_out_or_put_in_is_found() {
+fn audit_verification_detects_a_changed_removed_or_duplicated_record() {
     let text = segment(&worked(), 0);
     let header = text.find('\n').unwrap();
     for (position, character) in text.char_indices().skip(header + 1).filter(|(_, character)| character.is_ascii_alphanumeric()) {
@@ -135,7 +135,7 @@ fn a_changed_character_a_record_taken_out_or_put_in_is_found() {
 }
 
 #[test]
-fn a_rewritten_chain_is_internally_right_and_found_by_another_replicas_audit() {
+fn a_rewritten_audit_file_verifies_alone_but_diverges_from_another_replicas_file() {
     let other = applied(&[set_up(), vec![claim(6, &[ALICE, BOB], 1), claim(7, &[ALICE], 8), claim(8, &[BOB], 3)]].concat());
     let (mut one, mut two) = (AuditCheck::default(), AuditCheck::default());
     one.add_segment(&segment(&worked(), 0)).unwrap();
@@ -145,7 +145,7 @@ fn a_rewritten_chain_is_internally_right_and_found_by_another_replicas_audit() {
 }
 
 #[test]
-fn a_log_that_has_forgotten_what_was_copied_from_it_or_is_another_one_is_named() {
+fn comparing_an_audit_file_with_the_log_detects_a_rolled_back_or_diverged_log() {
     let copied = |trail: &AuditTrail| {
         let mut check = AuditCheck::default();
         check.add_segment(&segment(trail, 0)).unwrap();
@@ -160,7 +160,7 @@ fn a_log_that_has_forgotten_what_was_copied_from_it_or_is_another_one_is_named()
 }
 
 #[test]
-fn segments_continue_each_other_and_a_snapshot_leaves_a_gap_with_its_bounds() {
+fn audit_verification_joins_consecutive_segments_and_reports_gaps() {
     let trail = worked();
     let whole = segment(&trail, 0);
     let lines: Vec<&str> = whole.split_inclusive('\n').collect();
@@ -177,7 +177,7 @@ fn segments_continue_each_other_and_a_snapshot_leaves_a_gap_with_its_bounds() {
 }
 
 #[test]
-fn a_line_that_was_cut_counts_for_nothing_and_says_where_to_go_on() {
+fn a_torn_last_line_of_an_audit_file_is_ignored_and_its_offset_is_reported() {
     let trail = worked();
     let text = segment(&trail, 0);
     let last = text.trim_end().rfind('\n').unwrap() + 1;
@@ -190,7 +190,7 @@ fn a_line_that_was_cut_counts_for_nothing_and_says_where_to_go_on() {
 }
 
 #[test]
-fn a_duty_with_two_roots_is_found_though_every_hash_is_right() {
+fn audit_verification_detects_a_duty_with_two_roots_despite_valid_hashes() {
     let mut head = AuditHead::default();
     let mut text = Header::new("c1".to_owned(), 1, head).to_line();
     for (number, byte) in [(0, 1), (1, 2)] {
@@ -204,7 +204,7 @@ fn a_duty_with_two_roots_is_found_though_every_hash_is_right() {
 }
 
 #[test]
-fn other_formats_and_versions_are_refused_by_name() {
+fn an_audit_file_with_an_unknown_format_or_version_is_refused() {
     let text = segment(&worked(), 0);
     let newer = text.replacen("\"version\":1", "\"version\":2", 1);
     assert!(matches!(checked(&[&newer]), Err(AuditFault::Version { found: 2 })));
@@ -214,7 +214,7 @@ fn other_formats_and_versions_are_refused_by_name() {
 }
 
 #[test]
-fn the_state_keeps_a_bounded_tail_and_the_hash_before_it() {
+fn the_audit_trail_keeps_only_its_newest_records_and_the_hash_before_them() {
     let slots = 6..6 + u64::try_from(MAX_RECORDS).unwrap() + 100;
     let commands: Vec<_> = set_up().into_iter().chain(slots.map(|slot| claim(slot, &[ALICE], 1))).collect();
     let trail = applied(&commands);

@@ -88,7 +88,7 @@ impl World {
 }
 
 #[test]
-fn whatever_is_lost_or_repeated_one_hash_is_signed_and_no_duty_is_stuck() {
+fn lost_or_repeated_drop_in_requests_never_cause_double_signing_or_a_stuck_duty() {
     let (mut seen, mut open) = (BTreeSet::new(), vec![World { state: open(Family::V5), inserts: Vec::new() }]);
     while let Some(world) = open.pop() {
         let ReplicatedState { holders, signatures, guard, .. } = &world.state;
