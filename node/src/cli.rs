@@ -123,12 +123,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn the_cli_definition_passes_claps_consistency_checks() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn every_variable_is_a_path_or_a_text_as_its_reader_takes_for_granted() {
+    fn every_cli_argument_with_an_environment_variable_is_a_path_or_a_string() {
         let mut commands = vec![Cli::command()];
         while let Some(command) = commands.pop() {
             for argument in command.get_arguments().filter(|argument| argument.get_env().is_some()) {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_guides_start_command_is_understood() {
+    fn the_start_command_from_the_official_guide_is_parsed() {
         let cli = Cli::try_parse_from(["ollin", "start", "--node", "--archiver", "--sequencer", "--network", "local"]).unwrap();
         let OllinCommand::Start(start) = cli.command else { panic!("start") };
         let request = start.request();

@@ -34,7 +34,7 @@ fn says(command: &mut Command, code: i32, words: &str) -> String {
 }
 
 #[test]
-fn quotes_around_any_value_are_taken_off() {
+fn quotes_around_environment_values_are_stripped() {
     let plain = says(&mut ollin(&PRINT), 0, r#"data_directory = "/data""#);
     for quote in ['"', '\''] {
         let quoted = SETTINGS.into_iter().chain([("P2P_IP", "")]).map(|(name, value)| (name, format!("{quote}{value}{quote}")));
@@ -43,7 +43,7 @@ fn quotes_around_any_value_are_taken_off() {
 }
 
 #[test]
-fn every_command_takes_quotes_off_and_an_empty_variable_for_none() {
+fn subcommands_strip_quotes_from_variables_and_treat_empty_variables_as_unset() {
     let directory = tempfile::tempdir().unwrap();
     let here = |arguments: &[&str], keys: &str| {
         let mut command = ollin(arguments);
@@ -61,7 +61,7 @@ fn every_command_takes_quotes_off_and_an_empty_variable_for_none() {
 }
 
 #[test]
-fn what_is_surely_not_meant_is_refused_with_its_cause() {
+fn a_malformed_environment_value_is_refused_with_the_reason() {
     for (name, value, cause) in [
         ("DATA_DIRECTORY", "~/data", "no shell has expanded it"),
         ("DATA_DIRECTORY", "$HOME/data", "no shell has expanded it"),
@@ -79,7 +79,7 @@ fn what_is_surely_not_meant_is_refused_with_its_cause() {
 }
 
 #[test]
-fn no_command_writes_to_a_path_that_is_surely_not_meant() {
+fn commands_refuse_an_output_path_in_typographic_quotes() {
     let directory = tempfile::tempdir().unwrap();
     let commands: [&[&str]; 3] = [&["keys", "new"], &["cluster", "certificates"], &["duties", "export"]];
     for command in commands {
@@ -88,7 +88,7 @@ fn no_command_writes_to_a_path_that_is_surely_not_meant() {
 }
 
 #[test]
-fn a_store_in_a_folder_of_such_a_name_stays_in_use() {
+fn an_existing_data_directory_is_accepted_despite_a_suspicious_name() {
     let directory = tempfile::tempdir().unwrap();
     for name in ["\"/data\"", "~/data", "data # the volume", "“/data”"] {
         std::fs::create_dir_all(directory.path().join(name)).unwrap();
@@ -98,7 +98,7 @@ fn a_store_in_a_folder_of_such_a_name_stays_in_use() {
 }
 
 #[test]
-fn a_flag_of_the_official_node_is_refused_with_what_to_do() {
+fn an_unsupported_flag_of_the_official_node_is_refused_with_advice() {
     for (line, advice) in [
         ("start --node --sync-mode snapshot", "Ollin has no such setting: leave it out"),
         ("doctor --snapshots-urls=https://a.example", "Ollin has no such setting: leave it out"),
@@ -123,7 +123,7 @@ fn a_variable_that_is_not_utf_8_is_ignored_unless_it_is_a_setting() {
 }
 
 #[test]
-fn no_output_repeats_what_looks_like_a_key() {
+fn command_output_redacts_values_that_look_like_private_keys() {
     let key = &format!("0x{}", "1f".repeat(32));
     let hides = |command: &mut Command, code| assert!(!says(command, code, "looks like a key").contains("1f1f"));
     hides(&mut ollin(&["start", "--node", key]), 2);
@@ -139,7 +139,7 @@ fn no_output_repeats_what_looks_like_a_key() {
 }
 
 #[test]
-fn no_output_repeats_a_mnemonic() {
+fn command_output_redacts_mnemonics() {
     let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
     let hides = |command: &mut Command, code| assert!(!says(command, code, "looks like a key").contains("winner"));
     hides(&mut ollin(&["keys", "check", "--json", words]), 1);
@@ -150,7 +150,7 @@ fn no_output_repeats_a_mnemonic() {
 }
 
 #[test]
-fn an_interchange_file_is_judged_behind_its_byte_order_mark() {
+fn duties_verify_ignores_a_utf_8_byte_order_mark_and_reports_utf_16() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let verdict = |path: &Path, bytes: &[u8]| {
         std::fs::write(path, bytes).unwrap();

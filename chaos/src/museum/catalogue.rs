@@ -284,21 +284,21 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::survivor::a_replica_halts_as_retired_only_if_the_real_survivor_reports_its_cluster_retired", "shared.halt.is_halted()"),
     ] },
     Exhibit { fault: Switch(Fault::FloorWithoutMargin), rule: "R7", place: "node/chain/clock/src/lib.rs", catchers: &[
-        Test(Clock, "tests::whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it", "admitted by"),
+        Test(Clock, "tests::a_new_signing_floor_covers_every_slot_that_a_skewed_clock_could_have_admitted", "admitted by"),
     ] },
     Exhibit { fault: Switch(Fault::ClockAgainstL1), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
-        Test(Clock, "tests::the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree", "L1 lags, or the clock jumped"),
+        Test(Clock, "tests::the_latest_slot_uses_the_later_of_wall_and_l1_time_and_is_unknown_if_they_diverge", "L1 lags, or the clock jumped"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesByBorrowedTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
-        Test(Clock, "verified_clock::tests::a_borrowed_time_admits_claims_only_until_l1_verifies_it", "slots are closed by a borrowed time"),
+        Test(Clock, "verified_clock::tests::time_from_another_replica_is_used_only_for_claims_and_only_until_l1_verifies_the_clock", "slots are closed by a borrowed time"),
         Test(Chaos, "simulation::drop_in::drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot", "two roots"),
     ] },
     Exhibit { fault: Switch(Fault::ClosesDespiteEndpointAhead), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
-        Test(Clock, "verified_clock::tests::an_endpoint_ahead_is_passed_over_for_claims_only_while_more_endpoints_deliver_blocks_that_agree", "slots are closed beside"),
+        Test(Clock, "verified_clock::tests::an_l1_endpoint_with_future_timestamps_blocks_claims_unless_live_endpoints_outnumber_it", "slots are closed beside"),
         Test(Chaos, "simulation::drop_in::drop_in_signing_survives_l1_faults_without_equivocation_or_two_builders_in_a_slot", "two roots"),
     ] },
     Exhibit { fault: Switch(Fault::BorrowsPastTime), rule: "R7", place: "node/chain/clock/src/verified_clock.rs", catchers: &[
-        Test(Clock, "verified_clock::tests::no_time_is_borrowed_that_contradicts_the_wall_clock_the_log_or_l1", "the time is behind the log"),
+        Test(Clock, "verified_clock::tests::time_from_another_replica_is_refused_if_it_contradicts_the_wall_clock_log_or_l1", "the time is behind the log"),
     ] },
     Exhibit { fault: Switch(Fault::SecondProcessServed), rule: "R8", place: "consensus/src/transport/peers.rs", catchers: &[
         Test(Consensus, "transport::peers::tests::a_members_new_process_is_trusted_only_once_confirmed_at_the_members_address", "right: Other"),
@@ -365,7 +365,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "transport::validation::tests::frame_validation_refuses_index_gaps_and_impossible_terms_or_indexes", "Hole"),
     ] },
     Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/admin/duties.rs", catchers: &[
-        Test(Node, "admin::duties::tests::a_root_is_shown_only_once_its_slot_is_over", "it may not have been released yet"),
+        Test(Node, "admin::duties::tests::a_slot_counts_as_over_only_once_a_later_slot_has_begun", "it may not have been released yet"),
     ] },
     Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/duties/doppelganger/src/check.rs", catchers: &[
         Test(Evidence, "check::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),

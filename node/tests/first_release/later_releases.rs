@@ -91,7 +91,7 @@ fn fixtures() -> impl Iterator<Item = (StoredCluster, UnpackedFixture)> {
 }
 
 #[test]
-fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
+fn signing_logs_of_past_releases_keep_their_rules_attesters_and_duties() {
     for (stored, kept) in fixtures() {
         // A running replica exported this file. An export from a stopped replica raises every stop line to the highest slot in its
         // log, so do the same here.
@@ -118,7 +118,7 @@ fn the_signing_logs_hold_the_rules_the_attesters_and_every_duty() {
 }
 
 #[test]
-fn the_audits_agree_and_end_where_the_log_says() {
+fn audit_logs_of_past_releases_verify_against_the_expected_head_hash() {
     for (stored, kept) in fixtures() {
         let directories = REPLICAS.map(|replica| kept.data(replica));
         let mut arguments = ["duties", "verify", "--json", "--head", stored.audit_head].map(OsStr::new).to_vec();
@@ -130,7 +130,7 @@ fn the_audits_agree_and_end_where_the_log_says() {
 }
 
 #[test]
-fn the_records_of_missed_duties_hold_what_each_replica_had_judged() {
+fn missed_duty_records_of_past_releases_are_still_readable() {
     for (stored, kept) in fixtures() {
         let read = |replica| serde_json::from_str::<MissedDuties>(&duties("missed", &kept.data(replica), &["--json"])).unwrap();
         let [restarted, others @ ..] = REPLICAS.map(read);
@@ -145,7 +145,7 @@ fn the_records_of_missed_duties_hold_what_each_replica_had_judged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_replicas_go_on_and_keep_their_duties_when_the_rules_are_raised() {
+async fn replicas_of_past_releases_restart_and_refuse_equivocation_after_a_rules_upgrade() {
     for (stored, kept) in fixtures() {
         kept.adapt_to_this_host();
         let cluster = LoopbackCluster::open(&kept).await;
@@ -174,7 +174,7 @@ async fn the_replicas_go_on_and_keep_their_duties_when_the_rules_are_raised() {
 }
 
 #[tokio::test]
-async fn the_archives_hold_every_checkpoint_block_and_transaction() {
+async fn archives_of_past_releases_keep_every_checkpoint_block_and_transaction() {
     for (stored, kept) in fixtures() {
         let answers: Vec<Value> = read_json(&kept, "blocks.json");
         for replica in WITH_CHAIN {
@@ -215,7 +215,7 @@ async fn the_archives_hold_every_checkpoint_block_and_transaction() {
 /// Re-applies each block to the stored state of its parent. The resulting roots match the block's header only if the stored trees
 /// are intact.
 #[tokio::test]
-async fn the_world_states_hold_the_trees_of_every_block() {
+async fn world_states_of_past_releases_keep_the_trees_of_every_block() {
     for (_, kept) in fixtures() {
         for replica in WITH_CHAIN {
             let (_, archive) = open_archive(&kept, replica).await;
@@ -242,7 +242,7 @@ async fn the_world_states_hold_the_trees_of_every_block() {
 }
 
 #[tokio::test]
-async fn the_pools_hold_the_pending_transactions_and_the_bodies_of_the_mined_ones() {
+async fn mempools_of_past_releases_keep_their_pending_and_mined_transactions() {
     for (stored, kept) in fixtures() {
         let pending: Vec<Tx> = read_json(&kept, "pending.json");
         for (replica, mined_bodies) in WITH_CHAIN.into_iter().zip(stored.mined_bodies) {

@@ -58,7 +58,7 @@ fn duties(command: &str, directory: &Path, more: &[&str]) -> String {
 }
 
 #[test]
-fn a_stopped_replica_lists_and_exports_what_its_cluster_had_signed_and_missed() {
+fn duties_list_export_and_missed_read_data_directories_of_the_first_release() {
     let kept = UnpackedFixture::unpack();
     let exported = std::fs::read_to_string(kept.path("duties.json")).unwrap();
     for replica in REPLICAS {
@@ -77,7 +77,7 @@ fn a_stopped_replica_lists_and_exports_what_its_cluster_had_signed_and_missed() 
 }
 
 #[test]
-fn the_audits_hold_agree_and_end_where_the_log_says() {
+fn audit_logs_of_the_first_release_verify_against_the_expected_head_hash() {
     let kept = UnpackedFixture::unpack();
     let (audits, file) = (REPLICAS.map(|replica| kept.data(replica)), kept.path("duties.json"));
     let mut arguments = ["duties", "verify", "--json", "--head", AUDIT_HEAD].map(OsStr::new).to_vec();
@@ -90,7 +90,7 @@ fn the_audits_hold_agree_and_end_where_the_log_says() {
 }
 
 #[test]
-fn what_a_successor_needs_is_there_with_its_root_and_every_nonce_is_spent() {
+fn signing_logs_of_the_first_release_keep_duty_payloads_and_the_publisher_nonce() {
     let kept = UnpackedFixture::unpack();
     for replica in REPLICAS {
         let log = OfflineLog::read(&kept.data(replica).join("consensus")).unwrap();
@@ -105,7 +105,7 @@ fn what_a_successor_needs_is_there_with_its_root_and_every_nonce_is_spent() {
 }
 
 #[test]
-fn a_log_that_begins_with_a_snapshot_tells_the_same_as_the_whole_one() {
+fn a_snapshot_of_the_first_release_restores_the_same_state_as_the_full_log() {
     let kept = UnpackedFixture::unpack();
     let read = |directory: &Path| OfflineLog::read(directory).unwrap();
     let (whole, later) = (read(&kept.data(REPLICAS[1]).join("consensus")), read(&kept.path("snapshot-2")));
@@ -114,7 +114,7 @@ fn a_log_that_begins_with_a_snapshot_tells_the_same_as_the_whole_one() {
 }
 
 #[test]
-fn a_copy_of_a_data_directory_is_told_from_the_original() {
+fn a_replica_refuses_to_start_from_a_copied_data_directory() {
     let kept = UnpackedFixture::unpack();
     for replica in REPLICAS {
         let refused = cluster::try_open(&kept, replica);
@@ -123,7 +123,7 @@ fn a_copy_of_a_data_directory_is_told_from_the_original() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_its_place() {
+async fn replicas_of_the_first_release_restart_repeat_signatures_and_refuse_equivocation() {
     let kept = UnpackedFixture::unpack();
     kept.adapt_to_this_host();
     let cluster = LoopbackCluster::open(&kept).await;
@@ -172,7 +172,7 @@ async fn the_replicas_go_on_and_sign_again_what_they_had_signed_and_nothing_in_i
 /// lost, because that release stored neither blocks nor state. Its checkpoints had no transactions, so they can be read from L1
 /// again without blobs.
 #[tokio::test]
-async fn an_archive_is_moved_aside_unchanged_and_begun_anew() {
+async fn an_archive_of_the_first_release_is_moved_aside_intact_and_replaced_by_an_empty_one() {
     let kept = UnpackedFixture::unpack();
     let l1 = l1::connect(&kept, &Genesis::default()).await;
     let entries = |directory: &std::path::Path| std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());

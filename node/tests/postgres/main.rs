@@ -85,7 +85,7 @@ fn said(output: &Output) -> String {
 }
 
 #[test]
-fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_handed_over() {
+fn a_postgres_import_reads_the_signed_duties_and_blocks_all_further_writes() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
     let imported = import(&server.url("aztec"), &file);
@@ -123,7 +123,7 @@ fn the_old_writers_lose_their_rights_with_the_read_and_what_they_signed_is_hande
 }
 
 #[test]
-fn a_role_that_cannot_take_rights_away_changes_and_reads_nothing() {
+fn a_postgres_import_by_a_role_that_does_not_own_the_table_fails_without_changes() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
     let refused = import(&server.url("signer"), &file);
@@ -134,7 +134,7 @@ fn a_role_that_cannot_take_rights_away_changes_and_reads_nothing() {
 }
 
 #[test]
-fn a_table_of_another_version_or_of_several_rollups_is_left_as_it_is() {
+fn a_postgres_import_refuses_an_unknown_schema_version_or_several_rollups() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
     server
@@ -149,7 +149,7 @@ fn a_table_of_another_version_or_of_several_rollups_is_left_as_it_is() {
 
 /// Checks that the import waits for an open write transaction, and includes the row that the transaction wrote.
 #[test]
-fn what_is_being_written_is_waited_for_and_read() {
+fn a_postgres_import_waits_for_an_open_write_transaction_and_includes_its_row() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
     let slow = format!("BEGIN; {}; SELECT pg_sleep(2); COMMIT", row(20, B256::repeat_byte(20), true));

@@ -22,7 +22,7 @@ fn import(server: &PostgresTestServer, query: &str, variables: &[(&str, &str)]) 
 }
 
 #[test]
-fn the_nodes_url_connects_to_a_server_with_a_certificate_of_version_1() {
+fn a_postgres_import_supports_official_node_tls_urls_and_x509_v1_certificates() {
     let server = database();
     server.execute("postgres", "ALTER ROLE aztec PASSWORD 'SwordFish'");
     let access = |rule: &str| format!("host all postgres 127.0.0.1/32 trust\n{rule}\n");

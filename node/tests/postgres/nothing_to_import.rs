@@ -40,7 +40,7 @@ fn assert_locked(server: &PostgresTestServer, rollup: &str) {
 }
 
 #[tokio::test]
-async fn the_advice_for_an_empty_table_locks_it_and_leads_to_a_cluster() {
+async fn the_steps_suggested_for_an_empty_duties_table_lock_it_and_create_a_cluster() {
     let (server, (l1, host, _)) = (empty_database(), on_l1().await);
     let cluster = LoopbackCluster::new(&l1, &host, 3);
     let replicas = [1, 2, 3].map(|id| format!("--replica {id}={}", cluster.address(id))).join(" ");
@@ -86,7 +86,7 @@ async fn the_advice_for_an_empty_table_locks_it_and_leads_to_a_cluster() {
 }
 
 #[tokio::test]
-async fn the_advised_lock_fails_if_a_node_has_signed_meanwhile() {
+async fn the_suggested_sql_to_lock_an_empty_duties_table_fails_if_a_row_was_added_since() {
     let (server, host) = (empty_database(), OperatorShell::new());
     let line = import(&server, &format!("--rollup {ROLLUP} --out duties.json"));
     let refused = host.refused(&line, "postgres").await;
@@ -100,7 +100,7 @@ async fn the_advised_lock_fails_if_a_node_has_signed_meanwhile() {
 }
 
 #[tokio::test]
-async fn the_advice_for_a_table_of_other_rollups_locks_it_for_all() {
+async fn the_sql_suggested_for_a_table_of_other_rollups_blocks_writes_for_every_rollup() {
     let (server, host) = (database(), OperatorShell::new());
     let refused = host.refused(&import(&server, &format!("--rollup {OTHER_ROLLUP} --out duties.json")), "postgres").await;
     refused.assert_contains(&format!("only of {ROLLUP}")).assert_contains("--family 4.x");
@@ -110,7 +110,7 @@ async fn the_advice_for_a_table_of_other_rollups_locks_it_for_all() {
 }
 
 #[tokio::test]
-async fn an_empty_file_and_a_database_dump_are_refused_with_advice() {
+async fn importing_an_empty_file_or_a_database_dump_is_refused_with_advice() {
     let host = OperatorShell::new();
     let dump = "--\n-- PostgreSQL database dump\n--\n\nCOPY public.validator_duties (slot) FROM stdin;\n\\.\n";
     for (text, fault) in [("", "is empty"), (" \n", "is empty"), (dump, "is a dump")] {

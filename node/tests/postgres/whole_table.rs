@@ -14,7 +14,7 @@ fn import_after(change: &str) -> (bool, String) {
 }
 
 #[test]
-fn a_table_with_rows_that_a_policy_hides_is_refused() {
+fn a_postgres_import_is_refused_if_row_level_security_may_hide_rows() {
     let (is_imported, text) = import_after(
         "ALTER TABLE validator_duties ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
          CREATE POLICY early ON validator_duties TO aztec USING (slot < 10)",
@@ -23,7 +23,7 @@ fn a_table_with_rows_that_a_policy_hides_is_refused() {
 }
 
 #[test]
-fn a_view_or_a_part_of_the_table_is_refused() {
+fn a_postgres_import_refuses_a_view_or_a_child_table() {
     let view = "ALTER TABLE validator_duties RENAME TO whole;
         CREATE VIEW validator_duties AS SELECT * FROM whole WHERE slot < 10; ALTER VIEW validator_duties OWNER TO aztec";
     let part = "CREATE TABLE whole (slot bigint); ALTER TABLE validator_duties INHERIT whole";
@@ -34,7 +34,7 @@ fn a_view_or_a_part_of_the_table_is_refused() {
 }
 
 #[test]
-fn a_copy_by_logical_replication_is_refused_and_its_source_is_imported_with_a_warning() {
+fn a_postgres_import_refuses_a_replication_subscriber_and_warns_on_a_publication() {
     let (source, copy, directory) = (database(), database(), tempfile::tempdir().unwrap());
     source.execute("postgres", "CREATE PUBLICATION upgrade FOR TABLE validator_duties");
     let options = "create_slot = false, enabled = false, copy_data = false";
@@ -47,7 +47,7 @@ fn a_copy_by_logical_replication_is_refused_and_its_source_is_imported_with_a_wa
 }
 
 #[test]
-fn a_table_is_refused_if_another_schema_has_later_duties_of_its_attester() {
+fn a_postgres_import_is_refused_if_another_schema_has_later_duties_of_the_attester() {
     let copy = r#"CREATE SCHEMA "the nodes" AUTHORIZATION aztec; SET ROLE aztec;
         CREATE TABLE "the nodes".validator_duties AS SELECT * FROM validator_duties;
         UPDATE "the nodes".validator_duties SET slot ="#;
@@ -60,7 +60,7 @@ fn a_table_is_refused_if_another_schema_has_later_duties_of_its_attester() {
 }
 
 #[test]
-fn a_second_table_and_an_unknown_trigger_are_named() {
+fn a_postgres_import_warns_of_a_second_duties_table_and_an_unknown_trigger() {
     let (is_imported, text) = import_after(
         "CREATE SCHEMA signer; CREATE TABLE signer.validator_duties (LIKE validator_duties);
          CREATE TRIGGER mirror BEFORE UPDATE ON validator_duties FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",

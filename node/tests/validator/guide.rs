@@ -24,7 +24,7 @@ impl Rows {
 }
 
 #[tokio::test]
-async fn the_manuals_table_leads_from_no_keys_over_checkpoints_to_the_stake_paid_back() {
+async fn the_manuals_commands_take_a_validator_from_key_creation_to_stake_withdrawal() {
     let (l1, stranger, withdrawer) = on_l1().await;
     let (cluster, mut rows) = (LoopbackCluster::new(&l1, &stranger, 1), Rows::read());
     let host = cluster.host(1);

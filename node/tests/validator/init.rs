@@ -22,7 +22,7 @@ fn shell_with_keystore() -> OperatorShell {
 }
 
 #[tokio::test]
-async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing() {
+async fn cluster_init_gives_each_host_its_own_certificate_and_refuses_to_overwrite_files() {
     let (shell, line) = (shell_with_keystore(), format!("{CLUSTER} {HOSTS} {SEQUENCER}"));
     let printed = shell.run(&line).await.assert_exit(0);
     printed.assert_contains("gave this machine no chain id").assert_contains("./start-hosts").assert_omits("key-1234567890");
@@ -45,7 +45,7 @@ async fn each_host_gets_its_own_certificate_and_a_second_run_overwrites_nothing(
 }
 
 #[tokio::test]
-async fn a_warning_names_each_step_that_is_left_to_the_operator() {
+async fn cluster_init_warns_when_ipv6_or_image_access_needs_manual_setup() {
     let init = async |flags: &str| OperatorShell::new().run(&format!("{CLUSTER} --use signing {flags}")).await.assert_exit(0);
     init(HOSTS).await.assert_contains("enable IPv6").assert_omits("can pull");
     init(&format!("{HOSTS} --systemd")).await.assert_omits("enable IPv6");
@@ -56,7 +56,7 @@ async fn a_warning_names_each_step_that_is_left_to_the_operator() {
 }
 
 #[tokio::test]
-async fn the_printed_command_runs_the_script_whatever_the_folder_is_called() {
+async fn the_start_command_printed_by_cluster_init_works_with_special_folder_names() {
     let shell = OperatorShell::new();
     for folder in ["my cluster", "cluster (2)", "the team's", "a=b", "$HOME;x"] {
         std::fs::create_dir(shell.path(folder)).unwrap();
@@ -73,7 +73,7 @@ async fn the_printed_command_runs_the_script_whatever_the_folder_is_called() {
 }
 
 #[tokio::test]
-async fn each_official_node_gets_a_secret_that_the_replicas_know() {
+async fn cluster_init_gives_each_official_node_its_own_secret_shared_with_the_replicas() {
     let shell = OperatorShell::new();
     let report = shell.run_json(&format!("{CLUSTER} {HOSTS} --use signing --nodes left,right --systemd")).await;
     let database = format!("ollin-{:.8}", report["cluster_id"].as_str().unwrap());
@@ -90,7 +90,7 @@ async fn each_official_node_gets_a_secret_that_the_replicas_know() {
 }
 
 #[tokio::test]
-async fn a_mistake_is_refused_with_its_cause_and_leaves_no_files() {
+async fn cluster_init_refuses_invalid_options_with_the_reason_and_writes_no_files() {
     let shell = shell_with_keystore();
     for (flags, cause) in [
         (format!("--hosts one,two {SEQUENCER}"), "at least 3"),
@@ -110,7 +110,7 @@ async fn a_mistake_is_refused_with_its_cause_and_leaves_no_files() {
 }
 
 #[tokio::test]
-async fn a_renewal_does_not_silently_drop_the_names_by_which_nodes_connect() {
+async fn certificate_renewal_does_not_silently_drop_extra_host_names() {
     let shell = OperatorShell::new();
     shell.run(&format!("{CLUSTER} {HOSTS} --use signing --port-name ollin.example")).await.assert_exit(0);
     let (renew, file) = ("cluster certificates --out certificates --renew 1", "certificates/replica-1/ports-cert.pem");

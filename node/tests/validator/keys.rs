@@ -14,7 +14,7 @@ fn new(flags: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret() {
+async fn a_known_mnemonic_derives_the_expected_keystore_without_printing_secrets() {
     let host = OperatorShell::new();
     let made = host
         .run_with_input(&new("--count 1 --from-mnemonic -"), &format!("\u{feff}{}\r\n", WORDS.replace(' ', " \n")))
@@ -35,7 +35,7 @@ async fn a_known_mnemonic_gives_the_guides_keystore_and_no_output_shows_a_secret
 }
 
 #[tokio::test]
-async fn fresh_words_are_stored_nowhere_and_make_the_same_keys_again_also_encrypted() {
+async fn a_new_mnemonic_is_not_stored_and_restores_the_same_keys_to_an_encrypted_keystore() {
     let host = OperatorShell::new();
     let made = host.run_json(&new("--count 3 --staker-output")).await;
     let words = made["mnemonic"].as_str().unwrap();
@@ -59,7 +59,7 @@ async fn fresh_words_are_stored_nowhere_and_make_the_same_keys_again_also_encryp
 }
 
 #[tokio::test]
-async fn key_files_take_a_chosen_password_and_the_path_of_a_container() {
+async fn an_encrypted_keystore_uses_the_given_password_file_and_mount_path() {
     let (host, line) = (OperatorShell::new(), new("--encrypted --password-file password --mounted-at /var/lib/keystore"));
     host.write("password", "short\n");
     host.refused(&line, "content").await;
@@ -71,7 +71,7 @@ async fn key_files_take_a_chosen_password_and_the_path_of_a_container() {
 }
 
 #[tokio::test]
-async fn a_refusal_changes_no_file_and_leaves_none() {
+async fn a_failed_keys_new_command_neither_changes_nor_creates_files() {
     let host = OperatorShell::new();
     host.write("taken/keystore.json", "mine");
     host.refused(&new("--out taken --encrypted"), "exists").await.assert_omits("Write these words");
@@ -92,7 +92,7 @@ async fn a_refusal_changes_no_file_and_leaves_none() {
 }
 
 #[tokio::test]
-async fn the_check_names_file_field_and_remedy_of_every_fault() {
+async fn keys_check_reports_the_file_field_and_remedy_of_every_error() {
     let (host, key) = (OperatorShell::new(), "ab".repeat(32));
     let attester = json!({"eth": "ETH_PRIVATE_KEY_0", "bls": "0x12"});
     let validator = json!({"attester": attester, "publisher": [key], "coinbase": 7, "feeRecipient": RECIPIENT});

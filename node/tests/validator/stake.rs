@@ -14,7 +14,7 @@ async fn status(host: &OperatorShell, attester: Address) -> Value {
 }
 
 #[tokio::test]
-async fn a_stake_is_registered_slashed_to_a_zombie_and_paid_out_after_its_delay() {
+async fn a_stake_can_be_registered_slashed_and_withdrawn_after_the_exit_delay() {
     let (l1, host, withdrawer) = on_l1().await;
     an_endpoint_is_all_that_status_needs(&l1, &host).await;
     let made = host.run_json(&format!("keys new --fee-recipient {RECIPIENT} --count 2 --staker-output")).await;
@@ -129,7 +129,7 @@ async fn printed_calldata_exits(l1: &DevL1, host: &OperatorShell, attester: Addr
 }
 
 #[test]
-fn amounts_and_dates_are_written_out() {
+fn ether_amounts_and_timestamps_are_formatted_readably() {
     use ollin_stake::display::{date, ether};
     assert_eq!([U256::ZERO, whole(10), U256::from(1_999_999_999)].map(ether), ["0 ETH", "10 ETH", "0.000000001 ETH"]);
     assert_eq!([1_709_168_523, u64::MAX].map(date), ["2024-02-29T01:02:03Z", "Unix time 18446744073709551615"]);

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_names_that_people_give_their_folders_are_sound() {
+    fn ordinary_folder_and_file_names_pass_path_validation() {
         for path in [
             "./data",
             "Backup - 2026/duties (1).json",
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused_with_its_cause() {
+    fn a_path_with_a_suspicious_character_is_refused_with_the_reason() {
         for (path, cause) in [
             ("“/data”", "a quote"),
             ("/data’", "a quote"),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_exists_may_have_any_name() {
+    fn path_validation_accepts_any_name_for_an_existing_folder() {
         let folder = tempfile::Builder::new().prefix("a=b, c").tempdir().unwrap();
         assert_eq!([folder.path(), &folder.path().join("data")].map(check), [Ok(()); 2]);
         assert_eq!(check(&folder.path().join("data;")), Err(PathMistake::Character(';')));

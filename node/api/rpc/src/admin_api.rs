@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_key_or_a_bad_value_refuses_the_whole_call() {
+    fn set_config_refuses_the_whole_call_for_an_unsupported_key_or_invalid_value() {
         let cases = [
             (json!({"governanceProposerPayload": CHECKSUMMED, "minTxsPerBlock": 0}), "\"minTxsPerBlock\" cannot be set here"),
             (json!({"governanceProposerPayload": null}), "has null, expected an address"),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_is_a_number_a_string_of_digits_or_a_word() {
+    fn the_offence_round_parameter_accepts_a_number_or_the_words_all_and_current() {
         let rounds = |value: Value| offence_rounds(&Params(vec![value])).ok();
         assert_eq!([json!(7), json!("7")].map(rounds), [Some(OffenceRounds::One(7)); 2]);
         assert_eq!([json!("all"), json!("current")].map(rounds), [Some(OffenceRounds::All), Some(OffenceRounds::Current)]);

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_is_shown_at_the_first_start_only_and_its_hash_is_private() {
+    fn the_admin_key_is_shown_only_at_first_start_and_stored_as_an_owner_only_hash() {
         let directory = tempfile::tempdir().unwrap();
         let first = AdminKey::resolve(stored(directory.path(), false)).unwrap();
         let key = first.fresh().expect("a first start makes a key").expose_secret().to_owned();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_replaces_the_key() {
+    fn resetting_the_admin_key_accepts_the_new_key_and_rejects_the_old() {
         let directory = tempfile::tempdir().unwrap();
         let old = AdminKey::resolve(stored(directory.path(), false)).unwrap();
         let new = AdminKey::resolve(stored(directory.path(), true)).unwrap();
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_hash_is_an_error_and_not_a_new_key() {
+    fn a_corrupt_admin_key_hash_file_is_an_error_and_generates_no_new_key() {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("admin")).unwrap();
         fs::write(directory.path().join("admin/api_key_hash"), "abc").unwrap();
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn only_64_lower_case_hex_digits_are_a_hash() {
+    fn an_admin_key_hash_must_be_64_lower_case_hex_digits() {
         let hash = "ab".repeat(32);
         assert!(KeyHash::from_hex(&hash).is_some());
         for wrong in ["", &hash[1..], &hash.to_uppercase(), &format!("0x{}", &hash[2..]), &"zz".repeat(32)] {
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_key_everyone_is_admitted() {
+    fn a_request_needs_no_credentials_when_the_admin_key_is_disabled() {
         let open = AdminKey::resolve(AdminKeySource::Disabled).unwrap();
         assert!(open.is_disabled() && open.admits(&HeaderMap::new()));
     }

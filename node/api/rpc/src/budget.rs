@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unsent_answer_keeps_large_requests_out_and_no_small_one() {
+    fn an_unsent_response_that_fills_the_memory_budget_blocks_only_large_requests() {
         let budget = MemoryBudget::default();
         let mut large = budget.new_reservation();
         assert!(large.try_reserve(BUDGET_BYTES));

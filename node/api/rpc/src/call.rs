@@ -174,14 +174,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_of_an_endless_list_ends_and_leaves_the_rest() {
+    fn a_result_page_stops_at_its_size_limit_without_consuming_further_items() {
         let mut items = (0..).map(|index| result((index, "x".repeat(3 << 20))));
         assert_eq!(page(&mut items).unwrap().len(), 3);
         assert!(items.next().unwrap().unwrap().unwrap().get().starts_with("[3,"));
     }
 
     #[test]
-    fn an_endless_list_is_refused_and_a_long_parameter_is_not_quoted() {
+    fn oversized_results_and_invalid_rpc_parameters_give_short_errors() {
         let long = "x".repeat(1 << 20);
         assert!(matches!(list(std::iter::repeat_with(|| result(&long))), Err(MethodError::TooLarge)));
         let params = Params(vec![long.into(), 51.into()]);

@@ -35,7 +35,7 @@ impl Api for TwoMethodApi {
 }
 
 #[test]
-fn every_body_has_an_answer_of_its_size() {
+fn fuzzed_json_rpc_requests_get_valid_json_responses_of_bounded_size() {
     let request = |method: &str| json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": []});
     let seeds = [request("node_answers"), json!([request("node_void"), request("node_none")]), json!({}), json!([])];
     let words = ["\"method\":\"node_answers\"", "\"id\":null", "[[[[[[", "\"params\":{}", "1e999", "\\ud800"];
@@ -61,7 +61,7 @@ fn every_body_has_an_answer_of_its_size() {
 }
 
 #[test]
-fn no_parameters_ask_for_more_than_their_limit() {
+fn fuzzed_rpc_parameters_never_yield_more_items_than_the_limit() {
     let filter = json!({"fromBlock": "2", "toBlock": 9, "afterLog": {"blockNumber": 3, "txIndex": 1, "logIndex": 0}});
     let seeds = [json!([1, 5]), json!([[1, 2, 3]]), json!([filter])].map(|params| params.to_string().into_bytes());
     Fuzz::new("parameters").seeds(seeds).dictionary(&["18446744073709551615", "null", "-1", "1,1,1,"]).run(|bytes| {
@@ -75,7 +75,7 @@ fn no_parameters_ask_for_more_than_their_limit() {
 }
 
 #[test]
-fn a_hash_of_a_key_is_read_from_one_text_only() {
+fn fuzzed_text_parses_as_a_key_hash_only_if_it_is_64_lower_case_hex_digits() {
     let hash = "0a".repeat(32);
     let seeds = [hash.clone(), hash.to_uppercase(), format!("0x{hash}")].map(String::into_bytes);
     Fuzz::new("admin-key").seeds(seeds).max_input_bytes(128).run(|bytes| {
@@ -92,7 +92,7 @@ fn check<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
 }
 
 #[test]
-fn orders_and_answers_are_read_as_they_are_written() {
+fn fuzzed_admin_requests_and_responses_survive_encoding_and_decoding() {
     let seeds = [
         json!({"order": "transfer", "to": 2}),
         json!({"order": "drain", "replica": null, "undo": true}),

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_page_has_every_log_behind_the_last_one_and_before_the_end() {
+    fn a_log_filter_matches_only_logs_after_its_cursor_and_before_its_end_block() {
         let filter = json!({ "fromBlock": 2, "toBlock": "7", "afterLog": { "blockNumber": 5, "txIndex": 1, "logIndex": 3 } });
         let filter = ContractLogFilter::deserialize(filter).unwrap();
         let is_wanted = |(block, index, log)| {

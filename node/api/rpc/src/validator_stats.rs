@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_attestation_is_due_only_for_the_checkpoint_of_another_proposer() {
+    fn validator_stats_count_attestations_only_for_checkpoints_of_other_proposers() {
         let (committee @ [other, own], mut activity) = ([1, 0xab].map(Address::repeat_byte), CommitteeActivity::default());
         let signed = CommitteeEntry::Signed(Signature::new(B256::repeat_byte(1), B256::repeat_byte(1), 27).unwrap());
         let (with, without) = ([signed; 2], [signed, CommitteeEntry::Unsigned(own)]);

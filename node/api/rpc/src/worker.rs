@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn long_work_of_a_client_that_hung_up_holds_up_only_long_work_and_is_followed_by_a_rest() {
+    async fn an_abandoned_long_rpc_job_and_its_cooldown_delay_only_other_long_jobs() {
         let (workers, (began, beginning), (release, released)) = (Workers::default(), oneshot::channel(), oneshot::channel());
         let first = workers.run_long(move || (began.send(Instant::now()), released.blocking_recv()));
         assert!(first.now_or_never().is_none());

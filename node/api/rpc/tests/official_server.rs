@@ -163,7 +163,7 @@ fn error(id: Value, code: i32, message: &str) -> Value {
 }
 
 #[tokio::test]
-async fn every_body_of_the_error_table_is_answered_as_the_official_server_does() {
+async fn valid_and_invalid_json_rpc_requests_get_the_official_servers_responses() {
     let server = RpcTestServer::public().await;
     let invalid = json!({"jsonrpc": "2.0", "error": {"code": -32600, "message": "Invalid request"}});
     let scalar = error(Value::Null, -32700, "Parse error: invalid JSON, only supports object and array");
@@ -254,7 +254,7 @@ async fn malformed_json_is_a_parse_error_and_carries_no_cors_header() {
 }
 
 #[tokio::test]
-async fn a_body_is_read_by_its_content_type_and_up_to_the_limit() {
+async fn a_request_body_needs_a_json_content_type_a_known_encoding_and_at_most_1_mib() {
     let server = RpcTestServer::public().await;
     let body = br#"{"id":1,"method":"node_getVersion"}"#;
     for content_type in ["", "content-type: text/plain\r\n", "content-type: application/x-www-form-urlencoded\r\n"] {
@@ -281,7 +281,7 @@ async fn a_body_is_read_by_its_content_type_and_up_to_the_limit() {
 }
 
 #[tokio::test]
-async fn a_compressed_request_is_read_within_the_limit_for_bodies() {
+async fn a_compressed_request_is_accepted_only_if_it_decompresses_within_the_body_limit() {
     use std::io::Read;
 
     use flate2::Compression;
@@ -316,7 +316,7 @@ async fn a_compressed_request_is_read_within_the_limit_for_bodies() {
 }
 
 #[tokio::test]
-async fn paths_and_methods_are_answered_as_the_official_router_does() {
+async fn http_paths_and_methods_get_the_same_responses_as_on_the_official_server() {
     let server = RpcTestServer::public().await;
     let cases = [
         ("GET /", 405, "Method Not Allowed", Some("POST")),
@@ -351,7 +351,7 @@ async fn paths_and_methods_are_answered_as_the_official_router_does() {
 }
 
 #[tokio::test]
-async fn version_headers_are_written_as_official_clients_compare_them() {
+async fn responses_carry_the_version_headers_that_official_clients_expect() {
     let server = RpcTestServer::public().await;
     let answer = server.post(r#"{"id":1,"method":"node_getChainId"}"#).await;
     let expected = [
@@ -370,7 +370,7 @@ async fn version_headers_are_written_as_official_clients_compare_them() {
 }
 
 #[tokio::test]
-async fn tips_answer_the_guide_and_the_4_1_2_client() {
+async fn chain_tips_and_node_info_have_the_json_shape_that_official_clients_expect() {
     let server = RpcTestServer::public().await;
     let tips = server.post(r#"{"jsonrpc":"2.0","method":"node_getL2Tips","params":[],"id":67}"#).await.json()["result"].clone();
     assert_eq!(tips["proven"]["number"], json!(4), "the guide's jq path");
@@ -395,7 +395,7 @@ async fn tips_answer_the_guide_and_the_4_1_2_client() {
 }
 
 #[tokio::test]
-async fn the_public_status_is_a_summary_and_the_admin_status_is_whole() {
+async fn cluster_status_shows_host_addresses_only_on_the_admin_port() {
     let server = RpcTestServer::public().await;
     let page = server.send("GET /cluster", "", b"").await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
@@ -416,7 +416,7 @@ async fn the_public_status_is_a_summary_and_the_admin_status_is_whole() {
 }
 
 #[tokio::test]
-async fn the_admin_port_asks_for_its_key_everywhere_but_at_status() {
+async fn the_admin_port_requires_the_api_key_on_every_path_except_status() {
     let (server, _commands) = RpcTestServer::admin(AdminKeySource::Given(KeyHash::of("k"))).await;
     let body = br#"{"id":1,"method":"nodeAdmin_getConfig"}"#;
     let refused = error(Value::Null, -32000, "Unauthorized: invalid or missing API key");
@@ -446,7 +446,7 @@ async fn the_admin_port_asks_for_its_key_everywhere_but_at_status() {
 }
 
 #[tokio::test]
-async fn a_witness_without_l1_answers_about_the_cluster_and_has_no_node_methods() {
+async fn a_witness_without_l1_serves_cluster_status_but_no_node_rpc_methods() {
     let (views, senders) = views(Limits::default());
     let server = RpcTestServer::showing((Views { node: None, ..views }, senders)).await;
     let answer = server.post(r#"{"jsonrpc":"2.0","id":1,"method":"node_getL2Tips"}"#).await;
@@ -458,7 +458,7 @@ async fn a_witness_without_l1_answers_about_the_cluster_and_has_no_node_methods(
 }
 
 #[tokio::test]
-async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
+async fn the_create_cluster_endpoint_maps_each_outcome_to_its_http_status() {
     let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Disabled).await;
     let created = ClusterCreated {
         cluster_id: "ab".into(),
@@ -500,7 +500,7 @@ async fn a_creation_reports_what_was_made_why_not_or_that_nobody_knows() {
 }
 
 #[tokio::test]
-async fn a_question_about_duties_is_answered_refused_or_not_understood() {
+async fn the_duties_endpoint_maps_each_outcome_to_its_http_status() {
     let (server, mut commands) = RpcTestServer::admin(AdminKeySource::Disabled).await;
     let moved = AttesterChanged { attester: Address::ZERO, slot: Slot::new(12), over_at: None };
     let refused = CommandRefused { code: "not_leader".into(), message: "replica 2 leads".into() };
@@ -545,7 +545,7 @@ async fn metrics_are_prometheus_text() {
 }
 
 #[tokio::test]
-async fn a_silent_connection_and_a_slow_body_are_ended() {
+async fn idle_connections_and_slow_request_bodies_time_out() {
     let limits = Limits {
         idle_timeout: std::time::Duration::from_millis(200),
         body_timeout: std::time::Duration::from_millis(100),
@@ -567,7 +567,7 @@ async fn a_silent_connection_and_a_slow_body_are_ended() {
 }
 
 #[tokio::test]
-async fn connections_without_a_complete_request_make_room_for_a_probe() {
+async fn idle_connections_at_the_connection_limit_do_not_block_a_health_check() {
     let server = RpcTestServer::public_with(Limits { connections: 4, ..Limits::default() }).await;
     let body_missing = format!("POST / HTTP/1.1\r\nhost: x\r\n{JSON}content-length: 9\r\n\r\n{{");
     for sent in ["", "GET /sta", "GET /status HTTP/1.1\r\nhost: x\r\n\r\n", &body_missing] {
@@ -586,7 +586,7 @@ async fn connections_without_a_complete_request_make_room_for_a_probe() {
 }
 
 #[tokio::test]
-async fn single_bytes_do_not_extend_the_time_for_a_requests_head() {
+async fn sending_headers_byte_by_byte_does_not_extend_the_header_timeout() {
     let idle_timeout = std::time::Duration::from_millis(500);
     let server = RpcTestServer::public_with(Limits { idle_timeout, ..Limits::default() }).await;
     let (mut slow, mut pace) = (TcpStream::connect(server.address).await.unwrap(), tokio::time::interval(idle_timeout / 50));

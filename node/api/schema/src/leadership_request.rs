@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_is_logged_in_words() {
+    fn a_leadership_request_is_displayed_as_readable_text() {
         let two = ReplicaId::new(2);
         let orders = [
             (LeadershipRequest::Transfer { to: Some(two) }, "transfer to replica 2"),

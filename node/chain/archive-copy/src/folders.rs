@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_archive_is_kept_and_a_symbolic_link_stays_one_even_after_a_kill() {
+    fn installing_a_copy_keeps_the_old_archive_and_its_symlink_even_after_a_crash() {
         let (data, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (link, target) = (data.path().join("archiver"), disk.path().join("chain"));
         fs::create_dir(&target).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_inside_a_blank_archive_is_not_deleted() {
+    fn installing_a_copy_keeps_a_backup_folder_inside_an_otherwise_empty_archive() {
         let data = tempfile::tempdir().unwrap();
         let archive = data.path().join("archiver");
         fs::create_dir_all(archive.join("backup")).unwrap();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_kept_only_for_the_same_source() {
+    fn a_partial_download_is_discarded_when_the_source_replica_changes() {
         let data = tempfile::tempdir().unwrap();
         let folders = CopyFolders::of(&data.path().join("archiver"));
         let file = folders.unfinished.join("000001.sst");

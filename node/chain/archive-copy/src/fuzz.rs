@@ -9,7 +9,7 @@ use ollin_fuzz::Fuzz;
 use crate::message::{ARCHIVE_COPY, CopyRequest, CopyResponse};
 
 #[test]
-fn hostile_messages_are_refused_or_name_only_plain_files() {
+fn fuzzed_archive_copy_messages_never_name_a_file_outside_the_copy_folder() {
     let file = ArchiveFile::Table(7);
     let seeds = [
         ARCHIVE_COPY.encode(&CopyRequest::Read { file, offset: 1, length: 2 }),

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_replica_that_lacks_most_of_a_long_chain_prefers_a_copy() {
+    fn a_replica_needs_an_archive_copy_only_if_it_lacks_most_of_a_long_chain() {
         let needed =
             |done, total| Need::of_backlog(Progress { done, total, ..Progress::default() }).map(|need| need.checkpoint().get());
         assert_eq!([needed(0, 999), needed(0, 1_000), needed(40, 400_000)], [None, Some(1_000), Some(1_040)]);

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_source_is_awaited_for_as_long_as_its_files_took_to_download() {
+    fn a_partial_download_waits_a_bounded_time_for_its_offline_source_replica() {
         let (start, mut selection) = (Instant::now(), SourceSelection::default());
         let mut at = |second, usable: &[_], unfinished| selection.choose(start + Duration::from_secs(second), usable, unfinished);
         assert_eq!([at(0, &[], None), at(0, &[ONE, TWO], None)], [Choice::Nobody, Choice::Use(ONE)]);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_answers_but_always_fails_at_the_same_point_is_replaced() {
+    fn a_download_source_that_keeps_failing_without_progress_is_replaced() {
         let (now, mut selection) = (Instant::now(), SourceSelection::default());
         for _ in 0..=MAX_FRUITLESS_ATTEMPTS {
             assert_eq!(selection.choose(now, &[ONE, TWO], from_two(9_999)), Choice::Use(TWO));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_source_gets_another_chance_after_an_hour() {
+    fn a_refused_download_source_may_be_retried_after_an_hour() {
         let (now, mut selection) = (Instant::now(), SourceSelection::default());
         selection.record_refusal(now, TWO, "damaged".to_owned());
         assert_eq!([ONE, TWO].map(|replica| selection.refusal(now, replica)), [None, Some("damaged")]);

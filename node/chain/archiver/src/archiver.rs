@@ -291,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_l1_is_left_alone_until_its_next_block_is_due() {
+    fn l1_polling_is_delayed_by_up_to_two_seconds_while_no_new_block_is_due() {
         let at = |second| delay_until_next_block(100, 12, Duration::from_secs(second)).as_secs();
         assert_eq!([0, 103, 111, 112, 200].map(at), [2, 2, 1, 0, 0]);
         assert_eq!(delay_until_next_block(100, 1, Duration::from_secs(100)), Duration::ZERO);

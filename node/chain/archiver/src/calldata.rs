@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_direct_call_and_one_through_multicall3_are_recovered() {
+    fn a_propose_call_is_recovered_from_direct_and_multicall3_transactions() {
         let Fixture { rollup, proposals } = fixture();
         assert_eq!(proposals.iter().map(|proposal| proposal.to == MULTICALL3).collect::<Vec<_>>(), [true, false]);
         for proposal in proposals {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_logged_one_of_several_proposals_is_taken() {
+    fn the_propose_call_that_matches_the_l1_event_is_selected_from_a_bundle() {
         let Fixture { rollup, proposals } = fixture();
         let call = |target, calldata: &Bytes| BundledCall { target, allow_failure: true, calldata: calldata.to_vec() };
         let [first, second] = [&proposals[0], &proposals[1]];
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn calldata_that_does_not_match_the_log_is_refused() {
+    fn calldata_that_does_not_match_the_l1_event_yields_no_propose_call() {
         let Fixture { rollup, proposals } = fixture();
         let proposal = &proposals[0];
         let digest = CheckpointProposed { payload_digest: B256::ZERO, ..proposal.event() };
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_any_other_contract_passed_on_is_recovered() {
+    fn a_propose_call_forwarded_by_an_unknown_contract_is_recovered() {
         let Fixture { rollup, proposals } = fixture();
         for proposal in proposals {
             // The proposal is embedded as the argument of another call, with unrelated bytes before and after it.
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cut_calldata_is_taken_for_the_whole() {
+    fn truncated_calldata_yields_no_propose_call() {
         let Fixture { rollup, proposals } = fixture();
         // Only direct calls are truncated. In a bundle the call is followed by padding, which can be cut without harm.
         for proposal in proposals.iter().filter(|proposal| proposal.to == rollup) {

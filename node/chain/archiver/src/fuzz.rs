@@ -31,7 +31,7 @@ fn of<T: DeserializeOwned>(value: &Value) -> T {
 
 /// Mutates real proposer transactions, and checks that a call is recovered only if it matches the hashes that L1 logged.
 #[test]
-fn calldata_is_taken_only_for_the_call_that_was_logged() {
+fn fuzzed_calldata_yields_a_propose_call_only_if_it_matches_the_l1_event() {
     let fixture = fixture();
     let rollup: Address = of(&fixture["rollup"]);
     let proposals = fixture["proposals"].as_array().unwrap();
@@ -67,7 +67,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) -> O
 }
 
 #[test]
-fn records_that_are_accepted_are_read_as_they_are_written_and_their_trees_have_roots() {
+fn fuzzed_archiver_records_survive_encoding_and_decoding_and_cause_no_panic() {
     let checkpoint = StoredCheckpoint {
         number: CheckpointNumber::new(1),
         header: CheckpointHeader::default(),

@@ -116,13 +116,13 @@ mod tests {
     }
 
     #[test]
-    fn real_messages_chain_to_the_inbox_state() {
+    fn recorded_inbox_messages_reproduce_the_rolling_hash_of_the_inbox_contract() {
         let last = all(&events()).unwrap().unwrap();
         assert_eq!((last.count, last.rolling_hash), (3, fixture().rolling_hash));
     }
 
     #[test]
-    fn a_missing_a_swapped_and_a_changed_message_are_refused() {
+    fn missing_reordered_or_altered_inbox_messages_are_refused() {
         let mut missing = events();
         missing.remove(1);
         assert!(matches!(all(&missing), Err(InboxFault::Order { index: 1026, previous: Some(1024) })));
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_outside_its_tree_is_refused() {
+    fn an_inbox_message_with_an_index_outside_its_checkpoints_range_is_refused() {
         for (checkpoint, index) in [(0, 0), (1, 1024), (3, 1024), (2, 2048), (u64::MAX, 5)] {
             let mut sent = events().remove(0);
             (sent.checkpoint, sent.index) = (CheckpointNumber::new(checkpoint), index);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_tree_opens_at_its_first_place() {
+    fn the_first_inbox_message_of_a_checkpoint_must_have_the_first_index_of_its_tree() {
         let last = all(&events()).unwrap().unwrap();
         let mut sent = events().remove(0);
         sent.rolling_hash = rolling_hash(last.rolling_hash, sent.leaf);

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rate_and_the_time_left_follow_the_last_minute() {
+    fn sync_rate_and_remaining_time_are_estimated_from_the_last_minute() {
         let (start, mut meter) = (Instant::now(), ProgressMeter::default());
         let mut at = |second, done| meter.record(start + Duration::from_secs(second), done, 500_000);
         assert_eq!(at(0, 1_000).in_checkpoints(), "checkpoint 1000 of 500000");

@@ -109,7 +109,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_store_stays_as_large_as_what_is_kept() {
+    fn pruning_old_checkpoints_bounds_the_archives_disk_usage() {
         const WRITTEN: u64 = 20_000;
         const STAY: u64 = 1_000;
         const LIMIT: u64 = 40 << 20;
@@ -136,7 +136,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_restart_and_a_reorg_within_the_margin_find_all_that_they_need() {
+    fn a_reopened_pruned_archive_handles_a_shallow_reorg_like_an_unpruned_archive() {
         let places = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let filled = |place: &Path, from: u64| {
             let store = open(place);

@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_exact_names_of_rocksdb_are_parsed() {
+    fn only_canonical_rocksdb_file_names_parse_as_archive_files() {
         for file in [ArchiveFile::Table(7), ArchiveFile::WriteAheadLog(1_234_567), ArchiveFile::Manifest(u64::MAX)] {
             assert_eq!(ArchiveFile::parse(&file.to_string()), Some(file));
         }

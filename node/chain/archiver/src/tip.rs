@@ -115,13 +115,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn genesis_is_the_official_one() {
+    fn the_genesis_block_hash_matches_the_official_value() {
         let expected = "21694244557328181932449230888455310614586084993178835904749768133365362325861";
         assert_eq!(Tip::genesis().block_hash.to_u256().to_string(), expected);
     }
 
     #[test]
-    fn out_hashes_of_another_epoch_do_not_precede() {
+    fn previous_out_hashes_are_empty_in_a_new_epoch() {
         let tip = TipState {
             epoch: Some(Epoch::new(3)),
             epoch_out_hashes: vec![Fr::ZERO; 2],

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_public_log_is_found_once_by_its_contract_its_tag_both_and_neither() {
+    fn public_logs_can_be_filtered_by_contract_by_tag_by_both_or_by_neither() {
         let [one, two] = [1, 2].map(Fr::from_u64);
         let logs = [(one, vec![one]), (one, vec![]), (two, vec![one, two]), (one, vec![two])];
         let public_logs = logs.map(|(contract_address, fields)| PublicLog { contract_address, fields }).to_vec();

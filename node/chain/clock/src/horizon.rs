@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_horizon_follows_l1_where_no_slot_is_worked_and_nobody_leads() {
+    async fn the_highest_claimable_slot_follows_l1_time_even_without_duties_or_a_leader() {
         let directory = tempfile::tempdir().unwrap();
         let (replica, listen) = (ReplicaId::new(1), ollin_ports::free_address().unwrap());
         certificates::create(directory.path(), &[NewReplica::full(replica, listen.to_string())]).unwrap();

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_prompt_and_whole_response_to_this_request_lends_a_time() {
+    fn another_replicas_time_is_accepted_only_from_a_timely_complete_matching_response() {
         let time = Some(Duration::from_secs(1000));
         let response = TIME.encode(&(7_u64, time));
         assert_eq!(lent_time(&response, 7, RESPONSE_TIMEOUT), time);

@@ -83,7 +83,7 @@ mod tests {
     const SCHEDULE: Schedule = Schedule { genesis_time: 1000, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
 
     #[test]
-    fn the_latest_slot_follows_the_later_of_clock_and_l1_and_is_unknown_while_they_disagree() {
+    fn the_latest_slot_uses_the_later_of_wall_and_l1_time_and_is_unknown_if_they_diverge() {
         let latest = |clock, head| latest_slot(&SCHEDULE, clock, head).map(Slot::get);
         assert_eq!(latest(1000, 1000), Some(0));
         assert_eq!(latest(1060, 1000), Some(1), "the next L1 block may be in the next slot");
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_clock_a_claim_was_admitted_by_a_later_floor_is_not_below_it() {
+    fn a_new_signing_floor_covers_every_slot_that_a_skewed_clock_could_have_admitted() {
         // The range starts before genesis, which is at 1000.
         for head in 900..1300 {
             // The clock that admitted the claim is off by up to a slot in either direction. The clock that sets the floor is

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_of_mainnet_has_the_official_share() {
+    fn a_blocks_share_of_mainnet_checkpoint_capacity_matches_the_official_node() {
         let whole = BlockCapacity::of_checkpoint(150_000_000);
         assert_eq!(whole.share(4, 120), BlockCapacity { mana: 45_000_000, da_gas: 235_930, fields: MAX_FIELDS });
         assert_eq!(whole.share(1, 120), whole);

@@ -79,7 +79,7 @@ fn bombs() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_bomb_runs_out_of_gas() {
+fn resource_exhausting_bytecode_runs_out_of_gas() {
     let run = runner();
     for (index, bomb) in bombs().iter().enumerate() {
         assert_eq!(run(bomb), CallEnd::Halted(ExceptionalHalt::OutOfGas), "bomb {index}");
@@ -87,7 +87,7 @@ fn a_bomb_runs_out_of_gas() {
 }
 
 #[test]
-fn any_bytecode_ends_in_bounded_memory_and_time() {
+fn fuzzed_bytecode_terminates_within_the_memory_limit() {
     let vectors: Value =
         serde_json::from_str(include_str!("../../../../consensus/aztec-protocol/fixtures/avm-micro.json")).unwrap();
     let programs =
@@ -97,7 +97,7 @@ fn any_bytecode_ends_in_bounded_memory_and_time() {
 }
 
 #[test]
-fn an_allow_list_is_read_whole_or_refused() {
+fn a_fuzzed_allow_list_parses_exactly_when_all_its_entries_parse() {
     let seed = format!("I:{CONTRACT}:0x01020304:os+rn+cl=4, C:{CONTRACT}:0x01020304");
     Fuzz::new("allow-list").seeds([seed.into_bytes()]).dictionary(&[":os", "+rn", "+cl=", ",C:"]).run(|bytes| {
         let (text, is_read) = (String::from_utf8_lossy(bytes), |text: &str| text.parse::<AllowList>().is_ok());

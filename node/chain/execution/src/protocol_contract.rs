@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_bytecode_hashes_to_the_id_of_its_class() {
+    fn each_protocol_contract_class_hashes_to_its_class_id() {
         for address in 1..=6 {
             let id = protocol_instance(Fr::from_u64(address)).unwrap().original_class_id;
             assert_eq!(protocol_class(id).unwrap().compute_id(), Ok(id));

@@ -86,7 +86,7 @@ mod tests {
     use crate::PublishedContracts;
 
     #[test]
-    fn code_that_is_in_use_stays_while_much_other_code_passes() {
+    fn the_bytecode_cache_keeps_recently_used_code_and_evicts_idle_code() {
         let runtime = ExecutionRuntime::new(PublishedContracts::default(), AllowList::default());
         let additions = |id| runtime.decoded(Fr::from_u64(id), &[0; 90_000]);
         let (in_use, idle) = (additions(0), Arc::downgrade(&additions(1)));

@@ -60,7 +60,7 @@ fn logs(count: usize, emitted_length: u32) -> Padded<PrivateLog, 64> {
 }
 
 #[test]
-fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
+fn replaying_official_transactions_reproduces_their_effects_and_state_roots() {
     let (mut vectors, bodies) = (Fixture::open("execution.json"), Fixture::open("tx.json").at("transactions"));
     let database = Database::begin(&Genesis::new(&genesis_settings(&frs(&vectors.at("fundedAddresses")))).unwrap());
     vectors.each("blocks", |expected| {
@@ -88,7 +88,7 @@ fn the_transactions_of_an_official_network_have_its_effects_and_roots() {
 }
 
 #[test]
-fn what_is_left_out_says_why_and_leaves_no_trace() {
+fn an_invalid_transaction_is_skipped_with_a_reason_and_leaves_the_block_unchanged() {
     let ((mut block, _one), (mut clean, _other)) = (begin(CONDITIONS), begin(CONDITIONS));
     let first = test_transaction(7, 0);
     block.offer(&first, BlockCapacity::UNLIMITED, None).and_then(|()| clean.add(&first)).unwrap();
@@ -121,7 +121,7 @@ fn what_is_left_out_says_why_and_leaves_no_trace() {
 }
 
 #[test]
-fn a_block_goes_by_the_gas_that_is_used_and_not_by_the_limits() {
+fn block_capacity_counts_gas_used_rather_than_transaction_gas_limits() {
     let (mut block, _database) = begin(BlockConditions { mana_limit: 1_200_000, ..CONDITIONS });
     let generous = |seed| changed(seed, |tx| tx.constants.gas_settings.gas_limits.l2_gas = 1_000_000);
     block.offer(&generous(1), BlockCapacity::UNLIMITED, None).unwrap();
@@ -131,7 +131,7 @@ fn a_block_goes_by_the_gas_that_is_used_and_not_by_the_limits() {
 }
 
 #[test]
-fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
+fn a_block_is_limited_by_blob_space_regardless_of_declared_gas() {
     let (mut block, _database) = begin(CONDITIONS);
     let taken = (0..30)
         .filter(|seed| {
@@ -157,7 +157,7 @@ fn a_block_ends_where_the_blobs_do_whatever_gas_its_transactions_admit_to() {
 }
 
 #[test]
-fn a_later_block_has_what_the_earlier_ones_have_left_of_blobs_and_mana() {
+fn a_block_gets_only_the_blob_space_and_mana_left_by_earlier_blocks_of_its_checkpoint() {
     let inputs = CheckpointInputs {
         checkpoint: CheckpointNumber::new(1),
         first_block: BlockNumber::new(1),

@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_repeats_the_request_loses_every_key() {
+    fn error_messages_are_truncated_and_stripped_of_url_and_header_secrets() {
         let url = Url::parse("https://account:pw@l1.example.org/v3/in-the-path?key=in%2Fthe-query").unwrap();
         let said = "no /v3/in-the-path?key=in%2Fthe-query\n(in/the-query, account:pw, in-a-header)";
         assert_eq!(redact_message(said, &url, ["in-a-header"]), "no /v3/...?key=... (..., ...:..., ...)");

@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_blob_with_the_wanted_hash_is_taken() {
+    async fn a_fetched_blob_is_accepted_only_if_it_has_a_requested_versioned_hash() {
         let zero = Blob::from_bytes(&[0; BLOB_BYTES]).unwrap();
         let mut other = vec![0; BLOB_BYTES];
         other[31] = 1;

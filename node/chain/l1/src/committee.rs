@@ -162,7 +162,7 @@ mod tests {
     /// Checks that proposers are computed as in the rollup contract. The expected committee indices were obtained by compiling
     /// and calling the contract's own Solidity library.
     #[test]
-    fn the_proposers_of_an_epoch_are_those_that_the_contract_draws() {
+    fn proposer_selection_matches_the_rollup_contract() {
         for (epoch, slot, seed, size, index) in [
             (379_750, 12_152_009, "0xb395e7fb8f91b89007b46d014e00a037e3df061b4c566e46097251506c7be2d3", 1, 0),
             (681_909, 21_821_101, "0xe86599ee9a1f6fa7d2b2fc5be8c03f68bd48dec74fb122692271657deb7383b5", 2, 1),

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_committee_read_ahead_of_its_epoch_is_forgotten_with_the_head() {
+    fn a_cached_committee_of_a_future_epoch_is_dropped_when_the_l1_head_changes() {
         let (epoch, head) = (Epoch::new(7), CacheValidity::Head(B256::repeat_byte(1)));
         let mut cache = CommitteeCache::default();
         cache.select(epoch, head).committee = Some(vec![Address::ZERO]);

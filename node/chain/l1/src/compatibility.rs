@@ -90,13 +90,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rollup_of_4_1_2_is_served() {
+    fn an_aztec_4_1_2_rollup_passes_the_compatibility_check() {
         assert_eq!(check_compatibility(&constants(), &Genesis::default(), None), Ok(()));
         assert_eq!(check_compatibility(&constants(), &Genesis::default(), Some(31337)), Ok(()));
     }
 
     #[test]
-    fn every_mismatch_is_named_with_found_expected_and_remedy() {
+    fn each_rollup_mismatch_reports_the_found_value_the_expected_value_and_a_remedy() {
         let foreign = RollupConstants {
             genesis_archive_root: Fr::from_u64(1),
             vk_tree_root: Fr::from_u64(2),

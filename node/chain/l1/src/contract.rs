@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_propose_is_found_in_its_bundle_and_nowhere_else() {
+    fn a_propose_call_is_located_only_in_a_complete_bundle_and_for_the_given_rollup() {
         let rollup = Address::repeat_byte(7);
         let call = |target, data: &[u8]| Call3 { target, allowFailure: true, callData: Bytes::copy_from_slice(data) };
         let propose = [PROPOSE_SELECTOR.as_slice(), &[1, 2, 3]].concat();

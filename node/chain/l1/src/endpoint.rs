@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn back_off_doubles_up_to_its_limit_and_ends_with_an_answer() {
+    fn endpoint_backoff_grows_to_30_seconds_and_resets_on_success() {
         let start = Instant::now();
         let mut health = EndpointHealth::default();
         assert!(health.record_failure("refused".into(), start), "it had been up");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_lags_by_blocks_or_by_a_slot_of_time() {
+    fn an_endpoint_counts_as_lagging_if_its_head_is_too_many_blocks_or_seconds_behind() {
         let best = EndpointHead { number: 100, timestamp: 1_000 };
         let at = |number, timestamp| EndpointHead { number, timestamp };
         assert_eq!(lag(at(96, 996), best, Some(6)), None);

@@ -44,7 +44,7 @@ fn log_json(log: &Value) -> Value {
 }
 
 #[test]
-fn data_of_a_revert_is_always_said_in_few_words() {
+fn fuzzed_revert_data_gives_a_message_of_bounded_length() {
     let reverts = fixture("fixtures/reverts.json");
     let seeds = reverts["reverts"].as_array().unwrap().iter().map(|revert| bytes(&revert["data"])).collect::<Vec<_>>();
     let selectors = reverts["selectors"].as_array().unwrap().iter().map(|known| bytes(&known["selector"])).collect::<Vec<_>>();
@@ -59,7 +59,7 @@ fn data_of_a_revert_is_always_said_in_few_words() {
 
 /// Fuzzes event decoding. Each input is split into three 32-byte topics, followed by the log's data.
 #[test]
-fn a_log_that_is_accepted_is_that_event() {
+fn fuzzed_event_logs_decode_without_panic_and_in_bounded_memory() {
     let log = proposed();
     let topics: Vec<u8> = log["topics"].as_array().unwrap().iter().flat_map(bytes).collect();
     let message = [&topics[..], &[0; 64]].concat();
@@ -84,7 +84,7 @@ fn a_log_that_is_accepted_is_that_event() {
 }
 
 #[test]
-fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
+fn fuzzed_calldata_neither_hides_real_attestations_nor_yields_false_ones() {
     let recorded = recorded();
     let (call, hash) = (recorded.input.to_vec(), recorded.attestations_hash);
     let expected = find_attestations(&call, 1, hash).unwrap();
@@ -98,7 +98,7 @@ fn attestations_are_found_in_any_calldata_that_holds_them_and_in_no_other() {
 /// Fuzzes the decoding of contract return values (numbers, addresses and committees). A decoded committee must not be larger than
 /// its encoding.
 #[test]
-fn a_committee_that_is_returned_takes_no_more_room_than_it_comes_in() {
+fn a_committee_decoded_from_fuzzed_return_data_is_no_larger_than_its_encoding() {
     let committee = |members: usize| vec![Address::repeat_byte(7); members].abi_encode();
     let seeds = [committee(0), committee(48), vec![0; 32], vec![0xff; 32]];
     Fuzz::new("returned").seeds(seeds).max_input_bytes(4096).run(|bytes| {
@@ -117,7 +117,7 @@ fn a_committee_that_is_returned_takes_no_more_room_than_it_comes_in() {
 /// Fuzzes the decoding of a Multicall3 result array, whose ABI offsets may point anywhere. Memory use must stay proportional to
 /// the input.
 #[test]
-fn results_of_a_bundle_take_no_more_room_than_they_come_in() {
+fn fuzzed_multicall3_results_decode_in_memory_proportional_to_the_input() {
     let result = |bytes| CallResult { success: false, returnData: vec![7; bytes].into() };
     let many = vec![result(0); 200].abi_encode();
     // This seed makes all 200 offsets point at the same large, last result.
@@ -142,7 +142,7 @@ fn results_of_a_bundle_take_no_more_room_than_they_come_in() {
 }
 
 #[test]
-fn answers_of_endpoints_are_read_or_refused() {
+fn fuzzed_l1_rpc_responses_cause_no_panic() {
     let call = json!({"returnData": "0x", "gasUsed": "0x10", "maxUsedGas": "0x20", "status": "0x1", "logs": []});
     let failed = json!({"returnData": "0x", "gasUsed": "0x10", "status": "0x0", "error": {"code": 3, "message": "no", "data": "0x338736ad"}});
     let head = json!({"jsonrpc": "2.0", "id": 0, "result": {"number": "0x5", "timestamp": "0x6"}});
@@ -181,7 +181,7 @@ fn answers_of_endpoints_are_read_or_refused() {
 /// Fuzzes the parsers of blob files and beacon responses. Short hex strings in an input stand for whole blobs, and are expanded
 /// to full size by repeating their digits.
 #[test]
-fn files_and_answers_with_blobs_are_read_or_refused() {
+fn fuzzed_blob_files_and_beacon_responses_yield_only_complete_blobs() {
     let blob = |digits: &str| format!("0x{}", digits.repeat(BLOB_BYTES * 2 / digits.len()));
     let seeds = [
         json!({"blob": "0x00"}),

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_propose_inside_a_successful_bundle_is_refused() {
+    fn simulation_fails_if_propose_reverts_inside_a_successful_bundle() {
         assert!(require_inner_success(&results(true, &[]), 0).is_ok());
         let refusal = require_inner_success(&results(false, &[0x33, 0x87, 0x36, 0xad]), 0).unwrap_err();
         assert_eq!(refusal.to_string(), "propose would be refused: Rollup__InvalidCoinbase()");
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn gas_is_what_was_used_before_refunds() {
+    fn a_simulated_call_reports_gas_used_before_refunds_or_its_revert_reason() {
         let call = |text: &str| read_simulated_call(serde_json::from_str(text).unwrap());
         let (_, simulated) =
             call(r#"{"returnData":"0x","gasUsed":"0x10","maxUsedGas":"0x20","status":"0x1","logs":[]}"#).unwrap();

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_found_in_both_formats_at_any_depth_and_in_pieces_of_any_length() {
+    fn calls_are_found_in_flat_and_nested_traces_at_any_chunk_size() {
         let flat = r#"{"result":[{"action":{"input":"0xabcd"}},{"action":{"input":"0xABCD000107"}}]}"#.to_owned();
         let nested = format!(r#"{{"result":{}{{"input":"0xabcd000107"}}{}}}"#, r#"{"calls":["#.repeat(1024), "]}".repeat(1024));
         for (text, piece_length) in [flat, nested].iter().flat_map(|text| [1, 2, 7, 1 << 20].map(|length| (text, length))) {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_found_behind_more_text_than_is_ever_held() {
+    fn the_trace_scanner_skips_oversized_strings_and_finds_the_next_call() {
         let (mut scanner, digits) = (CallScanner::new(SELECTOR), vec![b'0'; 1 << 20]);
         for start in [r#""0x11"#, r#"","0xabcd0001"#] {
             assert!(scanner.scan(start.as_bytes()).is_empty());
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_traces_give_only_calls_with_the_selector() {
+    fn fuzzed_traces_yield_only_calls_with_the_requested_selector() {
         let seeds = [&br#"{"result":[{"action":{"input":"0xabcd000107"}}]}"#[..], br#"{"error":{"message":"no such method"}}"#];
         Fuzz::new("trace").seeds(seeds.map(<[u8]>::to_vec)).max_input_bytes(4096).base_memory_bytes(512 << 10).run(|bytes| {
             let whole = calls(bytes, 4096);

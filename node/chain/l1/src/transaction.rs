@@ -286,7 +286,7 @@ mod tests {
     use crate::pool::EndpointFailure;
 
     #[test]
-    fn of_several_endpoints_the_first_refusal_is_told_and_else_every_failure() {
+    fn merged_send_errors_report_the_first_rejection_or_else_every_connection_failure() {
         let down = |url: &str| {
             let failure = EndpointFailure { url_redacted: url.to_owned(), reason: "refused".to_owned() };
             SendError::Unreachable(PoolExhausted { failures: vec![failure] })
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_every_client_fall_into_their_class() {
+    fn transaction_rejection_messages_of_ethereum_clients_map_to_the_right_send_error() {
         let class = |message: &str| match SendError::from_message(message.to_owned()) {
             SendError::AlreadyKnown => "known",
             SendError::Underpriced(_) => "underpriced",

@@ -109,7 +109,7 @@ mod tests {
     /// Checks that the voter is decoded from both governance signals and slashing votes. The expected event topics come from
     /// `EmpireBaseAbi` and `TallySlashingProposerAbi` in npm @aztec/l1-artifacts 4.1.2.
     #[test]
-    fn both_kinds_of_votes_name_their_voter() {
+    fn the_voter_is_decoded_from_governance_signal_and_slashing_vote_events() {
         let signal = b256!("2df1cd192fdb24be652b19858ee33f7fc0aff1a85485e3a44d29d1ef79472f65");
         let vote = b256!("7fe1d4e6b34e228b5dc059fcdc037c71b216fb2417f47c171e505144a5e4f5fc");
         assert_eq!((IEmpire::SignalCast::SIGNATURE_HASH, ITallySlashingProposer::VoteCast::SIGNATURE_HASH), (signal, vote));

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_read_with_its_claim_and_without() {
+    fn tx_metadata_decodes_with_or_without_the_claimed_fee_juice_field() {
         let entry = TxMetadata { received_ms: 5, claimed: Fr::from_u64(7), ..TxMetadata::default() };
         let bytes = entry.to_bytes();
         assert_eq!(TxMetadata::from_bytes(&bytes).as_ref(), Some(&entry));

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_messages_are_refused_or_read_as_they_are_written() {
+    fn fuzzed_mempool_requests_are_refused_or_survive_encoding_and_decoding() {
         let (hash, body) = (TxHash::default(), Bytes::from_static(b"body"));
         let requests = [
             PoolRequest::Offer(body),

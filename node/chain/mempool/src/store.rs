@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_outlives_its_process_and_not_its_chain() {
+    fn the_stored_mempool_survives_a_restart_but_is_cleared_for_another_rollup_version() {
         let directory = tempfile::tempdir().unwrap();
         let (_, tx) = filled(directory.path());
         let (store, entries) = PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_that_was_filled_without_verifying_proofs_is_emptied_when_verification_begins() {
+    fn an_unverified_mempool_is_cleared_when_proof_verification_is_enabled() {
         let directory = tempfile::tempdir().unwrap();
         let (_, tx) = filled(directory.path());
         let (store, entries) = PoolStore::open(directory.path(), FORM, Proofs::Verified).unwrap();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_held_transaction_does_not_come_back_as_a_pending_one() {
+    fn a_transaction_held_for_a_proposal_does_not_become_pending_after_a_restart() {
         let (directory, tx) = (tempfile::tempdir().unwrap(), test_transaction(7, 1));
         let held = PoolChange::Held(TxMetadata::of(&tx, 5), ollin_protocol::units::Slot::new(9));
         PoolStore::open(directory.path(), FORM, Proofs::Unverified).unwrap().0.write(&[held], &[&tx]).unwrap();
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_is_never_read_as_a_body_or_an_entry() {
+    fn the_mempool_store_ignores_corrupt_transaction_bodies_and_metadata() {
         let directory = tempfile::tempdir().unwrap();
         let (store, tx) = filled(directory.path());
         damage(&store, &key(BODY_PREFIX, tx.hash));

@@ -225,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_responses_are_refused_by_the_size_that_they_announce() {
+    fn a_peer_response_that_declares_a_size_above_the_limit_is_refused() {
         let response = |bytes: usize| [vec![0], compress(&vec![0; bytes]).unwrap()].concat();
         assert_eq!(PeerResponse::decode(&response(1 << 20), 1 << 20).unwrap(), PeerResponse::Success(vec![0; 1 << 20]));
         assert!(PeerResponse::decode(&response((1 << 20) + 1), 1 << 20).is_err());
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_above_127_takes_two_bytes() {
+    fn a_varint_length_prefix_above_127_takes_two_bytes() {
         assert_eq!(with_length(&[7; 2]), [2, 7, 7]);
         assert_eq!(with_length(&[0; 300])[..2], [0xac, 0x02]);
     }

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_refused_if_official_nodes_would_punish_its_forwarder() {
+    fn a_gossip_message_that_is_oversized_or_has_a_key_field_is_refused() {
         let topics = Topics::of(&ProtocolVersion::new(1, [1; 20].into(), 1));
         let is_taken = |key: Option<Vec<u8>>, data: Vec<u8>| {
             let topic = topics.named(GossipTopic::BlockProposal).hash();

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn an_official_key_and_record_are_read_and_ours_says_the_same() {
+    fn an_official_peer_key_and_enr_parse_and_match_the_enr_built_from_that_key() {
         let (key, official): (PeerKey, NodeRecord) = (KEY.parse().unwrap(), RECORD.parse().unwrap());
         assert_eq!((key.peer_id().to_string().as_str(), key.expose().as_str()), (PEER_ID, KEY));
         let address = "127.0.0.1:40400".parse().unwrap();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_file_is_made_once_for_its_owner_and_a_damaged_one_is_never_replaced() {
+    fn the_peer_key_file_is_created_once_with_mode_600_and_not_replaced_if_corrupt() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/p2p-private-key");
         assert_eq!(PeerKey::load_or_create(&path).unwrap(), PeerKey::load_or_create(&path).unwrap());
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_texts_are_refused_as_keys_and_records() {
+    fn parsing_fuzzed_peer_keys_and_enrs_does_not_panic() {
         Fuzz::new("peer-identity").seeds([KEY.into(), RECORD.into()]).run(|bytes| {
             let text = String::from_utf8_lossy(bytes);
             let _ = (text.parse::<PeerKey>(), text.parse::<NodeRecord>());

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_displaces_neither_another_kind_nor_another_peer() {
+    fn a_gossip_flood_does_not_crowd_out_other_topics_or_peers() {
         let (mut queues, mut inbound) = Queues::new(mpsc::channel(COMMAND_QUEUE_CAPACITY).0);
         let [flooder, honest, third] = [(); 3].map(|()| PeerId::random());
         let mut taken = |peer, topic, count: usize, bytes: usize| {

@@ -150,7 +150,7 @@ mod tests {
     const PUBLIC: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 7);
 
     #[test]
-    fn a_public_address_gets_five_connections_a_second_and_eight_in_all() {
+    fn a_public_ip_is_limited_to_five_connections_a_second_and_eight_in_total() {
         let (mut admission, start) = (InboundLimiter::new(), Instant::now());
         let mut admit =
             |id, address, s| admission.admit(ConnectionId::new_unchecked(id), address, start + Duration::from_secs(s));
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn no_connection_is_accepted_while_the_process_has_grown_by_512_mib() {
+    fn inbound_connections_are_refused_while_memory_growth_exceeds_512_mib() {
         let (mut admission, now) = (InboundLimiter::new(), Instant::now());
         let mut admit_at = |id, memory_mib: u64| {
             admission.tick(now, Some(memory_mib << 10));

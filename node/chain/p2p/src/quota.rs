@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_may_burst_once_and_then_goes_at_its_rate() {
+    fn the_rate_limiter_allows_each_key_a_burst_and_then_a_steady_rate() {
         let (mut quotas, start) = (Quotas::new(), Instant::now());
         let mut taken = |key: u8, ms| (0..20).filter(|_| quotas.take(key, 10, start + Duration::from_millis(ms))).count();
         assert_eq!([taken(1, 0), taken(2, 0), taken(1, 99), taken(1, 300), taken(1, 60_000)], [10, 10, 0, 3, 10]);

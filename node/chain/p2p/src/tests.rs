@@ -62,7 +62,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn only_an_accepted_message_is_forwarded_and_a_sender_of_bad_ones_is_dropped() {
+async fn only_accepted_gossip_is_forwarded_and_a_peer_sending_invalid_gossip_is_disconnected() {
     let mut middle = Node::start(&[], None);
     assert_eq!(middle.handle.publish(GossipTopic::CheckpointAttestation, b"alone").await, Err(PublishError::NoPeers));
     let (sender, mut far) = (Node::start(&[&middle], None), Node::start(&[&middle], None));
@@ -84,7 +84,7 @@ async fn only_an_accepted_message_is_forwarded_and_a_sender_of_bad_ones_is_dropp
 }
 
 #[tokio::test]
-async fn a_request_is_answered_by_whoever_reads_the_queue() {
+async fn a_p2p_request_reaches_the_peers_inbound_queue_and_its_response_is_returned() {
     let mut server = Node::start(&[], None);
     let client = Node::start(&[&server], None);
     client.meshed(1).await;

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_that_do_not_read_get_no_further_answers_and_cannot_shut_out_a_listed_one() {
+    fn unread_responses_throttle_their_peer_but_never_block_another_configured_peer() {
         let (mut unread, now, honest) = (UnreadResponses::new(), Instant::now(), PeerId::random());
         let hostile = [(); 8].map(|()| PeerId::random());
         unread.insert(0, hostile[0], MAX_BYTES_OF_PEER, now);

@@ -80,7 +80,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn bb_gets_the_files_that_the_official_node_gives_it() {
+    fn the_proof_and_key_files_passed_to_bb_match_those_of_the_official_node() {
         let official: Vec<Value> = serde_json::from_str(include_str!("../fixtures/official-calls.json")).unwrap();
         let transactions = recorded_transactions();
         assert_eq!(transactions.len(), 6);

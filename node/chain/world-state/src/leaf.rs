@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leaf_reads_back_in_its_own_tree_only() {
+    fn a_leaf_row_round_trips_in_its_trees_format_and_other_lengths_are_refused() {
         let whole = LeafRow { index: 1, next_index: 2, next_key: Fr::from_u64(3), value: Fr::from_u64(4) };
         for (tree, leaf) in [
             (Tree::PublicData, whole),

@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nodes_of_a_page_have_places_of_their_own_and_siblings_share_the_page() {
+    fn merkle_nodes_have_distinct_positions_in_a_page_and_siblings_share_a_page() {
         let nodes = (0..4).flat_map(|above: u8| {
             let first = 5u32 << (4 - above);
             (first..first + (1 << (4 - above))).map(move |position| NodeAddress {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_reads_back_and_no_other_bytes_do() {
+    fn a_merkle_node_page_round_trips_and_malformed_bytes_are_refused() {
         let at = PageAddress { tree: Tree::NoteHash, level: 4, position: 9 };
         let mut page = NodePage::empty(4);
         assert_eq!(page.write(&at).len(), BITMAP_BYTES, "an empty page holds no node");

@@ -170,7 +170,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_undone_leaves_no_trace(kept in steps(), undone in steps(), then in steps()) {
+        fn undoing_to_a_savepoint_discards_all_later_pending_writes(kept in steps(), undone in steps(), then in steps()) {
             let mut expected = PendingWrites::default();
             run(&mut expected, &kept);
             let mut found = expected.clone();

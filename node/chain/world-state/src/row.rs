@@ -59,7 +59,7 @@ mod tests {
     use crate::tree::Tree;
 
     #[test]
-    fn keys_are_told_apart_by_their_first_byte() {
+    fn concatenated_row_keys_are_split_by_their_type_prefix() {
         let page = NodePage::key(&PageAddress { tree: Tree::Archive, level: 8, position: 3 });
         let leaf = LeafRow::key(&LeafKey { tree: Tree::Nullifier, key: Fr::from_u64(9) });
         let keys = [page.clone(), leaf.clone()].concat();
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn one_changed_byte_or_another_key_is_noticed() {
+    fn the_row_checksum_detects_corruption_truncation_and_a_wrong_key() {
         let stored = with_checksum(b"key", b"value".to_vec());
         assert_eq!(without_checksum(b"key", &stored), Some(&b"value"[..]));
         assert_eq!(without_checksum(b"kez", &stored), None);

@@ -269,7 +269,7 @@ fn number(height: usize) -> BlockNumber {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
     #[test]
-    fn every_state_of_any_history_is_that_of_the_model(steps in prop::collection::vec(step(), 1..12)) {
+    fn the_world_state_matches_a_reference_model_after_any_sequence_of_operations(steps in prop::collection::vec(step(), 1..12)) {
         let genesis = Genesis::default();
         let model = Model::genesis(&genesis);
         let state = model.state();

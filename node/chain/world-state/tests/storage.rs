@@ -53,7 +53,7 @@ fn read_all(database: &Database, genesis: &Genesis) -> Result<(), StateReadError
 }
 
 #[test]
-fn one_changed_byte_anywhere_is_found_and_named() {
+fn a_corrupt_world_state_row_is_reported_with_its_column_family_and_key() {
     let (database, genesis) = (begun(), Genesis::default());
     read_all(&database, &genesis).unwrap();
     for (place, (name, key, value)) in database.rows().into_iter().enumerate() {
@@ -73,7 +73,7 @@ fn one_changed_byte_anywhere_is_found_and_named() {
 }
 
 #[test]
-fn a_missing_leaf_is_found_when_its_neighbour_is_looked_for() {
+fn a_missing_nullifier_leaf_is_detected_when_its_successor_is_inserted() {
     let database = begun();
     let family = database.db().cf_handle("state").unwrap();
     let key = [&[b'l', 0][..], &Fr::from_u64(127).to_be_bytes()].concat();
@@ -85,7 +85,7 @@ fn a_missing_leaf_is_found_when_its_neighbour_is_looked_for() {
 }
 
 #[test]
-fn another_format_another_genesis_and_a_plain_database_are_refused() {
+fn opening_the_world_state_fails_on_a_wrong_format_or_genesis_or_missing_column_family() {
     let directory = tempfile::tempdir().unwrap();
     let db = open(directory.path());
     WorldState::open(Arc::clone(&db), &Genesis::default()).unwrap();
@@ -102,7 +102,7 @@ fn another_format_another_genesis_and_a_plain_database_are_refused() {
 }
 
 #[test]
-fn a_batch_that_is_not_written_has_not_happened() {
+fn commit_and_unwind_change_nothing_until_their_batch_is_written() {
     let database = begun();
     let before = database.rows();
     let next = block(database.state().fork().unwrap(), 2000);
@@ -116,7 +116,7 @@ fn a_batch_that_is_not_written_has_not_happened() {
 }
 
 #[test]
-fn only_blocks_that_follow_the_tip_are_committed() {
+fn only_blocks_that_extend_the_tip_can_be_committed() {
     let database = begun();
     let first = block(database.state().fork().unwrap(), 2000);
     let second = block(first.fork(), 3000);
@@ -133,7 +133,7 @@ fn only_blocks_that_follow_the_tip_are_committed() {
 }
 
 #[test]
-fn a_pruned_block_is_neither_read_nor_unwound_to() {
+fn reading_or_unwinding_to_a_pruned_block_fails() {
     let database = begun();
     database.prune(BlockNumber::new(1));
     for error in [

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_history_that_ends_before_yesterday_needs_the_operators_word() {
+    fn an_outdated_signing_history_needs_explicit_operator_acceptance() {
         let passes = |stop_line, word: &str| require_since(Slot::new(50), Slot::new(stop_line), &[word.to_owned()]).is_ok();
         assert_eq!([passes(50, ""), passes(49, "at_work"), passes(49, UNHEARD)], [true, false, true]);
     }

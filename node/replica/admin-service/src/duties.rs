@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_root_is_shown_only_once_its_slot_is_over() {
+    fn a_slot_counts_as_over_only_once_a_later_slot_has_begun() {
         assert!(is_over(Slot::new(8), Some(Slot::new(9))));
         assert!(!is_over(Slot::new(9), Some(Slot::new(9))), "it may not have been released yet");
         assert!(!is_over(Slot::new(8), None), "before genesis nothing is over");

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_family_is_the_rollups_or_the_operators_and_never_a_guess() {
+    fn the_protocol_family_comes_from_the_rollup_or_the_operator_and_has_no_default() {
         let [v4, v5] = [Family::V4, Family::V5].map(Some);
         for (chain_id, of_rollup, named, chosen) in
             [(1, v5, None, v5), (1, None, v4, v4), (1, None, None, None), (1, v4, v5, None), (DEVELOPMENT_CHAIN, v4, v5, v5)]

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_that_is_to_leave_hands_over_and_not_for_ever() {
+    fn only_a_departing_leader_transfers_leadership_and_its_attempts_are_bounded() {
         let leaving = [
             MemberRequest::Demote { replica: ONE },
             MemberRequest::Remove { replica: ONE },
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_by_itself_is_waited_for_after_a_hand_over_only_and_in_bounded_time() {
+    fn transient_membership_errors_are_retried_only_after_a_leadership_transfer_until_a_deadline() {
         let order = MemberRequest::Remove { replica: ONE };
         let passing = [
             MemberError::NotLeader { leader: None },

@@ -108,7 +108,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_leader_has_no_successor_if_every_follower_that_could_lead_is_unable() {
+    fn status_warns_of_no_successor_if_every_eligible_follower_is_unable_to_lead() {
         let message = no_successor(&with_unable(&[1, 2])).unwrap();
         assert!(message.contains("(replica 2: its archiver is stuck; replica 3: its archiver is stuck)"), "{message}");
         assert_eq!(no_successor(&with_unable(&[0, 1])), None);
@@ -126,7 +126,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_lone_replica_and_a_follower_that_has_just_recovered_cause_no_warning() {
+    fn a_single_replica_or_a_just_recovered_follower_causes_no_failover_warning() {
         let mut status = with_unable(&[1, 2]);
         status.leadership.replicas[2].reasons.clear();
         assert_eq!(no_successor(&status), None);
@@ -135,7 +135,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_a_problem_that_lasts_without_a_break_is_a_warning() {
+    fn a_failover_warning_appears_only_after_its_cause_persists_without_interruption() {
         let (mut tracker, start) = (FailoverWarnings::default(), Instant::now());
         let mut codes = |status: &ClusterStatus, is_unreached, delays: u32| -> Vec<WarningCode> {
             tracker.poll(status, is_unreached, start + REPORT_DELAY * delays).into_iter().map(|warning| warning.code).collect()

@@ -82,7 +82,7 @@ mod tests {
     use crate::failover::tests::healthy;
 
     #[test]
-    fn the_gauges_follow_the_status_and_a_series_ends_with_its_cause() {
+    fn gauges_reflect_cluster_status_and_stale_series_are_removed() {
         let mut troubled = healthy();
         troubled.warnings.push(StatusWarning { code: WarningCode::Drained, message: String::new() });
         troubled.publishers.push(PublisherBalance { address: Address::ZERO, balance_wei: 250_000_000_000_000_000 });

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lasting_refusal_warns_for_a_while_and_its_text_stays_off_the_public_port() {
+    fn a_refused_official_node_raises_a_temporary_warning_whose_details_are_not_public() {
         let refusal = |reason: &str| OfficialRefusal {
             reason: reason.to_owned(),
             count: 1,

@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_ready_with_a_quorum_and_without_a_fault_of_its_own() {
+    fn readiness_fails_on_lost_quorum_or_a_signer_fault_but_not_on_mere_warnings() {
         assert_eq!(unready_because(&warning_of(&[WarningCode::NoSuccessor, WarningCode::L1Endpoint])), [""; 0]);
         assert_eq!(
             unready_because(&ClusterStatus { leader: None, ..warning_of(&[WarningCode::Signer]) }),
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_of_l1_counts_unless_the_replica_only_signs_and_its_ports_are_open() {
+    fn an_l1_outage_fails_readiness_except_on_a_signing_only_replica_with_open_ports() {
         let mut status = warning_of(&L1_FAULTS);
         status.official_nodes = Some(OfficialNodesSection { ports_open: true, ..OfficialNodesSection::default() });
         assert_eq!(unready_because(&status), ["clock_skew", "l1_missing"]);

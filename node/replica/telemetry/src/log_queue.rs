@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_the_reader_hangs_lines_are_dropped_and_counted_and_the_others_stay_whole_and_in_order() {
+    fn a_blocked_log_queue_counts_dropped_lines_and_keeps_the_rest_intact_and_in_order() {
         const LINES: u64 = 20_000;
         let (reader, pipe) = io::pipe().unwrap();
         let queue = LogQueue::start(pipe).unwrap();

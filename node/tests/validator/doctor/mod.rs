@@ -11,7 +11,7 @@ use ollin_doctor::Diagnosis;
 use fixture::DoctorFixture;
 
 #[tokio::test]
-async fn every_ailment_is_provoked_and_has_its_cure() {
+async fn the_doctor_command_detects_every_known_problem_and_suggests_a_fix() {
     let patient = DoctorFixture::new().await;
     let running = replicas::before_the_first_checkpoint(&patient).await;
     files::settings_and_disk(&patient).await;

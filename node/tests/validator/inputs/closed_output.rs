@@ -12,7 +12,7 @@ fn closed_pipe() -> std::io::PipeWriter {
 }
 
 #[tokio::test]
-async fn a_command_whose_reader_has_gone_ends_quietly_with_its_own_exit_code() {
+async fn a_command_with_a_closed_stdout_pipe_exits_quietly_with_its_usual_code() {
     let host = OperatorShell::new();
     host.run_json(&format!("keys new --fee-recipient {RECIPIENT}")).await;
     host.write("empty.json", "{}");
@@ -32,7 +32,7 @@ async fn a_command_whose_reader_has_gone_ends_quietly_with_its_own_exit_code() {
 }
 
 #[tokio::test]
-async fn an_error_that_nobody_reads_keeps_its_exit_code() {
+async fn a_failing_command_keeps_its_exit_code_when_stdout_and_stderr_are_closed() {
     for (line, exit) in [("nonsense", 2), ("start", 1), ("duties verify missing --json", 1)] {
         let status = OperatorShell::new().command(line).stdout(closed_pipe()).stderr(closed_pipe()).current_dir("/").status();
         assert_eq!(status.await.unwrap().code(), Some(exit), "{line}");
@@ -40,7 +40,7 @@ async fn an_error_that_nobody_reads_keeps_its_exit_code() {
 }
 
 #[tokio::test]
-async fn output_that_is_lost_is_a_failure() {
+async fn a_command_fails_if_stdout_is_full_or_a_new_mnemonic_cannot_be_shown() {
     let host = OperatorShell::new();
     let full = host.command(&format!("{CERTIFICATES} cluster")).stdout(File::create("/dev/full").unwrap()).status();
     assert_eq!(full.await.unwrap().code(), Some(1));

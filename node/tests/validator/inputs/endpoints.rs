@@ -39,7 +39,7 @@ impl MockServer {
 }
 
 #[tokio::test]
-async fn every_url_keeps_its_path_and_its_query() {
+async fn commands_keep_the_path_prefix_and_query_of_a_replica_url() {
     let (host, server) = (OperatorShell::new(), MockServer::start(|_| (502, "")).await);
     for (command, path, target) in [
         ("cluster drain --admin-url", "/three/", "/three/cluster/leadership"),
@@ -56,7 +56,7 @@ async fn every_url_keeps_its_path_and_its_query() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_reported_in_the_servers_words_without_the_key() {
+async fn an_l1_http_error_quotes_the_servers_message_without_the_api_key() {
     for (status, body, words) in [
         (403, "invalid host specified\n", "invalid host specified"),
         (404, "no project SwordFish", "no project ..."),
@@ -72,7 +72,7 @@ async fn a_refusal_is_reported_in_the_servers_words_without_the_key() {
 }
 
 #[tokio::test]
-async fn this_host_is_asked_directly_whatever_proxy_is_set() {
+async fn requests_to_loopback_addresses_bypass_the_http_proxy() {
     let (proxy, l1) = (MockServer::start(|_| (502, "")).await, MockServer::start(|_| (403, "L1 itself")).await);
     for (variable, name) in [("http_proxy", "127.0.0.1"), ("HTTP_PROXY", "localhost"), ("all_proxy", "[::ffff:127.0.0.1]")] {
         let host = OperatorShell::new().with(variable, &proxy.url).with("ETHEREUM_HOSTS", l1.url.replace("127.0.0.1", name));
@@ -102,7 +102,7 @@ async fn a_failure_behind_a_proxy_names_the_proxy_without_its_password() {
 }
 
 #[tokio::test]
-async fn a_failure_to_read_the_networks_file_names_its_cause() {
+async fn a_failure_to_load_the_network_config_reports_its_cause() {
     let server = MockServer::start(|_| (403, "no access to SwordFish")).await;
     for (location, cause) in [
         (format!("{}/SwordFish", server.url).as_str(), "HTTP 403: no access to ..."),
@@ -117,7 +117,7 @@ async fn a_failure_to_read_the_networks_file_names_its_cause() {
 }
 
 #[tokio::test]
-async fn a_signer_that_refuses_to_sign_fails_the_doctor_with_its_words() {
+async fn the_doctor_command_reports_the_error_message_of_a_remote_signer_that_refuses() {
     const FORBIDDEN: (u16, &str) = (403, r#"{"message": "Host not authorized."}"#);
     const NO_TOKEN: (u16, &str) = (200, r#"{"error": {"code": -32000, "message": "no token"}}"#);
     const BAD_PARAMETERS: (u16, &str) = (400, r#"{"error": {"code": -32602, "message": "Invalid params"}}"#);

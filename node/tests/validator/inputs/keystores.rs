@@ -28,7 +28,7 @@ async fn start(host: &OperatorShell, flags: &str) -> crate::host::FinishedComman
 }
 
 #[tokio::test]
-async fn a_command_asks_only_for_the_keys_that_it_uses() {
+async fn a_local_publisher_key_is_required_only_in_sequencer_mode() {
     let remote = json!({"address": ADDRESS, "remoteSignerUrl": "http://127.0.0.1:1"});
     for (validator, fields) in [
         (json!({"attester": remote}), json!({})),
@@ -50,7 +50,7 @@ async fn a_command_asks_only_for_the_keys_that_it_uses() {
 }
 
 #[tokio::test]
-async fn an_account_that_cannot_be_opened_is_refused_only_where_it_is_used() {
+async fn an_unusable_keystore_account_blocks_startup_only_if_its_role_is_needed() {
     for (account, cause) in [
         (json!({"address": ADDRESS, "remoteSignerUrl": "http://127.0.0.1:1", "certPath": "client.p12"}), "certPath is set"),
         (json!({"path": "/on/the/official/node.json"}), "password is missing"),
@@ -65,7 +65,7 @@ async fn an_account_that_cannot_be_opened_is_refused_only_where_it_is_used() {
 }
 
 #[tokio::test]
-async fn a_staking_command_goes_on_without_the_keys_that_it_does_not_need() {
+async fn a_staking_command_tolerates_unreadable_keys_that_it_does_not_need() {
     const REACHED_L1: &str = "no L1 endpoint answered";
     let elsewhere = json!({"attester": KEY, "publisher": {"path": "/on/the/official/node.json", "password": "x"}});
     let host = shell_with(elsewhere, json!({})).await;
@@ -82,7 +82,7 @@ async fn a_staking_command_goes_on_without_the_keys_that_it_does_not_need() {
 }
 
 #[tokio::test]
-async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
+async fn a_zero_coinbase_is_refused_for_a_sequencer_unless_a_validator_overrides_it() {
     let (zeros, bare) = (format!("0x{:040}", 0), format!("{:040}", 0));
     for (validator, fields, field) in [
         (json!({"attester": KEY, "coinbase": zeros}), json!({}), "validators[0].coinbase is zero"),
@@ -101,7 +101,7 @@ async fn a_coinbase_of_zeros_is_refused_wherever_it_would_be_used() {
 }
 
 #[tokio::test]
-async fn what_the_guide_recommends_gets_at_most_a_note() {
+async fn a_zero_fee_recipient_or_a_bls_key_in_the_keystore_gives_a_note_not_a_warning() {
     let (zeros, bare) = (format!("0x{:064}", 0), format!("{:064}", 0));
     for (validator, fields) in [
         (json!({"attester": KEY, "feeRecipient": zeros}), json!({})),
@@ -117,7 +117,7 @@ async fn what_the_guide_recommends_gets_at_most_a_note() {
 }
 
 #[tokio::test]
-async fn no_advice_destroys_what_may_be_the_only_copy_of_a_secret() {
+async fn keys_check_never_advises_removing_a_secret_that_may_have_no_backup() {
     let words = "word ".repeat(12);
     for (validator, fields, advice) in [
         (json!({"attester": KEY}), json!({"generatedMnemonic": words}), "write the words down"),
@@ -132,7 +132,7 @@ async fn no_advice_destroys_what_may_be_the_only_copy_of_a_secret() {
 }
 
 #[tokio::test]
-async fn a_pasted_mnemonic_is_refused_for_what_stands_between_its_words() {
+async fn a_mnemonic_with_quotes_commas_or_numbering_is_refused_with_the_reason() {
     let words = "legal winner thank year wave sausage worth useful legal winner thank yellow";
     let numbered: String = words.split(' ').zip(1..).map(|(word, number)| format!("{number}. {word} ")).collect();
     for (pasted, cause) in [
@@ -150,7 +150,7 @@ async fn a_pasted_mnemonic_is_refused_for_what_stands_between_its_words() {
 }
 
 #[tokio::test]
-async fn a_relative_path_that_is_not_found_names_the_folder_that_it_was_sought_in() {
+async fn the_error_for_a_missing_relative_path_names_the_working_directory() {
     let host = shell_with(json!({"attester": {"path": "key.json", "password": "x"}}), json!({})).await;
     let folder = format!("working directory, {})", host.path(".").canonicalize().unwrap().display());
     for line in [

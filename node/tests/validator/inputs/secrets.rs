@@ -7,7 +7,7 @@ use crate::host::{OperatorShell, RECIPIENT};
 const SECRET: &str = "SwordFish";
 
 #[tokio::test]
-async fn no_argument_or_setting_repeats_a_secret() {
+async fn secrets_in_arguments_or_environment_variables_never_appear_in_output() {
     let host = OperatorShell::new();
     for value in [
         "postgresql://aztec:SwordFish@127.0.0.1:1/ha",
@@ -27,7 +27,7 @@ async fn no_argument_or_setting_repeats_a_secret() {
 }
 
 #[tokio::test]
-async fn an_argument_that_is_out_of_place_is_named_by_its_position_unless_it_is_harmless() {
+async fn an_invalid_argument_that_may_be_a_secret_is_reported_only_by_position() {
     let host = OperatorShell::new();
     for (line, shown) in [
         ("keys new SwordFish", "argument 3"),
@@ -47,7 +47,7 @@ async fn an_argument_that_is_out_of_place_is_named_by_its_position_unless_it_is_
 }
 
 #[tokio::test]
-async fn a_key_in_place_of_a_key_files_path_is_not_shown() {
+async fn a_private_key_given_as_a_key_file_path_is_redacted() {
     let (host, key) = (OperatorShell::new(), "1f".repeat(32));
     let validator = json!({"attester": {"path": format!("0x{key}"), "password": "x"}, "feeRecipient": RECIPIENT});
     host.write("keys/keystore.json", json!({"schemaVersion": 1, "validators": [validator]}));

@@ -5,7 +5,7 @@ use super::*;
 const WORDS: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";
 
 #[test]
-fn a_secret_is_hidden_in_whatever_form_it_comes() {
+fn passwords_tokens_keys_and_mnemonics_are_redacted_in_common_formats() {
     let numbered: String = WORDS.split(' ').zip(1..).map(|(word, number)| format!("{number}. {word}\n")).collect();
     for (value, secret) in [
         ("postgresql://aztec:swordfish@db:5432/ha", "swordfish"),
@@ -32,7 +32,7 @@ fn a_secret_is_hidden_in_whatever_form_it_comes() {
 }
 
 #[test]
-fn ordinary_values_stay_as_they_are() {
+fn values_without_secrets_are_not_redacted() {
     for value in [
         "http://proxy:8880/replica-3/cluster/status",
         "0x5fbdb2315678afecb367f032d93f642f64180aa3",
@@ -49,7 +49,7 @@ fn ordinary_values_stay_as_they_are() {
 }
 
 #[test]
-fn a_password_that_is_a_word_disappears_only_from_its_url() {
+fn a_password_is_redacted_in_its_url_but_the_same_word_elsewhere_is_kept() {
     let message = "aztec cannot log in at postgres://aztec:aztec@db/ha: refused";
     assert_eq!(hide_arguments(message), "aztec cannot log in at postgres://aztec:<hidden>@db/ha: refused");
 }

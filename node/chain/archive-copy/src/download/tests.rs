@@ -66,7 +66,7 @@ impl SourceLink for TestSource {
 }
 
 #[tokio::test]
-async fn an_interrupted_copy_fetches_only_what_is_missing_or_damaged() {
+async fn a_resumed_archive_download_fetches_only_missing_or_corrupt_data() {
     for (damage, fetched_again) in [(None, 0), (Some([0; 1_000]), 3_000)] {
         let folder = tempfile::tempdir().unwrap();
         let dying = TestSource { dies_after_bytes: 4_000, ..TestSource::new() };
@@ -83,7 +83,7 @@ async fn an_interrupted_copy_fetches_only_what_is_missing_or_damaged() {
 }
 
 #[tokio::test]
-async fn a_source_that_lies_is_refused_with_the_reason() {
+async fn an_archive_download_fails_with_the_reason_if_the_source_sends_invalid_responses() {
     fn listing(response: CopyResponse, extra: (ArchiveFile, u64)) -> CopyResponse {
         if let CopyResponse::Files(files) = response { CopyResponse::Files([files, vec![extra]].concat()) } else { response }
     }
@@ -110,7 +110,7 @@ async fn a_source_that_lies_is_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_copy_is_no_faster_than_its_limit() {
+async fn an_archive_download_respects_its_bandwidth_limit() {
     let (source, folder, began) = (TestSource::new(), tempfile::tempdir().unwrap(), Instant::now());
     source.copy_to(&folder, CopyLimits { bytes_per_second: 4 * TOTAL_BYTES, ..UNLIMITED }).await.unwrap();
     source.assert_copied_to(&folder);

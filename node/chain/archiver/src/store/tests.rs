@@ -47,7 +47,7 @@ fn a_store_of_another_rollup_chain_or_version_is_refused_with_a_remedy() {
 }
 
 #[test]
-fn a_directory_in_use_is_refused() {
+fn an_archive_directory_cannot_be_opened_twice_at_once() {
     let directory = tempfile::tempdir().unwrap();
     let _open = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     assert!(matches!(
@@ -57,7 +57,7 @@ fn a_directory_in_use_is_refused() {
 }
 
 #[test]
-fn messages_are_found_by_checkpoint_and_unwound_by_place() {
+fn inbox_messages_are_looked_up_by_checkpoint_and_unwound_by_index() {
     let directory = tempfile::tempdir().unwrap();
     let store = ArchiverStore::open(directory.path(), &binding(), &Genesis::default(), crate::DEFAULT_CACHE_BYTES).unwrap();
     assert_eq!(store.last_message().unwrap(), None);
@@ -119,7 +119,7 @@ fn files(directory: &Path) -> std::collections::BTreeMap<std::ffi::OsString, Vec
 }
 
 #[test]
-fn a_store_of_a_later_release_is_refused_and_no_byte_of_it_changes() {
+fn an_archive_with_a_newer_schema_is_refused_and_left_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     set_schema(&open(directory.path()).unwrap(), migration::SCHEMA + 1);
     let (before, refusal) = (files(directory.path()), open(directory.path()).unwrap_err());
@@ -163,7 +163,7 @@ fn announcing(number: u64, timestamp: u64, upgrades: &[(u64, u64)]) -> (StoredBl
 }
 
 #[test]
-fn announcements_of_schema_3_are_migrated_into_the_order_of_official_nodes() {
+fn migration_from_schema_3_orders_contract_updates_as_official_nodes_do() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
     // An earlier release deleted block 1. Blocks 2 and 3 belong to the same checkpoint.
@@ -222,7 +222,7 @@ fn snapshot_request<'a>(archive: &'a Path, destination: &'a Path) -> SnapshotReq
 }
 
 #[test]
-fn a_snapshot_is_whole_although_rocksdb_replaces_its_files_meanwhile() {
+fn an_archive_snapshot_is_complete_despite_concurrent_writes_and_compaction() {
     let (archive, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let store = open(archive.path()).unwrap();
     let add = |number| store.insert_checkpoint(&crate::retention::tests::checkpoint(number), &[]).unwrap();
@@ -269,7 +269,7 @@ fn a_snapshot_is_refused_for_a_damaged_archive_a_used_directory_and_a_full_disk(
 }
 
 #[test]
-fn trees_that_differ_from_their_checkpoint_count_as_corruption() {
+fn state_trees_that_do_not_match_their_checkpoint_are_reported_as_corrupt() {
     let directory = tempfile::tempdir().unwrap();
     let (store, header) = (open(directory.path()).unwrap(), Genesis::default().header());
     let right = StoredCheckpoint { block_header: header, block_hash: header.hash(), ..crate::retention::tests::checkpoint(1) };
@@ -290,7 +290,7 @@ fn trees_that_differ_from_their_checkpoint_count_as_corruption() {
 }
 
 #[test]
-fn an_archive_of_another_rollup_or_a_later_schema_cannot_replace_ours() {
+fn an_archive_copy_from_another_chain_or_a_newer_schema_is_incompatible() {
     let directory = tempfile::tempdir().unwrap();
     let own = open(directory.path()).unwrap().summary().unwrap();
     let summary = |schema: u32, binding: StoreBinding| -> ArchiveSummary {

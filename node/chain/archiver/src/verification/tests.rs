@@ -151,7 +151,7 @@ fn blobs(block_fields: Vec<Fr>) -> Vec<Blob> {
 }
 
 #[test]
-fn official_chains_are_followed_unwound_and_followed_again() {
+fn recorded_official_chains_can_be_synced_unwound_and_synced_again() {
     for name in ["default-genesis", "local-network-genesis", "official-local-network"] {
         let followed = Followed::begin(name);
         let blocks = followed.follow();
@@ -163,7 +163,7 @@ fn official_chains_are_followed_unwound_and_followed_again() {
 }
 
 #[test]
-fn what_a_release_without_the_index_has_stored_or_unwound_is_indexed_at_the_next_start() {
+fn the_index_is_repaired_at_startup_after_an_older_release_added_or_unwound_blocks() {
     let [native, followed] = ["default-genesis"; 2].map(Followed::begin);
     let (blocks, whole) = (native.follow().len(), native.store.index_rows());
     followed.store.without_index(|| drop(followed.follow()));
@@ -183,7 +183,7 @@ fn what_a_release_without_the_index_has_stored_or_unwound_is_indexed_at_the_next
 }
 
 #[test]
-fn blocks_logs_and_contracts_outlive_their_checkpoints() {
+fn pruning_checkpoints_keeps_their_blocks_logs_and_contracts() {
     let followed = Followed::begin("official-local-network");
     let (blocks, store) = (followed.follow(), &followed.store);
     let (published, last) = (followed.contracts(&blocks), store.last_checkpoint().unwrap().unwrap().number);
@@ -196,7 +196,7 @@ fn blocks_logs_and_contracts_outlive_their_checkpoints() {
 }
 
 #[test]
-fn the_trees_of_a_block_that_was_executed_here_are_used_again_and_those_of_another_block_are_not() {
+fn verification_reuses_locally_executed_state_only_if_the_block_hash_matches() {
     let followed = Followed::begin("official-local-network");
     let (verification, blobs) = followed.next().unwrap();
     let first = |executed| CheckpointVerifier { executed, ..verification.clone() }.verify(Some(&blobs)).unwrap().blocks.remove(0);
@@ -209,7 +209,7 @@ fn the_trees_of_a_block_that_was_executed_here_are_used_again_and_those_of_anoth
 }
 
 #[test]
-fn every_changed_value_of_a_header_is_named() {
+fn verifying_a_tampered_checkpoint_header_reports_the_mismatching_value() {
     let followed = Followed::begin("official-local-network");
     let (verification, blobs) = followed.next().unwrap();
     let named = |change: fn(&mut CheckpointVerifier)| {
@@ -244,7 +244,7 @@ fn every_changed_value_of_a_header_is_named() {
 }
 
 #[test]
-fn every_changed_value_of_a_block_is_named() {
+fn verifying_a_tampered_block_reports_the_mismatching_value() {
     const OTHER: Fr = Fr::from_u64(999);
     let followed = Followed::begin("official-local-network");
     let (verification, published) = followed.next().unwrap();

@@ -15,7 +15,7 @@ use crate::provider::{KEY, Limit, start_proxy};
 use crate::{Running, dev_l1};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_traces() {
+async fn a_propose_call_built_inside_a_contract_is_recovered_from_a_transaction_trace() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let (direct, config) = (&dev.info().rpc_url, l1_config(&dev));
     let (untraced, _) = start_proxy(direct, Limit::NoTraces).await;
@@ -55,7 +55,7 @@ async fn a_proposal_that_a_contract_assembled_is_read_from_any_endpoint_that_tra
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_same_root_and_its_log_came_late() {
+async fn a_late_event_replacing_an_invalid_checkpoint_is_found_despite_an_equal_archive_root() {
     let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
     let (lagging, account) = start_proxy(&dev.info().rpc_url, Limit::NoTraces).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
@@ -82,7 +82,7 @@ async fn the_replacement_of_a_skipped_checkpoint_is_found_although_it_has_the_sa
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "waits for three prunes: about two and a half minutes"]
-async fn a_checkpoint_that_nobody_can_invalidate_is_waited_out_whatever_root_it_claims() {
+async fn the_archiver_recovers_once_a_checkpoint_with_a_false_archive_root_is_pruned() {
     const PRUNED: Duration = Duration::from_secs(120);
     let dev = dev_l1(RollupProfile::Prune, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();

@@ -23,7 +23,7 @@ struct LimitsFixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_chain_is_read_whole_through_the_limits_of_providers() {
+async fn archiver_sync_handles_the_range_rate_and_history_limits_of_l1_providers() {
     let chain = LimitsFixture::make().await;
     chain.ranges_are_divided().await;
     chain.a_rate_limit_costs_no_progress().await;

@@ -73,7 +73,7 @@ async fn dev_l1(profile: RollupProfile, prover: Prover) -> DevL1 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
+async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_restart() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     // This blob store never responds. Empty checkpoints can be rebuilt locally, so they must not wait for blobs.
     let blob_store = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -164,7 +164,7 @@ async fn checkpoints_and_messages_are_verified_unwound_and_read_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
+async fn an_unverifiable_checkpoint_halts_the_archiver_until_an_l1_reorg_removes_it() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
@@ -192,7 +192,7 @@ async fn what_cannot_be_verified_stops_the_archiver_until_l1_drops_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by_the_next_one() {
+async fn a_checkpoint_with_bad_attestations_is_skipped_and_tracked_until_l1_removes_it() {
     let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();
@@ -232,7 +232,7 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_remembered_and_dropped_by
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wrong_registry_and_a_dead_endpoint_are_told_apart() {
+async fn a_wrong_registry_address_and_an_unreachable_l1_endpoint_give_different_errors() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let config = l1_config(&dev);
     let connect = |config: L1ClientConfig| async { L1::connect(config).await.map(|_| ()).unwrap_err() };
@@ -285,7 +285,7 @@ async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes an epoch: about half a minute"]
-async fn proven_and_finalized_tips_follow_the_prover() {
+async fn the_proven_and_finalized_tips_advance_when_a_checkpoint_is_proven() {
     let dev = dev_l1(RollupProfile::Demo, Prover::On).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
     let directory = tempfile::tempdir().unwrap();

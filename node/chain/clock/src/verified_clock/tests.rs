@@ -50,7 +50,7 @@ fn after_silence() -> impl FnMut(u64, u64, u64) -> Option<u64> {
 }
 
 #[test]
-fn the_present_follows_the_monotonic_clock_while_l1_is_silent_or_catches_up() {
+fn verified_time_follows_the_monotonic_clock_while_l1_stalls_or_catches_up() {
     let mut look = after_silence();
     assert_eq!(look(721, 1700, 1000), Some(1721));
     assert_eq!(look(722, 1701, 1200), Some(1722));
@@ -58,13 +58,13 @@ fn the_present_follows_the_monotonic_clock_while_l1_is_silent_or_catches_up() {
 }
 
 #[test]
-fn a_head_more_than_a_slot_ahead_ends_the_present() {
+fn an_l1_head_more_than_a_slot_in_the_future_invalidates_verified_time() {
     assert_eq!(after_silence()(720, 1720, 1792), Some(1792));
     assert_eq!(after_silence()(720, 1720, 1793), None);
 }
 
 #[test]
-fn a_wall_clock_that_jumps_ends_the_present_until_a_new_head_agrees() {
+fn a_wall_clock_jump_invalidates_verified_time_until_a_new_l1_head_agrees() {
     for wall in [1000, 1647, 1793] {
         let mut look = after_silence();
         assert_eq!([look(720, wall, 1000), look(721, 1721, 1000), look(722, 1722, 1716)], [None, None, Some(1722)], "{wall}");
@@ -72,12 +72,12 @@ fn a_wall_clock_that_jumps_ends_the_present_until_a_new_head_agrees() {
 }
 
 #[test]
-fn both_clocks_jumping_together_are_not_believed() {
+fn a_joint_jump_of_the_wall_and_monotonic_clocks_invalidates_verified_time() {
     assert_eq!(after_silence()(7920, 8920, 1716), None);
 }
 
 #[test]
-fn an_endpoint_ahead_is_passed_over_for_claims_only_while_more_endpoints_deliver_blocks_that_agree() {
+fn an_l1_endpoint_with_future_timestamps_blocks_claims_unless_live_endpoints_outnumber_it() {
     let mut clock = TestClock::new();
     assert_eq!(clock.read(1000, &[4600, 1000, 1000]), [None, None], "the others have delivered no new block yet");
     assert_eq!(clock.read(1012, &[4612, 1012, 1012]), [Some(1012), None], "slots are closed beside an endpoint that is ahead");
@@ -88,7 +88,7 @@ fn an_endpoint_ahead_is_passed_over_for_claims_only_while_more_endpoints_deliver
 }
 
 #[test]
-fn an_endpoint_that_was_ahead_and_is_down_stops_closings_but_no_claims() {
+fn an_offline_l1_endpoint_with_a_future_timestamp_blocks_closing_slots_but_not_claims() {
     let mut clock = TestClock::new();
     assert_eq!(clock.read(1000, &[4600, 1000]), [None, None]);
     let down = HeadTime { is_down: true, ..answering(4600) };
@@ -97,14 +97,14 @@ fn an_endpoint_that_was_ahead_and_is_down_stops_closings_but_no_claims() {
 }
 
 #[test]
-fn an_endpoint_is_compared_with_the_time_that_the_same_reading_returns() {
+fn an_l1_head_is_checked_against_the_current_verified_time_not_the_previous_reading() {
     let mut clock = TestClock::new();
     assert_eq!(clock.read(1000, &[1070, 0]), [Some(1070), Some(1070)]);
     assert_eq!(clock.read(1001, &[1001, 1140]), [None, None]);
 }
 
 #[test]
-fn an_endpoint_in_the_past_does_not_keep_another_from_verifying_the_time() {
+fn a_lagging_l1_endpoint_does_not_prevent_time_verification_by_another_endpoint() {
     assert_eq!(TestClock::new().read(5000, &[1400, 0, 5000]), [Some(5000), Some(5000)]);
     let mut slow = TestClock::new();
     slow.read(1000, &[1050, 1026]);
@@ -112,13 +112,13 @@ fn an_endpoint_in_the_past_does_not_keep_another_from_verifying_the_time() {
 }
 
 #[test]
-fn a_stalled_head_verifies_nothing_when_a_clock_that_was_set_back_reaches_it() {
+fn a_stalled_l1_head_does_not_verify_a_wall_clock_that_was_set_back() {
     let mut clock = TestClock::new();
     assert!((1000..1300).all(|wall| clock.read(wall, &[1200]) == [None, None]));
 }
 
 #[test]
-fn a_borrowed_time_admits_claims_only_until_l1_verifies_it() {
+fn time_from_another_replica_is_used_only_for_claims_and_only_until_l1_verifies_the_clock() {
     let mut clock = TestClock(VerifiedClock::with_stored_schedule(SCHEDULE), Instant::now());
     clock.borrow(990, 1000, 13);
     assert_eq!(clock.read(1005, &[0]), [Some(995), None], "slots are closed by a borrowed time");
@@ -130,7 +130,7 @@ fn a_borrowed_time_admits_claims_only_until_l1_verifies_it() {
 }
 
 #[test]
-fn no_time_is_borrowed_that_contradicts_the_wall_clock_the_log_or_l1() {
+fn time_from_another_replica_is_refused_if_it_contradicts_the_wall_clock_log_or_l1() {
     let time_after_borrowing = |lent, required_horizon, head| {
         let mut clock = TestClock::new();
         clock.borrow(lent, 1000, required_horizon);

@@ -91,7 +91,7 @@ fn publish_instance(tx: &mut Tx, address: Fr, class_id: Fr) {
 }
 
 #[test]
-fn a_publication_that_was_reverted_is_gone_although_its_code_is_cached() {
+fn a_reverted_contract_publication_is_undone_even_though_its_bytecode_is_cached() {
     let ((chain, []), contract) = (RulesFixture::with([], ""), Fr::from_u64(200));
     let (mut block, mut reverting) =
         (chain.block(CONDITIONS), transaction(1, &[], &[call(contract, &[]), call(NOBODY, &[])], None));
@@ -126,7 +126,7 @@ fn upgraded(delay: u64) -> (RulesFixture, Fr, Arc<PublishedContracts>) {
 }
 
 #[test]
-fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
+fn a_contract_upgrade_takes_effect_exactly_at_its_scheduled_timestamp() {
     // The registry keeps only 32 bits of a delay.
     for (asked, delay) in [(100_000, 100_000), ((1 << 32) + 24, 24)] {
         let (chain, contract, published) = upgraded(asked);
@@ -141,7 +141,7 @@ fn an_upgrade_takes_effect_at_the_second_that_the_registry_announces() {
 }
 
 #[test]
-fn a_contract_whose_stored_time_of_change_has_wrapped_runs_its_announced_class_and_enters_no_block_of_ours() {
+fn a_contract_whose_upgrade_time_overflows_runs_its_old_class_and_is_skipped_when_proposing() {
     let (chain, contract, published) = upgraded(u32::MAX.into());
     let mut block = chain.block(CONDITIONS).with_published(published);
     assert_eq!(answer(&block, contract), 1);
@@ -151,7 +151,7 @@ fn a_contract_whose_stored_time_of_change_has_wrapped_runs_its_announced_class_a
 }
 
 #[test]
-fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
+fn fee_juice_claimed_in_the_setup_phase_pays_for_the_same_transaction() {
     let (chain, []) = RulesFixture::with([], "");
     let claiming = |owner, amount| {
         let calldata = [selector("_increase_public_balance((Field),u128)"), owner, Fr::from_u128(amount)];
@@ -170,7 +170,7 @@ fn fee_juice_that_the_setup_claims_pays_for_the_transaction() {
 }
 
 #[test]
-fn the_setup_runs_only_what_is_on_the_list() {
+fn the_setup_phase_accepts_only_calls_on_the_allow_list() {
     let list = format!("I:{}:0x00000001:os+cl=1, C:{}:0x00000001:rn", Fr::from_u64(100), class_of(101));
     let (chain, [by_address, by_class, unlisted]) = RulesFixture::with([1, 2, 3].map(constant), &list);
     let null = "0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000".parse().unwrap();
@@ -194,7 +194,7 @@ fn the_setup_runs_only_what_is_on_the_list() {
 }
 
 #[test]
-fn a_deadline_inside_a_transaction_takes_back_that_one_alone() {
+fn a_deadline_during_execution_rolls_back_only_the_running_transaction() {
     let slow = endless(Assembler::default().op(Opcode::Sstore, &[1, 1]), |code| code.op(Opcode::Poseidon2, &[1, 1]));
     let (chain, [quick, slow]) = RulesFixture::with([constant(1), slow], "");
     let (mut built, mut repeated, late) = (chain.block(CONDITIONS), chain.block(CONDITIONS), calling(2, slow));
@@ -216,7 +216,7 @@ fn teardown_gas_that_is_not_used_counts_as_mana() {
 }
 
 #[test]
-fn a_teardown_gets_no_gas_that_is_not_billed() {
+fn a_teardown_gas_limit_above_the_billed_gas_makes_a_transaction_unprovable() {
     let mut tx = transaction(1, &[], &[], Some(&call(NOBODY, &[])));
     assert_eq!(check_provable(&tx), Ok(()));
     tx.data.constants.gas_settings.teardown_gas_limits.l2_gas += 1;
@@ -224,7 +224,7 @@ fn a_teardown_gets_no_gas_that_is_not_billed() {
 }
 
 #[test]
-fn classes_count_beyond_a_revert() {
+fn reverted_calls_count_towards_the_contract_class_limit_of_a_transaction() {
     let (chain, contracts) = RulesFixture::with([1; 22].map(constant), "");
     let calls = contracts.map(|contract| call(contract, &[]));
     let ends = |teardown| {
@@ -248,7 +248,7 @@ fn return_data_of_four_billion_cells_is_not_copied() {
 }
 
 #[test]
-fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
+fn a_new_note_hash_is_visible_to_its_own_and_later_transactions() {
     let exists = returning(|code| code.set(2, Tag::Field, 1).set(3, Tag::U64, 64).op(Opcode::NoteHashExists, &[2, 3, 1]));
     let (chain, [contract]) = RulesFixture::with([exists], "");
     let (mut block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
@@ -259,7 +259,7 @@ fn a_note_exists_at_its_place_for_its_own_transaction_and_the_next() {
 }
 
 #[test]
-fn only_a_preview_that_waives_payment_does_without_a_payer_or_a_balance() {
+fn simulation_needs_a_funded_fee_payer_unless_payment_is_waived() {
     let (chain, [contract]) = RulesFixture::with([constant(7)], "");
     let (block, mut tx) = (chain.block(CONDITIONS), calling(1, contract));
     for (payer, balances) in [(NOBODY, vec![Fr::ZERO]), (Fr::ZERO, vec![])] {
@@ -271,7 +271,7 @@ fn only_a_preview_that_waives_payment_does_without_a_payer_or_a_balance() {
 }
 
 #[test]
-fn the_calls_of_a_preview_share_its_room_for_debug_logs_and_a_block_has_none() {
+fn debug_logs_are_collected_only_in_previews_and_share_one_limit_across_calls() {
     let printing = returning(|code| {
         code.set(3, Tag::U8, 4).set(4, Tag::U8, b'x').set(5, Tag::U32, 50_000).set(6, Tag::Field, 1);
         code.with(Opcode::DebugLog, &[3, 4, 6, 5], 1)

@@ -59,7 +59,7 @@ fn every_opcode_has_the_official_result_and_gas() {
 }
 
 #[test]
-fn phases_revert_as_official_ones_do() {
+fn reverts_in_each_transaction_phase_match_the_official_vectors() {
     sequence("avm-phases.json");
 }
 
@@ -69,7 +69,7 @@ fn the_official_test_contracts_give_the_official_roots() {
 }
 
 #[test]
-fn a_token_and_an_exchange_give_the_official_roots() {
+fn token_and_amm_transactions_reproduce_the_official_state_roots() {
     ["avm-token.json", "avm-amm.json"].into_iter().for_each(sequence);
 }
 

@@ -37,7 +37,7 @@ fn word(number: usize) -> Vec<u8> {
 }
 
 #[test]
-fn the_attestations_of_version_5_are_found_and_recover_under_the_logged_digest() {
+fn attestations_in_aztec_5_calldata_are_found_and_verify_against_the_event_digest() {
     let Recorded { input, attestations_hash, payload_digest, committee } = recorded();
     let found = find_attestations(&input, committee.len(), attestations_hash).unwrap();
     assert_eq!(found.validate(&committee, &SigningRoot::new(payload_digest)), Ok(1));
@@ -45,7 +45,7 @@ fn the_attestations_of_version_5_are_found_and_recover_under_the_logged_digest()
 }
 
 #[test]
-fn a_forwarded_call_is_found_at_any_alignment() {
+fn attestations_in_a_forwarded_call_are_found_at_any_byte_alignment() {
     let Recorded { input, attestations_hash, .. } = recorded();
     let bundle = |data: Bytes| {
         let calls = vec![Call3 { target: Address::ZERO, allowFailure: true, callData: data }];
@@ -58,13 +58,13 @@ fn a_forwarded_call_is_found_at_any_alignment() {
 }
 
 #[test]
-fn the_logged_one_of_several_proposals_is_taken() {
+fn the_attestations_that_match_the_event_hash_are_selected_among_several() {
     let calldata = [1, 2, 3].map(|fill| encoded(&full_committee(fill))).concat();
     assert_eq!(find_attestations(&calldata, 48, full_committee(2).attestations_hash()), Some(full_committee(2)));
 }
 
 #[test]
-fn fields_in_another_order_with_a_gap_and_without_padding_are_found() {
+fn attestations_with_a_non_canonical_abi_encoding_are_found() {
     let wanted = full_committee(7);
     let entries = [word(wanted.signatures_or_addresses.len()), wanted.signatures_or_addresses.clone()].concat();
     let calldata =
@@ -73,7 +73,7 @@ fn fields_in_another_order_with_a_gap_and_without_padding_are_found() {
 }
 
 #[test]
-fn truncated_calldata_and_huge_offsets_yield_nothing() {
+fn truncated_calldata_and_huge_offsets_yield_no_attestations() {
     let wanted = full_committee(7);
     let (calldata, hash) = (encoded(&wanted), wanted.attestations_hash());
     for end in (0..calldata.len() - WORD_BYTES).step_by(61) {
@@ -90,7 +90,7 @@ fn truncated_calldata_and_huge_offsets_yield_nothing() {
 }
 
 #[test]
-fn the_search_ends_at_its_limit_of_hashed_bytes() {
+fn the_attestation_search_gives_up_at_its_limit_of_hashed_bytes() {
     let wanted = full_committee(7);
     // Each decoy has two offsets and two lengths. Its entries overlap whatever follows.
     let decoy = [word(64), word(96), word(6), word(48 * ENTRY_BYTES_MAX)].concat();

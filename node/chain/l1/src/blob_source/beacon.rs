@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_newer_endpoint_is_asked_for_the_wanted_hashes() {
+    async fn blobs_are_requested_from_the_beacon_node_by_versioned_hash() {
         let url = serve(|path| {
             let hashes = format!("versioned_hashes=0x{}&versioned_hashes=0x{}", "01".repeat(32), "02".repeat(32));
             (path == format!("/eth/v1/beacon/blobs/7?{hashes}")).then(|| format!(r#"{{"data":["{}"]}}"#, blob()))
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_older_node_is_asked_for_sidecars() {
+    async fn blob_fetching_falls_back_to_sidecars_on_an_older_beacon_node() {
         let url = serve(|path| {
             (path == "/eth/v1/beacon/blob_sidecars/7")
                 .then(|| format!(r#"{{"data":[{{"index":"0","blob":"{}","kzg_commitment":"0xc0"}}]}}"#, blob()))
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_key_in_the_query_stays_there() {
+    async fn beacon_requests_keep_the_api_key_in_the_url_query() {
         let url = serve(|path| {
             (path.starts_with("/a/eth/v1/beacon/blobs/7?v") && path.ends_with("&key=K"))
                 .then(|| format!(r#"{{"data":["{}"]}}"#, blob()))
@@ -196,14 +196,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_without_whole_blobs_is_quoted_with_the_flag_that_cures_it() {
+    async fn a_beacon_error_about_missing_data_columns_suggests_the_semi_supernode_flag() {
         let url = serve(|_| Some(r#"{"code":400,"message":"Insufficient data columns for secret"}"#.into()));
         let said = blobs_of(&url.await).await.unwrap_err().to_string();
         assert!(said.starts_with("HTTP 400: Insufficient data columns for ...;") && said.contains("--semi-supernode"), "{said}");
     }
 
     #[tokio::test]
-    async fn an_unknown_block_and_noise_are_errors() {
+    async fn missing_blocks_and_malformed_beacon_responses_give_distinct_errors() {
         assert!(matches!(blobs_of(&serve(|_| None).await).await, Err(SourceError::NotKept { .. })));
         assert!(matches!(blobs_of(&serve(|_| Some("<html>".into())).await).await, Err(SourceError::Json(_))));
         let short = serve(|_| Some(r#"{"data":["0x00"]}"#.into()));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_beacon_slot_follows_from_the_time_of_the_l1_block() {
+    async fn the_beacon_slot_is_computed_from_the_l1_block_timestamp() {
         let url = serve(|_| Some(r#"{"data":{"genesis_time":"1000"}}"#.into())).await;
         let http = client();
         let node = BeaconNode { http: &http, endpoint: &at(&url), timeout: Duration::from_secs(5) };

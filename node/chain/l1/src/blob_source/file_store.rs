@@ -77,20 +77,20 @@ mod tests {
     }
 
     #[test]
-    fn the_folder_is_the_official_one() {
+    fn the_blob_store_folder_is_named_as_by_the_official_node() {
         let rollup = address!("322813Fd9A801c5507c9de605d63CEA4f2CE6c44");
         let expected = "aztec-31337-1103147261-0x322813fd9a801c5507c9de605d63cea4f2ce6c44";
         assert_eq!(folder(31337, 1_103_147_261, rollup), expected);
     }
 
     #[test]
-    fn a_file_of_the_official_store_is_a_blob() {
+    fn a_blob_file_in_the_official_format_is_parsed() {
         let text = format!(r#"{{"blob":"0x{}","kzg_commitment":"0xc0"}}"#, "00".repeat(BLOB_BYTES));
         assert!(parse_file(&file(&text)).is_ok());
     }
 
     #[test]
-    fn hostile_files_are_refused() {
+    fn malformed_truncated_and_oversized_blob_files_are_refused() {
         assert!(parse_file(&[]).is_err());
         assert!(parse_file(&file("")).is_err());
         assert!(parse_file(&file(r#"{"blob":"0x00"}"#)).is_err(), "too short");

@@ -129,7 +129,7 @@ fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (EndpointPool, RootProvider
 }
 
 #[tokio::test]
-async fn an_l1_that_syncs_from_nothing_is_not_taken_for_a_wrong_address() {
+async fn an_l1_node_at_block_zero_is_reported_as_still_syncing() {
     let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
     let config = L1ClientConfig {
         rpc_urls: vec![server.url.clone()],
@@ -160,7 +160,7 @@ async fn every_call_succeeds_with_a_dead_first_endpoint_and_a_good_second() {
 }
 
 #[tokio::test]
-async fn a_failed_endpoint_is_asked_once_and_then_passed_over() {
+async fn a_failed_l1_endpoint_is_tried_once_and_then_skipped() {
     for manner in [
         ServerBehavior::Status(500),
         ServerBehavior::Status(429),
@@ -179,7 +179,7 @@ async fn a_failed_endpoint_is_asked_once_and_then_passed_over() {
 }
 
 #[tokio::test]
-async fn an_endpoint_is_left_alone_for_the_pause_that_it_names_up_to_a_limit() {
+async fn a_rate_limited_endpoint_gets_its_requested_backoff_up_to_30_seconds() {
     for (status, headers, data, pause_s) in [
         (429, "", "null", 1),
         (429, "retry-after: 20\r\n", "null", 20),
@@ -199,7 +199,7 @@ async fn an_endpoint_is_left_alone_for_the_pause_that_it_names_up_to_a_limit() {
 }
 
 #[tokio::test]
-async fn what_a_contract_refuses_is_an_answer_and_no_other_endpoint_is_asked() {
+async fn a_contract_revert_is_returned_without_trying_another_endpoint() {
     let (first, second) =
         (Server::start(ServerBehavior::Reverts).await, Server::start(ServerBehavior::Answers { head: 1 }).await);
     let (pool, provider) = pool(vec![first.url.clone(), second.url.clone()]);
@@ -210,7 +210,7 @@ async fn what_a_contract_refuses_is_an_answer_and_no_other_endpoint_is_asked() {
 }
 
 #[tokio::test]
-async fn any_other_json_rpc_error_is_told_only_if_no_endpoint_does_better() {
+async fn a_non_revert_json_rpc_error_is_returned_only_if_no_endpoint_succeeds() {
     let (first, second) =
         (Server::start(ServerBehavior::LacksState).await, Server::start(ServerBehavior::Answers { head: 1 }).await);
     let (pool, provider) = pool(vec![first.url.clone(), second.url.clone(), dead_url()]);
@@ -222,7 +222,7 @@ async fn any_other_json_rpc_error_is_told_only_if_no_endpoint_does_better() {
 }
 
 #[tokio::test]
-async fn an_endpoint_of_another_chain_is_not_asked_however_far_it_is_ahead() {
+async fn an_endpoint_with_the_wrong_chain_id_is_not_used_even_if_its_head_is_highest() {
     let (ours, other) =
         (Server::start(ServerBehavior::Answers { head: 10 }).await, Server::start(ServerBehavior::Answers { head: 99 }).await);
     // Every mock server reports chain 1, so the first endpoint is marked by hand as serving another chain.
@@ -242,7 +242,7 @@ async fn an_endpoint_of_another_chain_is_not_asked_however_far_it_is_ahead() {
 }
 
 #[tokio::test]
-async fn when_all_are_dead_the_error_names_them_all_and_no_secret() {
+async fn the_error_for_unreachable_endpoints_lists_them_all_without_credentials() {
     let (_, provider) = pool(vec![dead_url(), dead_url()]);
     for _ in 0..2 {
         let error = provider.get_chain_id().await.unwrap_err();
@@ -254,7 +254,7 @@ async fn when_all_are_dead_the_error_names_them_all_and_no_secret() {
 }
 
 #[tokio::test]
-async fn a_lagging_endpoint_is_passed_over_but_asked_when_nothing_else_is_left() {
+async fn a_lagging_l1_endpoint_is_used_only_as_a_last_resort() {
     let (behind, ahead) =
         (Server::start(ServerBehavior::Answers { head: 10 }).await, Server::start(ServerBehavior::Answers { head: 15 }).await);
     let (pool, provider) = pool(vec![behind.url.clone(), ahead.url.clone()]);
@@ -272,7 +272,7 @@ async fn a_lagging_endpoint_is_passed_over_but_asked_when_nothing_else_is_left()
 }
 
 #[tokio::test]
-async fn where_one_endpoint_is_meant_no_other_answers_in_its_place() {
+async fn a_request_pinned_to_one_endpoint_does_not_fall_back_to_another() {
     let good = Server::start(ServerBehavior::Answers { head: 1 }).await;
     let (pool, _) = pool(vec![dead_url(), good.url.clone()]);
     let alone = |at: usize| RootProvider::<alloy::network::Ethereum>::new(RpcClient::new(pool.only(&pool.endpoints()[at]), true));

@@ -35,7 +35,7 @@ fn bytes(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn every_signature_parses_to_its_official_selector() {
+fn every_contract_error_signature_has_its_official_selector() {
     let fixture = fixture();
     assert_eq!(table().len(), SIGNATURES.len(), "two signatures share a selector, or one does not parse");
     for Selector { selector, signature } in fixture.selectors {
@@ -46,7 +46,7 @@ fn every_signature_parses_to_its_official_selector() {
 }
 
 #[test]
-fn refusals_of_the_real_contracts_decode_to_name_and_arguments() {
+fn recorded_contract_reverts_decode_to_their_error_name_and_arguments() {
     for Refusal { label, name, args, data } in fixture().reverts {
         let revert = RevertReason::decode(&bytes(&data));
         assert_eq!(revert.name, name, "{label}");
@@ -56,7 +56,7 @@ fn refusals_of_the_real_contracts_decode_to_name_and_arguments() {
 }
 
 #[test]
-fn a_refusal_reads_like_a_call() {
+fn a_revert_reason_is_displayed_in_function_call_syntax() {
     let data = fixture().reverts.into_iter().find(|refusal| refusal.label == "slot + 1").unwrap().data;
     assert_eq!(RevertReason::decode(&bytes(&data)).to_string(), "HeaderLib__InvalidSlotNumber(expected: 26, actual: 27)");
     assert_eq!(RevertReason::decode(&[]).to_string(), "no reason given");
@@ -66,7 +66,7 @@ fn a_refusal_reads_like_a_call() {
 }
 
 #[test]
-fn truncated_refusals_show_their_selector() {
+fn truncated_revert_data_decodes_without_arguments() {
     for refusal in fixture().reverts.iter().filter(|refusal| !refusal.args.is_empty()) {
         let data = bytes(&refusal.data);
         for end in 4..data.len() {
@@ -77,7 +77,7 @@ fn truncated_refusals_show_their_selector() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_decoding_panic_or_show_without_bound(choice in any::<prop::sample::Index>(), tail in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn arbitrary_revert_arguments_decode_without_panic_to_a_bounded_message(choice in any::<prop::sample::Index>(), tail in prop::collection::vec(any::<u8>(), 0..600)) {
         let selectors: Vec<[u8; 4]> = table().keys().copied().collect();
         let mut data = choice.get(&selectors).to_vec();
         data.extend(tail);

@@ -41,7 +41,7 @@ fn pool(entries: impl IntoIterator<Item = TxMetadata>) -> Index {
 }
 
 #[test]
-fn a_wallet_replaces_by_a_tenth_more_and_a_replica_by_priority() {
+fn a_replacement_tx_needs_a_10_percent_fee_bump_from_a_wallet_but_not_from_a_replica() {
     let mut index = pool([rival(1, 100)]);
     assert_eq!(
         add(&mut index, rival(2, 109), TxSource::Wallet),
@@ -56,7 +56,7 @@ fn a_wallet_replaces_by_a_tenth_more_and_a_replica_by_priority() {
 }
 
 #[test]
-fn a_full_pool_and_an_empty_purse_drop_the_worst() {
+fn a_full_pool_or_an_exhausted_payer_balance_evicts_the_lowest_priority_transaction() {
     let mut index = pool((1..=5).map(|number| entry(number, 10)));
     assert_eq!(add(&mut index, entry(6, 10), TxSource::Wallet), Err(PoolRefusal::Full { required: 11, offered: 10 }));
     add(&mut index, entry(0, 11), TxSource::Wallet).unwrap();
@@ -70,7 +70,7 @@ fn a_full_pool_and_an_empty_purse_drop_the_worst() {
 }
 
 #[test]
-fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
+fn a_transaction_in_a_draft_block_cannot_be_evicted_until_its_slot_ends() {
     let mut index = pool([rival(1, 0)]);
     index.protect(hash(1), Slot::new(7));
     index.begin_slot(Slot::new(7));
@@ -86,7 +86,7 @@ fn nothing_pushes_out_a_drafted_transaction_before_its_slot_is_over() {
 }
 
 #[test]
-fn what_is_kept_of_mined_and_dropped_ones_is_bounded() {
+fn the_mempool_remembers_a_bounded_number_of_mined_and_dropped_transactions() {
     let mut index = Index::default();
     for number in 1..=9_000 {
         index.apply(PoolChange::Pending(entry(number, 0)));
@@ -98,7 +98,7 @@ fn what_is_kept_of_mined_and_dropped_ones_is_bounded() {
 }
 
 #[test]
-fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
+fn mempools_that_exchange_transactions_converge_on_the_same_contents() {
     for seed in 0..300 {
         let (mut random, mut pools) = (StdRng::seed_from_u64(seed), [pool([]), pool([]), pool([])]);
         for number in 0..30 {
@@ -117,7 +117,7 @@ fn pools_that_compare_come_to_hold_the_same_whatever_wallets_sent_to_whom() {
 }
 
 #[test]
-fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
+fn claimed_fee_juice_funds_only_its_own_and_lower_priority_transactions() {
     let dear = |number, priority_fee| TxMetadata {
         payer: Fr::ZERO,
         fee_limit: Fr::from_u64(BALANCE + 1),
@@ -130,7 +130,7 @@ fn claimed_fee_juice_pays_for_its_own_transaction_and_for_worse_ones() {
 }
 
 #[test]
-fn a_held_transaction_is_served_but_neither_waits_nor_takes_room() {
+fn a_transaction_held_for_a_proposal_is_not_pending_and_uses_no_pool_capacity() {
     let (mut index, slot) = (pool((1..=5).map(|number| entry(number, 1))), Slot::new(9));
     index.apply(PoolChange::Held(entry(6, 100), slot));
     assert_eq!((index.status(hash(6)), index.best().len(), index.summary().pending), (PoolStatus::Held, ROOM, ROOM));
@@ -142,7 +142,7 @@ fn a_held_transaction_is_served_but_neither_waits_nor_takes_room() {
 }
 
 #[test]
-fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_best_one() {
+fn detection_of_unfunded_transactions_matches_a_simple_scan_in_priority_order() {
     for seed in 0..500 {
         let (mut random, mut index) = (StdRng::seed_from_u64(seed), Index::default());
         for number in 0..12 {
@@ -169,7 +169,7 @@ fn the_transactions_that_a_balance_does_not_cover_are_those_of_a_walk_from_the_b
 }
 
 #[test]
-fn fees_that_may_never_be_paid_keep_no_plain_transaction_out_of_a_quarter_of_the_pool() {
+fn a_quarter_of_the_mempool_is_reserved_for_small_private_transactions() {
     let mut cost = MinimumCost::default();
     cost.is_small = true;
     let plain = |number| TxMetadata { cost, ..entry(number, 0) };
@@ -181,7 +181,7 @@ fn fees_that_may_never_be_paid_keep_no_plain_transaction_out_of_a_quarter_of_the
 }
 
 #[test]
-fn a_payer_is_checked_again_when_a_claim_or_a_draft_that_covered_its_transactions_is_gone() {
+fn a_payers_balance_is_rechecked_when_a_fee_juice_claim_or_eviction_protection_ends() {
     let mut index = pool([TxMetadata { claimed: Fr::from_u64(9), ..entry(1, 0) }, entry(2, 0), entry(3, 0)]);
     index.protect(hash(2), Slot::new(7));
     assert_eq!(index.take_payers_to_check(), [].into());

@@ -8,7 +8,7 @@ use super::*;
 const FORM: StatelessValidator = StatelessValidator { chain_id: 31_337, rollup_version: 7 };
 
 #[test]
-fn a_body_that_does_not_hash_to_its_name_is_refused() {
+fn a_transaction_whose_contents_do_not_match_its_hash_is_refused() {
     let tx = test_transaction(7, 1);
     let bytes = tx.to_bytes();
     assert_eq!(*FORM.read(&bytes).unwrap(), tx);
@@ -23,7 +23,7 @@ fn a_body_that_does_not_hash_to_its_name_is_refused() {
 }
 
 #[test]
-fn what_no_wallet_could_have_sent_is_refused_from_a_replica_too() {
+fn stateless_validation_refuses_a_wrong_rollup_version_and_an_oversized_transaction() {
     let refusal = |bytes: &[u8]| FORM.read(bytes).unwrap_err().to_string();
     assert_eq!(refusal(&test_transaction(8, 1).to_bytes()), "Incorrect rollup version");
     assert_eq!(refusal(&vec![0; MAX_TX_BYTES + 1]), "Transaction size above size limit");

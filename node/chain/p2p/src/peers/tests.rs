@@ -52,7 +52,7 @@ impl Node {
 }
 
 #[test]
-fn a_listed_peer_is_dialled_for_ever_and_a_found_one_three_times() {
+fn a_configured_peer_is_dialled_indefinitely_and_a_discovered_peer_three_times() {
     assert_eq!(Node::new().failing_dials(1, 0..40), [0, 1, 3, 7, 15, 23, 31, 39]);
     let mut node = Node::new();
     node.at(0, PeerEvent::Discovered(peer(2), ADDRESS));
@@ -60,7 +60,7 @@ fn a_listed_peer_is_dialled_for_ever_and_a_found_one_three_times() {
 }
 
 #[test]
-fn a_low_score_disconnects_a_lower_one_bans_and_each_ban_lasts_twice_as_long() {
+fn low_scoring_peers_are_disconnected_or_banned_and_a_repeat_ban_lasts_twice_as_long() {
     let mut node = Node::new();
     [1, 2, 3].into_iter().for_each(|number| node.connect(0, number));
     node.penalize(0, 2, 1);
@@ -80,7 +80,7 @@ fn a_low_score_disconnects_a_lower_one_bans_and_each_ban_lasts_twice_as_long() {
 }
 
 #[test]
-fn above_the_limit_the_newest_unlisted_peer_goes() {
+fn the_newest_unconfigured_peer_is_disconnected_above_the_peer_limit() {
     let mut node = Node::new();
     [(0, 4), (1, 2), (2, 3), (3, 1)].into_iter().for_each(|(second, number)| node.connect(second, number));
     assert_eq!(node.at(4, PeerEvent::Tick), [PeerAction::SayGoodbye(peer(3), Goodbye::MaxPeers)]);
@@ -88,7 +88,7 @@ fn above_the_limit_the_newest_unlisted_peer_goes() {
 }
 
 #[test]
-fn a_peer_of_another_network_goes_even_if_it_is_listed() {
+fn a_peer_on_another_network_is_disconnected_even_if_it_is_configured() {
     let mut node = Node::new();
     node.at(0, PeerEvent::Connected(peer(1)));
     assert_eq!(node.at(0, PeerEvent::Handshake(peer(1), Handshake::OtherNetwork)), [PeerAction::Disconnect(peer(1))]);
@@ -97,7 +97,7 @@ fn a_peer_of_another_network_goes_even_if_it_is_listed() {
 }
 
 #[test]
-fn no_replica_dials_a_node_for_an_hour_after_it_has_refused_the_authentication_of_one() {
+fn no_replica_dials_a_peer_for_an_hour_after_that_peer_rejects_authentication() {
     let mut refused = Node::new();
     refused.connect(0, 1);
     refused.at(0, PeerEvent::Challenged(peer(1)));
@@ -110,7 +110,7 @@ fn no_replica_dials_a_node_for_an_hour_after_it_has_refused_the_authentication_o
 }
 
 #[test]
-fn a_node_that_has_gossiped_to_us_has_not_refused_us() {
+fn a_disconnect_after_receiving_gossip_is_not_treated_as_failed_authentication() {
     let mut node = Node::new();
     node.connect(0, 1);
     node.at(0, PeerEvent::Challenged(peer(1)));
@@ -120,7 +120,7 @@ fn a_node_that_has_gossiped_to_us_has_not_refused_us() {
 }
 
 #[test]
-fn a_mute_replica_reconnects_when_another_is_lost_and_replicas_never_peer() {
+fn replicas_redial_silent_peers_after_losing_a_replica_and_never_peer_with_each_other() {
     let mut node = Node::new();
     let siblings = |numbers: &[u16]| {
         PeerEvent::Siblings(Siblings { ids: numbers.iter().copied().map(peer).collect(), ..Siblings::default() })
@@ -143,7 +143,7 @@ fn a_mute_replica_reconnects_when_another_is_lost_and_replicas_never_peer() {
 }
 
 #[test]
-fn a_flood_of_new_peers_is_forgotten_before_a_ban_is() {
+fn a_flood_of_discovered_peers_does_not_evict_a_ban_record() {
     let mut node = Node::new();
     node.penalize(0, 2, 3);
     node.at(0, PeerEvent::Tick);
@@ -153,7 +153,7 @@ fn a_flood_of_new_peers_is_forgotten_before_a_ban_is() {
 }
 
 #[test]
-fn hostile_orders_of_events_dial_no_banned_peer_and_keep_no_peer_too_many() {
+fn fuzzed_peer_events_never_dial_a_banned_peer_or_exceed_the_peer_limit() {
     Fuzz::new("peer-events").seeds([vec![1, 0, 0, 0], vec![3, 2, 6, 2, 6, 2, 6, 2, 0, 9]]).max_input_bytes(512).run(|bytes| {
         let (mut node, mut second) = (Node::new(), 0);
         for [kind, value] in bytes.as_chunks::<2>().0 {

@@ -37,7 +37,7 @@ fn age_self_test(verifier: &Verifier) {
 }
 
 #[tokio::test]
-async fn a_bb_that_fails_the_self_test_ends_the_start_with_the_reason() {
+async fn verifier_startup_fails_with_the_reason_if_the_bb_binary_fails_its_self_test() {
     for (behaviour, reason) in [
         ("accepts-everything", "accepts an invalid proof"),
         ("refuses-everything", "refuses a valid proof"),
@@ -50,7 +50,7 @@ async fn a_bb_that_fails_the_self_test_ends_the_start_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_not_remembered_and_every_result_is_counted() {
+async fn an_invalid_proof_verdict_is_not_cached_and_every_outcome_is_counted() {
     let (bb, tx) = (FaultyBb::new("invalid"), transaction());
     let verifier = bb.start().await.unwrap();
     assert_eq!(verifier.verify(&tx, ProofSource::Wallet).await.unwrap(), ProofVerdict::Invalid);
@@ -62,7 +62,7 @@ async fn a_refusal_is_not_remembered_and_every_result_is_counted() {
 }
 
 #[tokio::test]
-async fn a_bb_that_breaks_later_gives_no_verdict_until_a_self_test_passes() {
+async fn proof_verification_fails_after_the_bb_binary_breaks_until_a_self_test_passes() {
     for behaviour in ["refuses-everything", "missing"] {
         let (bb, tx) = (FaultyBb::new("valid"), transaction());
         let verifier = bb.start().await.unwrap();
@@ -77,7 +77,7 @@ async fn a_bb_that_breaks_later_gives_no_verdict_until_a_self_test_passes() {
 }
 
 #[tokio::test]
-async fn points_that_are_lost_before_or_during_a_call_are_restored_and_refuse_no_valid_proof() {
+async fn deleted_trusted_setup_files_are_restored_without_rejecting_a_valid_proof() {
     let (bb, tx) = (FaultyBb::new("loses-points"), transaction());
     let verifier = bb.start().await.unwrap();
     assert_eq!(verifier.verify(&tx, ProofSource::Block).await.unwrap(), ProofVerdict::Valid);
@@ -86,7 +86,7 @@ async fn points_that_are_lost_before_or_during_a_call_are_restored_and_refuse_no
 }
 
 #[tokio::test]
-async fn a_bb_that_hangs_is_killed_and_gives_no_verdict() {
+async fn proof_verification_times_out_if_the_bb_process_hangs() {
     let bb = FaultyBb::new("hangs");
     let mut verifier = bb.start().await.unwrap();
     Arc::get_mut(&mut verifier.0).unwrap().bb.config.timeout = Duration::from_millis(100);
@@ -94,7 +94,7 @@ async fn a_bb_that_hangs_is_killed_and_gives_no_verdict() {
 }
 
 #[tokio::test]
-async fn the_queue_of_wallets_is_bounded_and_blocks_and_peers_go_before_it() {
+async fn wallet_proofs_have_a_bounded_queue_and_yield_to_block_and_peer_proofs() {
     for urgent in [ProofSource::Block, ProofSource::Peer] {
         let (bb, tx) = (FaultyBb::new("valid"), transaction());
         let verifier = bb.start().await.unwrap();
@@ -119,7 +119,7 @@ async fn the_queue_of_wallets_is_bounded_and_blocks_and_peers_go_before_it() {
 }
 
 #[tokio::test]
-async fn a_self_test_goes_on_when_its_caller_has_gone() {
+async fn a_verifier_self_test_completes_even_if_its_caller_is_cancelled() {
     let bb = FaultyBb::new("valid");
     let verifier = bb.start().await.unwrap();
     age_self_test(&verifier);
