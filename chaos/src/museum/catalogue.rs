@@ -368,7 +368,7 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Node, "admin::duties::tests::a_slot_counts_as_over_only_once_a_later_slot_has_begun", "it may not have been released yet"),
     ] },
     Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/duties/doppelganger/src/check.rs", catchers: &[
-        Test(Evidence, "check::tests::every_chain_but_the_development_one_is_listened_to", "right: 128"),
+        Test(Evidence, "check::tests::the_doppelganger_check_scans_a_minimum_of_slots_except_on_the_development_chain", "right: 128"),
     ] },
     Exhibit { fault: Switch(Fault::SignerUnchecked), rule: "R18", place: "node/duties/keystore/src/key.rs", catchers: &[
         Test(Keystore, "key::tests::a_signature_that_recovers_to_another_address_is_not_used", "Ok(0x"),
@@ -384,13 +384,13 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::signature::a_new_leader_returns_the_first_signature_recorded_for_a_duty", "it is not recorded, and may not leave"),
     ] },
     Exhibit { fault: Switch(Fault::SignerWithoutDeadline), rule: "R18", place: "node/duties/keystore/src/remote.rs", catchers: &[
-        Test(KeystoreTests, "a_remote_signer_is_not_waited_for_beyond_the_deadline", "it is waited for beyond the deadline"),
+        Test(KeystoreTests, "a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_error", "it is waited for beyond the deadline"),
     ] },
     Exhibit { fault: Switch(Fault::OldBundleAsEvidence), rule: "R10", place: "node/duties/doppelganger/src/signature.rs", catchers: &[
-        Test(Evidence, "signature::tests::an_old_bundle_in_a_new_call_proves_nothing", "AttestationsAndSigners)]"),
+        Test(Evidence, "signature::tests::signatures_replayed_in_another_slots_propose_call_are_not_doppelganger_evidence", "AttestationsAndSigners)]"),
     ] },
     Exhibit { fault: Switch(Fault::VotesOverlooked), rule: "R10", place: "node/duties/doppelganger/src/vote.rs", catchers: &[
-        Test(Evidence, "vote::tests::a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses", "a vote is overlooked"),
+        Test(Evidence, "vote::tests::only_our_attesters_votes_are_detected_in_direct_and_multicall_transactions", "a vote is overlooked"),
     ] },
     Exhibit { fault: Switch(Fault::AttemptBelowUnsent), rule: "R20", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
         Test(Consensus, "state::attempt::tests::a_replacement_l1_attempt_must_double_every_fee", "fee 0"),
@@ -408,8 +408,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::attempt::tests::a_foreign_transaction_drops_open_attempts_up_to_its_nonce_and_keeps_mined_ones", "left: (1, 1, Some(4))"),
     ] },
     Exhibit { fault: Switch(Fault::OneEndpointBelieved), rule: "R21", place: "node/duties/publisher/src/absence.rs", catchers: &[
-        Test(Publisher, "absence::tests::a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
-        Test(Publisher, "absence::tests::a_mined_attempt_is_gone_only_if_no_endpoint_says_otherwise", "one endpoint was believed"),
+        Test(Publisher, "absence::tests::a_nonce_counts_as_spent_by_an_unknown_transaction_only_if_no_endpoint_disagrees", "one endpoint was believed"),
+        Test(Publisher, "absence::tests::a_mined_attempt_counts_as_reorged_out_only_if_no_endpoint_disagrees", "one endpoint was believed"),
     ] },
     Exhibit { fault: Switch(Fault::OutcomeTakenAsFinal), rule: "R22", place: "consensus/src/state/attempt/ledger.rs", catchers: &[
         Test(Consensus, "state::attempt::tests::a_reorg_reopens_a_mined_nonce", "ledger.open_attempt(PUBLISHER, 0, 0).is_some()"),
@@ -427,51 +427,51 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "log::tests::votes::l1_votes_and_vote_policies_are_refused_before_the_rules_upgrade", "an older replica would halt"),
     ] },
     Exhibit { fault: Switch(Fault::PastSlotSent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
-        Test(Publisher, "decide::tests::a_transaction_of_a_past_slot_is_never_started", "right: SlotOver"),
+        Test(Publisher, "decide::tests::an_attempt_is_not_sent_after_the_last_l1_block_of_its_slot", "right: SlotOver"),
     ] },
     Exhibit { fault: Switch(Fault::OldAttemptResent), rule: "R20", place: "node/duties/publisher/src/decide.rs", catchers: &[
         Test(Publisher, "decide::tests::an_attempt_of_an_earlier_slot_is_replaced_and_never_sent", "left: Send"),
     ] },
     Exhibit { fault: Switch(Fault::FeesNotDoubled), rule: "R20", place: "node/duties/publisher/src/fees.rs", catchers: &[
-        Test(Publisher, "fees::tests::each_fee_is_twice_every_earlier_one_sent_or_not", "right: Fees"),
+        Test(Publisher, "fees::tests::replacement_fees_are_double_the_highest_fees_of_earlier_attempts", "right: Fees"),
     ] },
     Exhibit { fault: Switch(Fault::CancellationWithoutBlob), rule: "R20", place: "node/duties/keystore/src/transaction.rs", catchers: &[
-        Test(Keystore, "transaction::tests::a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment", "not a blob transaction"),
+        Test(Keystore, "transaction::tests::cancelling_a_blob_transaction_uses_a_zero_blob_with_a_valid_commitment", "not a blob transaction"),
     ] },
     Exhibit { fault: Switch(Fault::AnyTarget), rule: "R27", place: "node/duties/keystore/src/transaction.rs", catchers: &[
-        Test(Keystore, "transaction::tests::parts_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
+        Test(Keystore, "transaction::tests::bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected", "on an `Ok` value: Blob("),
     ] },
     Exhibit { fault: Switch(Fault::OtherBundleSent), rule: "R23", place: "node/duties/keystore/src/transaction.rs", catchers: &[
-        Test(Keystore, "transaction::tests::parts_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
+        Test(Keystore, "transaction::tests::bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected", "on an `Ok` value: Blob("),
     ] },
     Exhibit { fault: Switch(Fault::OtherCallSent), rule: "R27", place: "node/duties/keystore/src/transaction/calls.rs", catchers: &[
-        Test(Keystore, "transaction::tests::votes_and_executions_that_differ_from_the_log_are_refused", "on an `Ok` value: Blob("),
+        Test(Keystore, "transaction::tests::votes_and_round_executions_that_differ_from_the_signing_log_are_rejected", "on an `Ok` value: Blob("),
     ] },
     Exhibit { fault: Switch(Fault::OutletUnrecorded), rule: "S2", place: "node/duties/keystore/src/keystore.rs", catchers: &[
-        Test(KeystoreTests, "what_cannot_be_signed_or_recorded_does_not_leave", "Ok(Signed"),
+        Test(KeystoreTests, "signing_fails_if_the_key_is_missing_or_the_outlet_record_cannot_be_written", "Ok(Signed"),
     ] },
     Exhibit { fault: Switch(Fault::VoteOfOtherChain), rule: "R15", place: "node/duties/keystore/src/keystore.rs", catchers: &[
         Test(KeystoreTests, "a_vote_of_another_chain_or_rollup_is_not_signed", "Ok(Signed"),
     ] },
     Exhibit { fault: Switch(Fault::ResumeWithoutReexecution), rule: "R16", place: "node/duties/builder/src/proposal.rs", catchers: &[
-        Test(Builder, "proposal::tests::a_claimed_header_that_execution_does_not_give_is_never_sent", "AbandonReason::HeaderDiffers"),
-        Test(Builder, "proposal::tests::a_changed_parent_gives_the_slot_up", "AbandonReason::ParentChanged"),
-        Test(Sequencer, "draft_executor::tests::a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else", "it would give the slot up"),
+        Test(Builder, "proposal::tests::reexecution_rejects_a_forged_checkpoint_header", "AbandonReason::HeaderDiffers"),
+        Test(Builder, "proposal::tests::reexecution_abandons_the_slot_if_the_parent_state_changed", "AbandonReason::ParentChanged"),
+        Test(Sequencer, "draft_executor::tests::a_follower_is_ready_for_a_draft_only_if_its_own_l1_inputs_reproduce_it", "it would give the slot up"),
     ] },
     Exhibit { fault: Switch(Fault::ReadyNotAwaited), rule: "R17", place: "node/duties/sequencer/src/draft_sender.rs", catchers: &[
-        Test(Sequencer, "draft_sender::tests::a_checkpoint_is_not_claimed_before_another_replica_has_executed_it", "before anybody was ready"),
+        Test(Sequencer, "draft_sender::tests::the_leader_waits_until_one_follower_has_executed_its_draft", "before anybody was ready"),
     ] },
     Exhibit { fault: Switch(Fault::AnyReadyCounts), rule: "R17", place: "node/duties/sequencer/src/draft_sender.rs", catchers: &[
-        Test(Sequencer, "draft_sender::tests::a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected", "another outcome protects nothing"),
+        Test(Sequencer, "draft_sender::tests::a_slot_proceeds_as_unprotected_if_no_follower_can_reproduce_the_draft", "another outcome protects nothing"),
     ] },
     Exhibit { fault: Switch(Fault::ConflictWithoutAdoption), rule: "R14", place: "node/duties/builder/src/claims.rs", catchers: &[
-        Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "it is adopted"),
+        Test(Builder, "claims::tests::committed_claims_take_precedence_over_a_pending_claim_which_is_otherwise_retried", "it is adopted"),
     ] },
     Exhibit { fault: Switch(Fault::DraftForgotten), rule: "R14", place: "node/duties/builder/src/claims.rs", catchers: &[
-        Test(Builder, "claims::tests::what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again", "the same root again"),
+        Test(Builder, "claims::tests::committed_claims_take_precedence_over_a_pending_claim_which_is_otherwise_retried", "the same root again"),
     ] },
     Exhibit { fault: Switch(Fault::BundleUnchecked), rule: "R16", place: "node/duties/sequencer/src/bundle.rs", catchers: &[
-        Test(Sequencer, "bundle::tests::a_bundle_that_l1_would_refuse_is_not_made", "a bad bundle once claimed is final"),
+        Test(Sequencer, "bundle::tests::a_bundle_requires_the_proposers_attestation_and_a_quorum_of_valid_signatures", "a bad bundle once claimed is final"),
     ] },
     Exhibit { fault: Switch(Fault::ReleasedRootForgotten), rule: "S1", place: "consensus/src/state/drop_in.rs", catchers: &[
         Test(Consensus, "state::drop_in::tests::model::lost_or_repeated_drop_in_requests_never_cause_double_signing_or_a_stuck_duty", "two hashes were signed"),
@@ -513,25 +513,25 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
         Test(Consensus, "state::one_builder::tests::a_new_block_claim_is_refused_once_the_slots_checkpoint_is_claimed", "a block after the checkpoint"),
     ] },
     Exhibit { fault: Switch(Fault::AsksOnAfterRefusal), rule: "R4", place: "node/duties/drop-in/src/companion/dispatch.rs", catchers: &[
-        Test(DropIn, "companion::dispatch::tests::one_answer_comes_from_an_asked_replica_and_no_copy_follows_it", "a copy was sent after a final answer"),
+        Test(DropIn, "companion::dispatch::tests::forwarding_ends_within_the_timeout_and_accepts_at_most_one_response", "a copy was sent after a final answer"),
     ] },
     Exhibit { fault: Switch(Fault::UpdateMadeUp), rule: "R4", place: "node/duties/drop-in/src/companion/database_port.rs", catchers: &[
-        Test(DropIn, "companion::tests::without_any_answer_the_node_gets_an_error_and_keeps_its_connection", "an answer was made up"),
+        Test(DropIn, "companion::tests::the_companion_returns_an_error_but_keeps_the_connection_if_all_replicas_fail", "an answer was made up"),
     ] },
     Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/duties/drop-in/src/companion/replica.rs", catchers: &[
-        Test(DropIn, "companion::tests::a_late_answer_never_reaches_the_next_request", "the answer to another request"),
+        Test(DropIn, "companion::tests::a_late_response_is_never_returned_for_the_next_request", "the answer to another request"),
     ] },
     Exhibit { fault: Switch(Fault::UnboundRootGossiped), rule: "R4", place: "consensus/src/log/accounted.rs", catchers: &[
         Test(Consensus, "log::tests::accounted::a_follower_may_gossip_a_signature_only_if_it_matches_the_locally_bound_duty", "a root that is not bound is never gossiped"),
     ] },
     Exhibit { fault: Switch(Fault::GossipTooEarly), rule: "R4", place: "node/duties/gossip/src/outlet.rs", catchers: &[
-        Test(Gossip, "outlet::tests::a_message_leaves_from_half_a_second_after_the_build_start_until_the_end_of_its_slot", "a peer whose clock is behind would reject it"),
+        Test(Gossip, "outlet::tests::gossip_is_sent_from_500_ms_after_the_build_start_until_the_slot_ends", "a peer whose clock is behind would reject it"),
     ] },
     Exhibit { fault: Switch(Fault::AttestedUnexecuted), rule: "R16", place: "node/duties/validator/src/check.rs", catchers: &[
-        Test(Validator, "check::tests::only_the_checkpoint_that_was_executed_is_attested", "nobody has executed that checkpoint"),
+        Test(Validator, "check::tests::an_attestation_must_match_a_checkpoint_executed_locally_or_published_on_l1", "nobody has executed that checkpoint"),
     ] },
     Exhibit { fault: Switch(Fault::EquivocationByArchive), rule: "S1", place: "node/duties/gossip/src/board.rs", catchers: &[
-        Test(Gossip, "board::tests::a_second_root_is_an_equivocation_even_under_the_same_archive_root", "another header is another message"),
+        Test(Gossip, "board::tests::a_second_signing_root_is_an_equivocation_even_with_the_same_archive_root", "another header is another message"),
     ] },
 ];
 

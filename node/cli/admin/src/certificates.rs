@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_certificate_for_the_ports_keeps_its_names() {
+    fn a_renewed_ports_certificate_keeps_its_host_names() {
         let out = tempfile::tempdir().unwrap();
         let run = |flags: &str| {
             let words = ["certificates", "--out", out.path().to_str().unwrap()].into_iter().chain(flags.split(' '));

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_are_an_id_and_an_address() {
+    fn a_replica_argument_needs_a_nonzero_id_and_a_valid_host_and_port() {
         assert_eq!(parse_replica_address("1=host:7000").unwrap(), (ReplicaId::new(1), "host:7000".to_owned()));
         assert_eq!(parse_replica_address("2=[::1]:7000").unwrap().1, "[::1]:7000");
         for wrong in

@@ -124,13 +124,13 @@ mod tests {
     }
 
     #[test]
-    fn an_acting_leader_with_all_members_is_healthy() {
+    fn a_cluster_with_an_active_leader_and_all_members_reachable_is_healthy() {
         assert_eq!(ClusterHealth::from_status(&well()), ClusterHealth::Healthy);
         assert_eq!(ClusterHealth::from_status(&well()).exit_code(), 0);
     }
 
     #[test]
-    fn a_silent_member_or_a_warning_is_degraded_and_named() {
+    fn an_unreachable_member_and_a_warning_are_listed_as_reasons_for_degraded_health() {
         let mut status = well();
         status.members[2].reachable = Some(false);
         status.warnings.push(StatusWarning { code: WarningCode::ClockSkew, message: "20 s apart".to_owned() });
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_knows_a_silent_member_by_its_old_report() {
+    fn a_follower_derives_cluster_health_from_the_age_and_class_of_fitness_reports() {
         let mut status = well();
         status.replica.role = RoleName::Follower;
         let report = |id: u64, age_ms| ReplicaFitness {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_or_a_lease_there_is_no_quorum() {
+    fn health_exits_with_code_2_if_the_leader_is_unknown_or_on_standby() {
         assert_eq!(ClusterHealth::from_status(&ClusterStatus { leader: None, ..well() }).exit_code(), 2);
         let mut alone = well();
         alone.replica.duty_state = DutyState::Standby;
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_helps_is_told_also_without_a_leader() {
+    fn health_without_a_leader_also_lists_the_recovery_warning() {
         let warning = |code: WarningCode| StatusWarning { code, message: "see there".to_owned() };
         let status = ClusterStatus {
             leader: None,
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_halted_replica_says_why_whatever_else_it_does_not_know() {
+    fn a_halted_replica_reports_the_halt_as_its_only_health_reason() {
         let halted = Some("its store is empty".to_owned());
         let status = ClusterStatus { phase: "sealed".to_owned(), leader: None, halted, members: Vec::new(), ..well() };
         assert_eq!(ClusterHealth::from_status(&status).reasons(), ["this replica is halted: its store is empty"]);

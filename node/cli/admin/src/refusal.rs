@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_have_been_done_is_no_refusal() {
+    fn an_error_with_an_uncertain_outcome_exits_as_failed_rather_than_refused() {
         for (code, exit) in [
             ("unknown", EXIT_FAILED),
             ("not_elected", EXIT_FAILED),

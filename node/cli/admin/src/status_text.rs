@@ -372,14 +372,14 @@ mod tests {
     }
 
     #[test]
-    fn the_last_failover_and_who_led_each_slot_are_shown() {
+    fn status_text_shows_the_last_failover_and_the_leaders_of_each_slot() {
         let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         assert!(text.contains("last failover   replica 1 to replica 2, term 6, at 12:34:56 UTC, seen within 512 ms\n"), "{text}");
         assert!(text.contains("1, then 2  ready ") && text.contains("1, then 2  NONE "), "{text}");
     }
 
     #[test]
-    fn columns_are_aligned_and_the_leader_is_named() {
+    fn the_status_members_table_has_aligned_columns_and_shows_each_role() {
         let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         let rows: Vec<_> = text.lines().skip_while(|line| *line != "members").skip(1).take(4).collect();
         let at = |row: &str, word: &str| row.find(word).unwrap_or_else(|| panic!("{word} not in {row}"));
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_lines_say_how_the_cluster_is_and_why() {
+    fn status_text_starts_with_cluster_health_and_its_reasons() {
         let degraded = ClusterHealth::Degraded(vec!["replica 3 does not answer".to_owned()]);
         let text = render(&status(), &degraded, ColourMode::Plain);
         assert!(text.starts_with("health          degraded\n                replica 3 does not answer\n"), "{text}");
@@ -400,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_slots_are_shown() {
+    fn status_text_shows_only_the_newest_slots() {
         let text = render(&status(), &ClusterHealth::Healthy, ColourMode::Plain);
         assert!(!text.contains("\n  3 ") && text.contains("\n  4 ") && text.contains("\n  11 "), "{text}");
         assert!(text.contains("block, bundle"));
     }
 
     #[test]
-    fn a_hostile_document_writes_no_control_characters() {
+    fn status_text_replaces_control_characters_in_warnings() {
         let mut hostile = status();
         hostile.warnings.push(StatusWarning { code: WarningCode::Unknown("x\u{1b}[2J".into()), message: "a\nb".into() });
         let text = render(&hostile, &ClusterHealth::from_status(&hostile), ColourMode::Plain);
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_with_p2p_shows_its_peers_and_the_attestations_beside_those_needed() {
+    fn status_text_shows_p2p_peers_and_collected_and_required_attestations() {
         let section = P2pSection {
             in_use: true,
             reason: None,
@@ -443,25 +443,25 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_without_an_address_says_that_it_only_dials_out() {
+    fn status_text_says_that_a_replica_without_a_p2p_address_only_dials_out() {
         let lines = p2p_lines(P2pSection { in_use: true, peers: Some(0), ..P2pSection::default() });
         assert_eq!(lines[2], "p2p address     none: this replica only dials out");
         assert_eq!(lines[4], "attestations    none known");
     }
 
     #[test]
-    fn a_replica_without_p2p_gives_the_reason_in_one_line() {
+    fn status_text_gives_the_reason_why_p2p_is_off_in_one_line() {
         let section = P2pSection { reason: Some("P2P_ENABLED is off".to_owned()), ..P2pSection::default() };
         assert_eq!(p2p_lines(section), ["p2p             not in use: P2P_ENABLED is off"]);
     }
 
     #[test]
-    fn an_empty_document_renders() {
+    fn an_empty_cluster_status_renders_as_not_created() {
         assert!(render(&ClusterStatus::default(), &ClusterHealth::Healthy, ColourMode::Plain).contains("not created"));
     }
 
     #[test]
-    fn a_replica_that_only_signs_shows_its_nodes_and_says_what_it_does_not_see() {
+    fn status_text_of_a_signing_only_replica_lists_official_nodes_and_omits_l2_tips() {
         let nodes = vec![OfficialNode { node: "node-1".to_owned(), last_asked_ms: 45_296_000 }];
         let mut status =
             ClusterStatus { official_nodes: Some(OfficialNodesSection { nodes, ..OfficialNodesSection::default() }), ..status() };

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replica_listens_on_the_ip_version_at_which_the_others_reach_it() {
+    fn the_default_listen_address_matches_the_ip_version_of_the_advertised_address() {
         for (address, support, listen) in [
             ("[2001:db8::1]:7000", Ipv6Support::DualStack, "[::]:7000"),
             ("[fe80::1%2]:7000", Ipv6Support::Separate, "[::]:7000"),

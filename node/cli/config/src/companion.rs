@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn three_settings_are_enough_and_a_nodes_variables_do_no_harm() {
+    fn a_minimal_companion_config_gets_default_ports_and_ignores_official_node_variables() {
         let CompanionSettings { companion, notes, .. } = load(&[("VALIDATOR_HA_SIGNING_ENABLED", "true")]).unwrap();
         assert_eq!(
             companion.replica_hosts.iter().map(ToString::to_string).collect::<Vec<_>>(),
@@ -247,13 +247,13 @@ mod tests {
     }
 
     #[test]
-    fn an_exposed_address_and_a_misspelt_variable_draw_a_warning() {
+    fn a_public_listen_address_and_a_misspelt_variable_each_cause_a_companion_warning() {
         let notes = load(&[("OLLIN_PORTS_LISTEN_ADDRESS", "0.0.0.0"), ("OLLIN_REPLICA_HOST", "a")]).unwrap().notes;
         assert!(notes[0].starts_with("OLLIN_REPLICA_HOST is set") && notes[1].contains("no TLS"), "{notes:?}");
     }
 
     #[test]
-    fn a_fault_names_the_setting_and_the_remedy_and_no_secret() {
+    fn a_companion_config_error_names_the_setting_and_the_fix_but_no_secret() {
         let url = format!("postgresql://node-1:{SECRET}@one.example:5432/ollin-1f3a9c07");
         for (name, value, expected) in [
             ("OLLIN_REPLICA_HOSTS", "", "set OLLIN_REPLICA_HOSTS, --replica-hosts"),

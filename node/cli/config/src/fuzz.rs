@@ -21,7 +21,7 @@ fn file() -> String {
 }
 
 #[test]
-fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
+fn a_fuzzed_config_file_yields_only_known_setting_keys() {
     let seeds = [file(), "[rpc]\nport = 80\n[log]\nlevel = 'info'\n".to_owned()].map(String::into_bytes);
     Fuzz::new("config-file").seeds(seeds).dictionary(&["[[", "\"\"\"", "= [\"a\",\"b\"]", "1979-05-27", "= 0x1f", "= nan"]).run(
         |bytes| {
@@ -32,7 +32,7 @@ fn a_configuration_file_sets_what_is_a_setting_and_nothing_else() {
 }
 
 #[test]
-fn a_networks_file_is_refused_or_gives_a_configuration_on_its_networks_chain() {
+fn a_fuzzed_network_file_never_changes_the_l1_chain_id() {
     let seed = r#"{"testnet": {"registryAddress": "0x1111111111111111111111111111111111111111", "l1ChainId": 11155111,
         "bootnodes": [], "blobFileStoreUrls": ["http://a"], "blockDurationMs": 1, "txPublicSetupAllowListExtend": ""}}"#;
     let mut environment = guide_environment();
@@ -51,7 +51,7 @@ fn a_networks_file_is_refused_or_gives_a_configuration_on_its_networks_chain() {
 /// Checks that any environment yields either a valid configuration or a list of errors, and that the API key in an L1 endpoint's
 /// URL is never displayed. Each line of the fuzz input is one variable, `NAME=value`.
 #[test]
-fn an_environment_is_a_configuration_or_its_faults_are_named_without_its_secrets() {
+fn loading_a_fuzzed_environment_never_reveals_the_api_key_in_an_l1_url() {
     let text =
         |environment: &Environment| -> String { environment.iter().map(|(name, value)| format!("{name}={value}\n")).collect() };
     let names: Vec<String> = SETTINGS.iter().map(|setting| format!("{}=", setting.env)).collect();

@@ -52,7 +52,7 @@ fn faults(environment: &Environment) -> Vec<String> {
 }
 
 #[test]
-fn the_limits_of_the_archive_are_read_in_their_units() {
+fn archive_limits_are_converted_to_bytes_and_invalid_values_are_rejected() {
     let limits = |changes| NodeConfig::load(&request(), &with(changes)).unwrap().archive_limits;
     assert_eq!((limits(&[]).bytes_per_second, limits(&[]).reserve.bytes), (16 << 20, None));
     assert_eq!(limits(&[("OLLIN_ARCHIVE_MIN_FREE_MIB", "3")]).reserve.bytes, Some(3 << 20));
@@ -60,7 +60,7 @@ fn the_limits_of_the_archive_are_read_in_their_units() {
 }
 
 #[test]
-fn a_witness_holds_no_keys_and_any_other_replica_does() {
+fn a_keystore_is_forbidden_on_a_witness_and_required_on_a_sequencer() {
     let mut witness = with(&[("OLLIN_WITNESS", "true")]);
     let refused = faults(&witness);
     assert!(refused.len() == 1 && refused[0].contains("KEY_STORE_DIRECTORY") && refused[0].contains("no keys"), "{refused:?}");
@@ -72,7 +72,7 @@ fn a_witness_holds_no_keys_and_any_other_replica_does() {
 }
 
 #[test]
-fn a_witness_needs_no_l1_and_any_other_replica_does() {
+fn l1_settings_are_optional_on_a_witness_and_required_on_a_sequencer() {
     let l1 = ["ETHEREUM_HOSTS", "L1_CONSENSUS_HOST_URLS", "BLOB_FILE_STORE_URLS", "REGISTRY_CONTRACT_ADDRESS"];
     let mut witness = with(&[("OLLIN_WITNESS", "true")]);
     witness.remove("KEY_STORE_DIRECTORY");
@@ -92,7 +92,7 @@ fn a_witness_needs_no_l1_and_any_other_replica_does() {
 }
 
 #[test]
-fn only_a_replica_that_builds_nothing_names_its_rollup_by_address() {
+fn the_rollup_address_setting_applies_only_to_a_signing_only_replica() {
     let environment = with(&[("ROLLUP_CONTRACT_ADDRESS", REGISTRY)]);
     let builds = NodeConfig::load(&request(), &environment).unwrap();
     assert_eq!((builds.l1.unwrap().rollup_address, builds.notes.concat().contains("ROLLUP_CONTRACT_ADDRESS")), (None, true));
@@ -110,7 +110,7 @@ fn only_fault(changes: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn the_guides_environment_works_as_it_is() {
+fn the_environment_from_the_official_sequencer_guide_loads_unchanged() {
     let config = NodeConfig::load(&request(), &guide_environment()).unwrap();
     assert_eq!(config.rpc.public, "0.0.0.0:8080".parse().unwrap());
     assert_eq!(config.rpc.admin, "0.0.0.0:8880".parse().unwrap());
@@ -132,7 +132,7 @@ fn the_guides_environment_works_as_it_is() {
 }
 
 #[test]
-fn proofs_are_verified_only_on_request_and_only_real_proofs_are_announced_to_wallets() {
+fn proof_verification_is_opt_in_and_announced_only_with_prover_real_proofs() {
     let proofs = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().proofs;
     assert_eq!(proofs(&[("BB_BINARY_PATH", "/opt/bb")]), None);
     let real = proofs(&[("PROVER_REAL_PROOFS", "true"), ("BB_NUM_IVC_VERIFIERS", "3")]).unwrap();
@@ -144,7 +144,7 @@ fn proofs_are_verified_only_on_request_and_only_real_proofs_are_announced_to_wal
 }
 
 #[test]
-fn the_gas_of_a_block_and_the_lowest_priority_fee_can_be_set() {
+fn block_gas_limits_and_the_minimum_priority_fee_are_parsed_and_validated() {
     let changes = [("SEQ_MAX_L2_BLOCK_GAS", "9"), ("SEQ_MAX_DA_BLOCK_GAS", "7"), ("L1_MINIMUM_PRIORITY_FEE_PER_GAS_GWEI", "0.5")];
     let config = NodeConfig::load(&request(), &with(&changes)).unwrap();
     assert_eq!((config.sequencer.max_l2_gas_per_block, config.sequencer.max_da_gas_per_block), (Some(9), Some(7)));
@@ -154,7 +154,7 @@ fn the_gas_of_a_block_and_the_lowest_priority_fee_can_be_set() {
 }
 
 #[test]
-fn what_l1_transactions_may_cost_is_set_in_gwei_as_with_the_official_node() {
+fn l1_fee_caps_in_gwei_and_fee_bump_settings_are_parsed_and_validated() {
     let publishing = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().publishing;
     let PublishingConfig { caps, stall_timeout: stall, max_raises } = publishing(&[]);
     assert_eq!((caps, stall, max_raises), (ollin_publisher::fees::FeeCaps::default(), Duration::from_secs(12), 3));
@@ -179,13 +179,13 @@ fn what_l1_transactions_may_cost_is_set_in_gwei_as_with_the_official_node() {
 }
 
 #[test]
-fn another_chain_keeps_twelve_seconds_for_l1() {
+fn l1_publishing_time_defaults_to_12_seconds_outside_the_development_chain() {
     let config = NodeConfig::load(&request(), &with(&[("L1_CHAIN_ID", "1337")])).unwrap();
     assert_eq!(config.sequencer.l1_publishing_time, Duration::from_secs(12));
 }
 
 #[test]
-fn a_flag_beats_the_environment_which_beats_the_file_which_beats_the_default() {
+fn config_precedence_is_flag_then_environment_then_file_then_default() {
     let directory = tempfile_directory("precedence");
     let file = directory.join("ollin.toml");
     fs::write(
@@ -205,7 +205,7 @@ fn a_flag_beats_the_environment_which_beats_the_file_which_beats_the_default() {
 }
 
 #[test]
-fn all_faults_are_reported_at_once_with_key_value_and_rule() {
+fn all_config_errors_are_reported_together_with_key_value_and_rule() {
     let found = faults(&with(&[
         ("AZTEC_PORT", "70000"),
         ("ETHEREUM_HOSTS", "[your L1 execution endpoint, or a comma separated list if you have multiple]"),
@@ -241,7 +241,7 @@ fn an_unknown_network_is_refused() {
 }
 
 #[test]
-fn missing_modules_are_answered_as_the_official_command_line_does() {
+fn missing_module_flags_give_the_same_errors_as_the_official_cli() {
     let message = |node, archiver, sequencer| {
         let modules = Modules { node, archiver, sequencer };
         let refused = NodeConfig::load(&StartRequest { modules, ..request() }, &guide_environment()).unwrap_err();
@@ -254,7 +254,7 @@ fn missing_modules_are_answered_as_the_official_command_line_does() {
 }
 
 #[test]
-fn a_key_that_no_setting_bears_is_a_fault_with_a_hint() {
+fn an_unknown_key_in_the_config_file_is_rejected_with_a_hint() {
     let directory = tempfile_directory("unknown");
     let file = directory.join("ollin.toml");
     fs::write(&file, "prot = 1\nport = 1\n[rpc]\nAZTEC_PORT = 1\nmax_batch_size = 1.5\n[rcp]\nport = 1\n").unwrap();
@@ -273,7 +273,7 @@ fn a_key_that_no_setting_bears_is_a_fault_with_a_hint() {
 }
 
 #[test]
-fn a_file_that_is_missing_or_not_toml_is_a_fault_that_quotes_nothing() {
+fn a_missing_or_malformed_config_file_is_rejected_without_quoting_its_contents() {
     let directory = tempfile_directory("syntax");
     let file = directory.join("ollin.toml");
     let refused = |file: &std::path::Path| {
@@ -289,7 +289,7 @@ fn a_file_that_is_missing_or_not_toml_is_a_fault_that_quotes_nothing() {
 }
 
 #[test]
-fn the_printed_configuration_hides_secrets_and_reads_back() {
+fn the_printed_config_hides_secrets_and_is_valid_toml() {
     let hash = "ab".repeat(32);
     let config = NodeConfig::load(&request(), &with(&[("AZTEC_ADMIN_API_KEY_HASH", &hash)])).unwrap();
     let printed = config.print();
@@ -306,7 +306,7 @@ fn the_printed_configuration_hides_secrets_and_reads_back() {
 }
 
 #[test]
-fn a_fault_in_a_url_shows_no_key() {
+fn config_errors_hide_credentials_in_urls_and_api_key_hashes() {
     let fault = only_fault(&[("ETHEREUM_HOSTS", "wss://user:hunter2@host.example/KEY?token=T")]);
     assert!(fault.contains("wss://host.example/<hidden>"), "{fault}");
     let fault = only_fault(&[("ETHEREUM_HOSTS", "hunter2 KEY")]);
@@ -317,7 +317,7 @@ fn a_fault_in_a_url_shows_no_key() {
 }
 
 #[test]
-fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
+fn ignored_variables_cause_a_note_and_official_ha_signing_is_rejected() {
     let environment = with(&[
         ("SEQ_POLLING_INTERVAL_MS", "32"),
         ("SYNC_MODE", "snapshot"),
@@ -343,7 +343,7 @@ fn what_would_be_ignored_is_said_and_what_contradicts_is_refused() {
 }
 
 #[test]
-fn timers_come_from_a_profile_and_may_be_set_in_its_place() {
+fn raft_timers_default_to_the_timer_profile_and_can_be_overridden() {
     let timers = |changes: &[(&str, &str)]| NodeConfig::load(&request(), &with(changes)).unwrap().cluster.timers;
     assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "multi-region")]), TimerProfile::MultiRegion.timers());
     assert_eq!(timers(&[("OLLIN_TIMER_PROFILE", "one-region")]), TimerProfile::OneRegion.timers());
@@ -360,14 +360,14 @@ fn timers_come_from_a_profile_and_may_be_set_in_its_place() {
 }
 
 #[test]
-fn equal_ports_and_missing_blob_sources_are_faults() {
+fn duplicate_ports_duplicate_l1_urls_and_missing_blob_sources_are_rejected() {
     assert!(only_fault(&[("AZTEC_ADMIN_PORT", "8080")]).ends_with("expected another port than rpc.port"));
     assert!(only_fault(&[("L1_CONSENSUS_HOST_URLS", "")]).contains("expected at least one source of blobs"));
     assert!(only_fault(&[("ETHEREUM_HOSTS", "http://a/,http://a")]).contains("each URL once"));
 }
 
 #[test]
-fn log_levels_become_filters_that_the_subscriber_takes() {
+fn log_level_settings_translate_to_valid_tracing_filters() {
     let cases = [
         ("info", "info"),
         ("silent", "off"),
@@ -403,7 +403,7 @@ fn no_two_settings_share_a_key_a_name_or_a_flag() {
 }
 
 #[test]
-fn the_guides_command_line_is_understood() {
+fn command_line_flags_from_the_official_guide_map_to_their_settings() {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
@@ -422,7 +422,7 @@ fn tempfile_directory(name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_beacon_key_goes_into_its_header_or_else_into_the_query() {
+fn a_beacon_api_key_is_sent_in_the_configured_header_or_else_in_the_query() {
     let environment = with(&[
         ("L1_CONSENSUS_HOST_URLS", "http://a.example,http://b.example,http://c.example"),
         ("L1_CONSENSUS_HOST_API_KEYS", "'','SECOND','THIRD'"),
@@ -453,7 +453,7 @@ fn a_replica_that_only_signs_runs_on_mainnet_without_keys_and_blobs() {
 }
 
 #[test]
-fn settings_with_which_no_official_node_could_be_served_are_refused() {
+fn invalid_network_and_port_settings_of_a_signing_only_replica_are_rejected() {
     let database = ("OLLIN_DATABASE_PORT", "5432");
     for (change, fault) in [
         (("NETWORK", "testnet"), "set L1_CHAIN_ID=11155111"),
@@ -469,7 +469,7 @@ fn settings_with_which_no_official_node_could_be_served_are_refused() {
 }
 
 #[test]
-fn sub_slots_must_fit_the_slot_and_a_checkpoint() {
+fn a_block_duration_that_gives_no_block_or_too_many_blocks_per_slot_is_rejected() {
     let schedule =
         ollin_protocol::schedule::Schedule { genesis_time: 0, slot_duration: 12, epoch_duration: 4, ethereum_slot_duration: 1 };
     let blocks = |duration| {
@@ -483,7 +483,7 @@ fn sub_slots_must_fit_the_slot_and_a_checkpoint() {
 }
 
 #[test]
-fn a_blocks_allocation_keeps_its_decimals() {
+fn the_block_allocation_multiplier_is_parsed_with_up_to_two_decimals() {
     const NAME: &str = "SEQ_PER_BLOCK_ALLOCATION_MULTIPLIER";
     let percent = |given| NodeConfig::load(&request(), &with(given)).unwrap().sequencer.block_allocation_percent;
     assert_eq!([percent(&[]), percent(&[(NAME, "1.55")]), percent(&[(NAME, "2")])], [120, 155, 200]);
@@ -493,7 +493,7 @@ fn a_blocks_allocation_keeps_its_decimals() {
 }
 
 #[test]
-fn no_p2p_setting_stops_a_replica_that_has_p2p_off() {
+fn invalid_p2p_settings_are_rejected_only_if_p2p_is_enabled() {
     for setting in [("P2P_IP", "0.0.0.0"), ("P2P_IP", "::"), ("P2P_IP", "node.example"), ("P2P_PORT", "tcp://10.96.0.7:40400")] {
         let config = NodeConfig::load(&request(), &with(&[setting])).unwrap();
         assert!(config.notes.iter().any(|note| note.contains(setting.0) && note.contains("p2p is off")), "{setting:?}");

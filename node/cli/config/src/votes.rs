@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_is_a_whole_number_with_an_optional_exponent() {
+    fn a_token_amount_parses_as_a_whole_number_with_an_optional_exponent() {
         let amounts = ["0", "2500", "25e2", "2.5E+3"].map(|text| token_amount(text).ok());
         assert_eq!(amounts, [0, 2500, 2500, 2500].map(Some));
         for text in ["", "e3", "-1", "0.5", "1.25e1", "1e-1", "1e39", "10 ether", "0x10"] {
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn one_bad_address_refuses_the_list() {
+    fn a_validator_list_with_a_malformed_entry_is_rejected() {
         let address = Address::repeat_byte(1);
         assert_eq!(validators(&format!("{address}, {address},")).ok(), Some([address].into()));
         assert!(validators(&format!("{address} {address}")).is_err());

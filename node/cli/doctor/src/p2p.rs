@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_ports_must_be_free_before_the_start_and_served_after_it() {
+    async fn doctor_expects_p2p_ports_to_be_free_before_start_and_bound_while_running() {
         let (address, joined) = (address(201), json!({"in_use": true, "peers": 2}));
         let settings = P2pCheckSettings { tcp: Some(address), udp: Some(address), external: Some(address), ..settings() };
         assert_eq!(diagnoses(&settings, None).await, []);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_udp_socket_takes_its_port_only_on_its_own_address() {
+    fn a_bound_udp_port_conflicts_with_the_wildcard_address_but_not_with_another_ip() {
         let _socket = UdpSocket::bind(address(202)).unwrap();
         assert!(is_udp_bound(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, address(202).port())).unwrap());
         assert!(!is_udp_bound(address(203)).unwrap());
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn knowing_nobody_is_a_warning_unless_the_replica_has_peers() {
+    async fn doctor_warns_of_missing_bootnodes_unless_the_replica_has_peers() {
         let (settings, with) =
             (P2pCheckSettings { bootnodes: 0, ..settings() }, |peers: u64| json!({"in_use": true, "peers": peers}));
         assert_eq!(diagnoses(&settings, None).await, [Diagnosis::NobodyToDial]);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_replica_that_runs_without_p2p_is_reported_once() {
+    async fn doctor_gives_one_diagnosis_for_a_replica_running_without_p2p() {
         let settings = P2pCheckSettings { tcp: Some(address(206)), ..settings() };
         assert_eq!(diagnoses(&settings, Some(&json!({"in_use": false}))).await, [Diagnosis::P2pNotServed]);
     }

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_is_valid_only_while_all_its_certificates_are() {
+    fn a_certificate_chain_is_valid_only_while_all_its_certificates_are_valid() {
         let chain = read(&(valid_in(2029, 4096) + &valid_in(2020, 2030))).unwrap();
         assert_eq!((chain.not_before, chain.not_after), (1_861_920_000, 1_893_456_000));
         assert_eq!([chain.fault_at(chain.not_before), chain.fault_at(chain.not_after)], [None, None]);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_a_readable_certificate_has_no_dates() {
+    fn a_file_without_a_readable_certificate_has_no_validity_period() {
         assert_eq!([read(""), read("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")], [None, None]);
     }
 }

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_may_be_a_name_or_an_address_of_either_version_with_or_without_a_port() {
+    fn a_host_argument_is_a_dns_name_or_ip_address_with_an_optional_port() {
         for (text, name, port) in [
             ("One.example", "one.example", 7000),
             ("10.0.0.1:7001", "10.0.0.1", 7001),

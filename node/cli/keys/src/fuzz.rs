@@ -8,7 +8,7 @@ use crate::mnemonic::Mnemonic;
 use crate::registration::Registration;
 
 #[test]
-fn a_mnemonic_is_taken_word_for_word_or_refused_without_its_words() {
+fn a_fuzzed_mnemonic_keeps_its_words_or_is_rejected_without_revealing_them() {
     Fuzz::new("mnemonic").seeds([format!("{}wrong", "zoo ".repeat(11)).into_bytes()]).dictionary(&["zoo ", "\n"]).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         match Mnemonic::parse(&text) {
@@ -19,7 +19,7 @@ fn a_mnemonic_is_taken_word_for_word_or_refused_without_its_words() {
 }
 
 #[test]
-fn a_bls_key_file_gives_its_own_key_or_none() {
+fn a_fuzzed_bls_key_file_never_decrypts_to_a_different_key() {
     let (password, key) = (Password::random(), BlsKey::from_bytes(&[7; 32]).unwrap());
     let file = password.bls_file(&key, 0).to_string();
     let open = |text: &str| decrypt_bls(text, &password.text, 2048).ok().map(|key| *key.to_bytes());
@@ -30,7 +30,7 @@ fn a_bls_key_file_gives_its_own_key_or_none() {
 }
 
 #[test]
-fn a_staker_output_is_taken_only_with_the_points_of_its_key() {
+fn a_fuzzed_staker_registration_is_accepted_only_with_unchanged_bls_points() {
     let key = BlsKey::from_bytes(&[7; 32]).unwrap();
     let file = serde_json::to_vec(&[Registration::of([0xab; 20].into(), &key)]).unwrap();
     Fuzz::new("staker-output").seeds([file]).max_input_bytes(4096).run(|bytes| {

@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_takes_its_share_of_the_checkpoint_and_no_more_than_is_left() {
+    fn a_blocks_transaction_limit_is_its_share_capped_by_the_remaining_checkpoint_budget() {
         assert_eq!(bounds(MAINNET, 0, 0, 4), (1, 22));
         assert_eq!(bounds(BlockPolicy { max_per_block: Some(30), ..MAINNET }, 0, 0, 4), (1, 30));
         assert_eq!(bounds(BlockPolicy { max_per_block: Some(100), ..MAINNET }, 3, 3, 4), (1, 69));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gas_limit_replaces_the_share_of_that_gas_only() {
+    fn an_l2_gas_limit_per_block_changes_only_the_l2_gas_budget() {
         let sub_slot = SubSlot { number: 0, count: 4, time: Duration::ZERO };
         let budget = |policy: BlockPolicy| policy.budget(&SlotClaims { blocks: Vec::new(), checkpoint: None }, sub_slot, 1_000);
         let (usual, limited) = (budget(MAINNET), budget(BlockPolicy { max_l2_gas_per_block: Some(900), ..MAINNET }));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn among_peers_a_block_takes_32_unless_a_limit_is_set_and_never_more_than_a_validator_would() {
+    fn transactions_per_block_default_to_32_and_are_capped_by_validator_limits() {
         let unbounded = BlockPolicy { max_per_checkpoint: None, ..MAINNET };
         assert_eq!(
             [unbounded.with_official_default(), MAINNET.with_official_default()].map(|policy| bounds(policy, 0, 0, 1).1),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_first_block_is_empty_and_at_the_last_moment_unless_none_are_asked_for() {
+    fn only_a_first_block_may_be_empty_and_only_in_the_last_sub_slot_unless_the_minimum_is_zero() {
         assert_eq!([2, 3].map(|number| bounds(MAINNET, 0, number, 4).0), [1, 0]);
         assert_eq!(bounds(BlockPolicy { builds_if_empty: false, ..MAINNET }, 0, 3, 4).0, 1);
         assert_eq!([0, 1].map(|blocks| bounds(BlockPolicy { min_transactions: 0, ..MAINNET }, blocks, 1, 4).0), [0, 1]);

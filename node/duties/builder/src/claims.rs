@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_bound_is_adopted_and_what_may_be_bound_is_asked_for_again() {
+    fn committed_claims_take_precedence_over_a_pending_claim_which_is_otherwise_retried() {
         let [others, own] = [1, 2].map(|coinbase| SlotClaims::single(drafted(coinbase).checkpoint));
         assert_ne!(own, others, "two proposals, each with a root of its own");
         let asked = PendingClaim { bound_blocks: 0, claims: own.clone() };
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_whose_claim_is_unknown_is_asked_for_until_the_log_has_moved_on() {
+    fn a_pending_block_claim_is_retried_until_the_log_has_later_claims() {
         let whole = several(1, 3);
         let first = |count: usize| bound(&whole.blocks[..count], None).unwrap();
         let asked = PendingClaim { bound_blocks: 1, claims: first(2) };
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_checkpoint_has_its_own_blocks_and_no_later_one() {
+    fn claims_read_from_the_log_omit_blocks_after_the_checkpoint_and_require_payloads() {
         let (long, short) = (several(1, 3), several(1, 2));
         assert_eq!(bound(&long.blocks, long.checkpoint.as_ref()).as_ref(), Some(&long));
         assert_eq!(bound(&long.blocks, short.checkpoint.as_ref()), Some(short));

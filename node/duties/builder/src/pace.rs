@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_begun_from_the_start_of_its_sub_slot_until_two_seconds_are_left() {
+    fn a_block_may_start_from_the_beginning_of_its_sub_slot_until_two_seconds_remain() {
         let at = |ms, first_free| pace(&mainnet(Some(6)), Duration::from_millis(ms), first_free);
         assert_eq!([at(0, 0), at(4_000, 0), at(5_001, 0)], [build(0, 4, 2_000), build(0, 4, 1_000), Pace::Wait]);
         assert_eq!([at(100, 1), at(6_999, 1), at(7_000, 1)], [Pace::Wait, Pace::Wait, build(1, 4, 2_000)]);
@@ -100,14 +100,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_without_sub_slots_has_one_block_whenever_it_is_begun() {
+    fn a_slot_without_sub_slots_builds_one_block_even_after_a_late_start() {
         let at = |seconds, first_free| pace(&mainnet(None), Duration::from_secs(seconds), first_free);
         assert_eq!([at(0, 0), at(25, 0), at(0, 1)], [build(0, 1, 1_000), build(0, 1, 1_000), Pace::Over]);
         assert_eq!(start_deadline(&mainnet(None)), Duration::from_secs(26));
     }
 
     #[test]
-    fn an_idle_slot_has_seconds_to_begin_in_once_its_last_sub_slot_has_come() {
+    fn the_slot_start_deadline_leaves_time_to_start_in_the_last_sub_slot() {
         for block_s in 1..=15 {
             let timetable = mainnet(Some(block_s));
             let is_last = |at: &Duration| matches!(pace(&timetable, *at, 0), Pace::Build(sub_slot) if sub_slot.is_last());

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_forgotten_by_age_and_by_number() {
+    fn an_expiring_set_evicts_entries_by_age_and_by_capacity() {
         let mut recent = ExpiringSet::default();
         for (member, slot) in [(0, 5), (1, 5), (0, 6)] {
             recent.advance(Slot::new(slot), 4);

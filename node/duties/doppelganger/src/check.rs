@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_import_accounts_for_what_its_cluster_signed_and_for_nothing_else() {
+    fn imported_history_covers_matching_and_older_signatures_of_its_attesters_only() {
         let [ours, other] = [1, 2].map(Address::repeat_byte);
         let [root, another] = [3, 4].map(|byte| SigningRoot::new(B256::repeat_byte(byte)));
         let duty = Duty { slot: Slot::new(20), kind: DutyKind::Attestation, attester: ours };
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_silence_of_endpoints_that_have_pruned_their_logs_is_not_believed() {
+    fn the_doppelganger_check_fails_if_l1_logs_are_incomplete() {
         let is_created = |is_partial| {
             check_l1_attestations(FoundEvents { events: Vec::new(), is_partial }, &SigningHistory::Unknown, 128).is_ok()
         };
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn every_chain_but_the_development_one_is_listened_to() {
+    fn the_doppelganger_check_scans_a_minimum_of_slots_except_on_the_development_chain() {
         assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, None), 0);
         assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, Some(16)), 16, "it can be asked for");
         for chain_id in [1, 11_155_111] {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_line_accounts_for_nothing_above_it() {
+    fn an_l1_attestation_after_the_stop_line_fails_the_doppelganger_check() {
         let refusal = |slot| {
             let (root, l1_block) = (SigningRoot::new(B256::ZERO), L1BlockNumber::new(1));
             let events = vec![ObservedAttestation {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn off_the_development_chain_a_drop_in_attester_needs_an_import_a_file_or_the_operators_word() {
+    fn a_drop_in_attester_on_mainnet_needs_a_signing_history_or_an_operator_override() {
         for (chain_id, usage, before, word, refusal) in [
             (1, Usage::DropIn, SigningHistory::Unknown, AT_WORK, Some(UNHEARD)),
             (1, Usage::DropIn, SigningHistory::Unknown, "all", Some("accept")),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_was_heard_by_gossip_is_at_work_unless_it_was_handed_over_after_that() {
+    fn a_recent_gossiped_signature_after_the_stop_line_fails_the_doppelganger_check() {
         let attester = Address::repeat_byte(1);
         let binding =
             &Binding { chain_id: DEVELOPMENT_CHAIN, rollup: Address::ZERO, attesters: [(attester, Usage::Native)].into() };

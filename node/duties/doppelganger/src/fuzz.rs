@@ -19,7 +19,7 @@ fn roots(found: &[SeenSignature]) -> BTreeMap<Duty, SigningRoot> {
 }
 
 #[test]
-fn no_change_to_a_published_checkpoint_makes_other_evidence_of_it() {
+fn fuzzed_propose_calldata_never_yields_evidence_of_an_unsigned_duty() {
     let calls = calldata().map(|call| RawProposeCall::decode(&call).unwrap());
     let ours: BTreeSet<Address> = calls.iter().flat_map(|call| call.signers.iter().copied()).collect();
     let signed: BTreeMap<Duty, SigningRoot> = calls.iter().flat_map(|call| roots(&of_attesters(call, SEEN, &ours))).collect();
@@ -32,7 +32,7 @@ fn no_change_to_a_published_checkpoint_makes_other_evidence_of_it() {
 }
 
 #[test]
-fn no_change_to_a_counted_vote_makes_other_evidence_of_it() {
+fn fuzzed_vote_calldata_never_yields_evidence_of_an_unsigned_vote() {
     let votes = votes();
     // Compare by digest instead of by duty, because two of the sample votes share a slot.
     let signed: BTreeSet<B256> = votes.iter().map(|(_, vote)| vote.digest).collect();

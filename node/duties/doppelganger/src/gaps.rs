@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_that_stays_keeps_no_other_from_being_closed() {
+    fn unscanned_l1_ranges_are_retried_in_rotation_so_that_none_blocks_the_others() {
         let (mut gaps, start) = (Gaps::default(), Instant::now());
         for (from, to) in [(1, 1_000), (1_001, 1_010), (1_002, 1_011)] {
             gaps.note(L1BlockNumber::new(from), L1BlockNumber::new(to), start);

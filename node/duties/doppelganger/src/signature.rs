@@ -83,7 +83,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn every_attestation_and_the_proposers_bundle_are_found_and_nobody_elses() {
+    fn a_propose_call_yields_attestation_and_bundle_signatures_of_our_attesters_only() {
         for call in calls() {
             let all = kinds(&call, &call.signers);
             let attested = all.iter().filter(|(_, kind)| *kind == DutyKind::Attestation).count();
@@ -98,7 +98,7 @@ pub(super) mod tests {
     /// Checks that an old bundle of ours is not taken as evidence when someone copies it into a `propose` call for another slot.
     /// The rollup would accept that call if we are that slot's proposer too, although we signed nothing in that slot.
     #[test]
-    fn an_old_bundle_in_a_new_call_proves_nothing() {
+    fn signatures_replayed_in_another_slots_propose_call_are_not_doppelganger_evidence() {
         let [old, new] = calls();
         assert_ne!(old.args.header.slot, new.args.header.slot);
         let replayed = ProposeCall { args: new.args, ..old.clone() };
@@ -106,7 +106,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_changed_payload_or_attestation_loses_its_signer() {
+    fn a_tampered_payload_or_attestation_is_not_attributed_to_the_original_signer() {
         let [call, _] = calls();
         let mut changed = call.clone();
         changed.args.fee_asset_price_modifier += 1;

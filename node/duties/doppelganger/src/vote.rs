@@ -134,7 +134,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_vote_of_ours_is_found_alone_and_in_a_bundle_and_nobody_elses() {
+    fn only_our_attesters_votes_are_detected_in_direct_and_multicall_transactions() {
         for (kind, vote) in votes() {
             let duty = Duty { slot: vote.ballot().slot, kind, attester: vote.signer };
             for transaction in [vote.alone(), vote.bundled()] {
@@ -145,7 +145,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_vote_that_was_signed_for_another_slot_contract_or_chain_proves_nothing() {
+    fn a_vote_for_another_slot_contract_or_chain_is_not_doppelganger_evidence() {
         for (_, vote) in votes() {
             let ballot = vote.ballot();
             let elsewhere = Address::repeat_byte(7);

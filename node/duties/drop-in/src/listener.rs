@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn strangers_crowd_out_the_oldest_stranger_and_take_no_place_of_a_node() {
+    async fn excess_pending_logins_evict_the_oldest_and_use_no_connection_permits() {
         let (listener, client) = (PortListener::new(None), IpAddr::from([192, 0, 2, 1]));
         let mut guests: Vec<_> = (0..=listener.max_pending_logins).map(|_| listener.issue_login_permit(client)).collect();
         let mut must_go = |number: usize| guests[number].run_step(std::future::pending::<()>()).now_or_never().is_some();

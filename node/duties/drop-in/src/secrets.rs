@@ -237,7 +237,7 @@ mod tests {
     const NEW: &str = "fedcba9876543210fedcba9876543210_-";
 
     #[test]
-    fn a_secret_is_replaced_while_the_ports_run_and_a_broken_file_changes_nothing() {
+    fn reloading_the_secrets_file_replaces_secrets_unless_the_file_is_invalid() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let write = |text: String| std::fs::write(file.path(), text).unwrap();
         write(format!("\u{feff}# nodes\r\n\r\nnode-1\t{OLD} # first\r\n"));
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_names_no_node_revokes_all_secrets_at_its_second_read_unless_it_has_no_bytes() {
+    fn a_nonempty_secrets_file_without_entries_revokes_all_secrets_on_the_second_read() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let (listed, commented) = (format!("node-1 {OLD}\n"), format!("# node-1 {OLD}\n"));
         std::fs::write(file.path(), &listed).unwrap();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signer_token_is_what_sha256sum_prints_and_is_not_a_secret() {
+    fn a_signer_token_is_a_sha256_hash_and_not_interchangeable_with_its_secret() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("node-1 {OLD}")).unwrap();
         let (secrets, token) = (Secrets::open(file.path(), 1).unwrap(), signer_token(OLD));
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_names_line_and_rule_and_no_word_of_the_file() {
+    fn a_secrets_file_error_gives_the_line_and_rule_but_not_the_secret() {
         let faults = [
             (OLD.to_owned(), "line 1: expected"),
             (format!("{OLD} node-1"), "line 1: a secret"),

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_counts_as_shared_while_it_states_two_ids_within_ten_minutes() {
+    fn a_login_counts_as_shared_if_two_node_ids_use_it_within_ten_minutes() {
         let (mut ids, start) = (StatedIds::default(), Instant::now());
         let mut shared_after = |login: &str, id: &str, seconds| {
             let now = start + Duration::from_secs(seconds);

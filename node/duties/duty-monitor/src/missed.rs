@@ -465,7 +465,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_slot_is_judged_once_and_a_long_absence_by_the_epoch() {
+    fn each_slot_is_evaluated_once_and_old_slots_are_batched_by_epoch() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let (current, alone_from) = (Slot::new(10_000), Slot::new(10_000 - RECENT_SLOTS));
         let (mut next, mut steps, mut alone) = (Slot::new(1_007), 0, 0);

@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_in_which_nothing_is_owed_neither_extends_nor_ends_a_streak() {
+    fn a_slot_without_duties_neither_extends_nor_ends_a_miss_streak() {
         let (missed, free) = (SlotTally::missed_proposal(MissReason::NotMined), SlotTally::default());
         assert_eq!(warning_after(&[missed, free, free, missed, free]), None);
         assert!(warning_after(&[missed, free, missed, free, missed, free]).is_some());
     }
 
     #[test]
-    fn a_slot_counts_once_and_working_attesters_do_not_hide_one_that_fails() {
+    fn a_miss_streak_counts_each_slot_once_even_if_only_one_attester_misses() {
         let attested =
             |done, missed| SlotTally { attestations: DutyCount { done, missed, reason: Some(MissReason::Failover) }, ..DONE };
         assert_eq!(warning_after(&[attested(0, 48)]), None);

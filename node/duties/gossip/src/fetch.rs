@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lanes_ask_different_peers_and_in_time_all_of_them() {
+    fn concurrent_fetches_ask_distinct_peers_and_eventually_every_peer() {
         for count in 1..12 {
             let peers: Vec<PeerId> = (0..count).map(|_| PeerId::random()).collect();
             for delivered_by in [None, Some(peers[0]), Some(PeerId::random())] {

@@ -232,7 +232,7 @@ mod tests {
     use crate::sample::{PROPOSER, attestation, block, recovered, terms};
 
     #[test]
-    fn a_new_process_gets_the_whole_board_and_a_known_one_only_what_was_heard_here() {
+    fn messages_received_from_the_mirror_are_mirrored_again_only_in_a_full_resend() {
         let mut board = Board::default();
         for (attester, source) in
             [(2, MessageSource::Outlet), (3, MessageSource::Mirror), (4, MessageSource::Peer(PeerId::random()))]
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn no_batch_exceeds_its_size_and_no_message_stops_the_feed() {
+    fn mirror_batches_respect_the_size_limit_and_skip_oversized_messages() {
         let mut board = Board::default();
         for (index, transactions) in [(0, 20_000), (1, 20_000), (2, 40_000), (3, 1)] {
             board.post(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_batches_are_refused_or_read_as_they_are_written() {
+    fn a_fuzzed_mirror_batch_is_rejected_or_survives_encoding_and_decoding() {
         let batch = MirrorBatch {
             messages: vec![(GossipTopic::BlockProposal, Bytes::from_static(b"block"))],
             publish: Some(TxHash::default()),

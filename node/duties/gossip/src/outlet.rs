@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_leaves_from_half_a_second_after_the_build_start_until_the_end_of_its_slot() {
+    fn gossip_is_sent_from_500_ms_after_the_build_start_until_the_slot_ends() {
         let schedule = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
         let at = |ms| send_time(&schedule.window(Slot::new(1)), Duration::from_millis(ms));
         assert_eq!(at(60_010), SendTime::After(Duration::from_millis(490)), "a peer whose clock is behind would reject it");

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_block_is_served_by_its_indices_and_an_unknown_one_by_explicit_hashes() {
+    fn transactions_are_served_by_index_for_a_known_block_and_by_hash_otherwise() {
         assert_eq!(answer(Some(5), &[], &[false, true, true, false, true]), success(99, [2, 4], 5));
         assert_eq!(answer(Some(2), &[], &[true; 9]), success(99, [0], 2), "bits beyond the block ask for nothing");
         assert_eq!(answer(None, &[3, 8], &[true; 2]), success(0, [8], 0));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_sixteen_transactions_at_most() {
+    fn a_response_to_a_peer_has_at_most_16_transactions() {
         assert_eq!(answer(Some(100), &[], &[true; 100]), success(99, (0..32).step_by(2), 100));
     }
 }

@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proposed_block_counts_as_known_elsewhere_two_seconds_after_it_was_shown() {
+    fn a_proposed_block_is_assumed_executed_by_peers_after_two_seconds() {
         let (mut shown, start) = (ProposedBlockTimes::default(), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let tips = |on_l1, proposed| {

@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_is_remembered_until_a_retry_succeeds_or_newer_failures_displace_it() {
+    fn a_signing_failure_is_kept_until_a_retry_succeeds_or_newer_failures_evict_it() {
         let duty = |slot| Duty { slot: Slot::new(slot), kind: DutyKind::Attestation, attester: Address::ZERO };
         let (failed, error) = (FailedSignatures::default(), SignError::NoKey { address: Address::ZERO });
         for slot in 0..=MAX_FAILED_DUTIES as u64 {

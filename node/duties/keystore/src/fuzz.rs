@@ -12,7 +12,7 @@ use crate::remote::read;
 /// Checks that a remote signer's response is accepted only if it contains exactly the expected signature. No other response can
 /// be valid, because L1 accepts only one encoding of a signature, and the fuzzer does not have the key.
 #[test]
-fn an_answer_is_taken_only_for_the_signature_that_was_asked_for() {
+fn a_fuzzed_remote_signer_response_verifies_only_with_the_expected_signature() {
     let key = Key::from_bytes(&[7; 32]).unwrap();
     let root = SigningRoot::new(B256::repeat_byte(3));
     let signature = key.sign(&root).unwrap();

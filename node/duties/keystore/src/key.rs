@@ -75,7 +75,7 @@ mod tests {
     const SECRET: [u8; 32] = hex!("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80");
 
     #[test]
-    fn signing_is_deterministic_low_and_recoverable() {
+    fn signatures_are_deterministic_and_recover_to_the_keys_address() {
         let key = Key::from_bytes(&SECRET).unwrap();
         assert_eq!(key.address(), address!("f39Fd6e51aad88F6F4ce6aB8827279cffFb92266"));
         for byte in 0..64 {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_and_the_order_are_no_keys_and_debug_shows_none() {
+    fn out_of_range_private_keys_are_rejected_and_debug_shows_only_the_address() {
         assert!(Key::from_bytes(&[0; 32]).is_none() && Key::from_bytes(&[0xff; 32]).is_none());
         let shown = format!("{:?}", Key::from_bytes(&SECRET).unwrap());
         assert_eq!(shown, "Key(0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266)");

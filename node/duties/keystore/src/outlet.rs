@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_that_was_moved_away_goes_on_in_a_new_file() {
+    fn the_outlet_record_reopens_after_rotation_and_recovers_from_a_failed_write() {
         let place = tempfile::tempdir().unwrap();
         let (path, moved) = (place.path().join("outlets.jsonl"), place.path().join("outlets.jsonl.1"));
         let record = OutletRecord::open(&path).unwrap();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_was_cut_off_is_marked_and_not_continued() {
+    fn a_truncated_outlet_record_line_is_followed_by_a_blank_line_on_reopening() {
         let place = tempfile::tempdir().unwrap();
         let path = place.path().join("outlets.jsonl");
         fs::write(&path, "1\n{\"time").unwrap();

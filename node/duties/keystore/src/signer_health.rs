@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_signer_that_is_silent_or_lacks_a_key_is_known_before_it_is_needed() {
+    async fn two_polls_detect_a_remote_signer_that_is_unreachable_or_lacks_a_key() {
         let [held, missing, silent] = [1, 2, 3].map(Address::repeat_byte);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

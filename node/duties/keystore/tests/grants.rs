@@ -185,7 +185,7 @@ fn attempt(content: AttemptContent, wei: u128) -> AttemptRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_grant_becomes_one_signature_however_often_it_is_given() {
+async fn a_repeated_grant_gives_the_same_signature_and_an_outlet_record_line_each_time() {
     let world = KeystoreFixture::created().await;
     let payload = attestation();
     let first = world.sign(world.claim(ATTESTER, &payload, DutyKind::Attestation).await).await.unwrap();
@@ -211,7 +211,7 @@ async fn a_grant_becomes_one_signature_however_often_it_is_given() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place() {
+async fn batch_signing_matches_individual_signing_and_keeps_the_order() {
     let world = KeystoreFixture::created().await;
     let duty = |slot, attester| Duty { attester, slot: Slot::new(slot), kind: DutyKind::Attestation };
     // Use enough duties to need several signing threads. Every seventh slot has an attester whose key is missing.
@@ -239,7 +239,7 @@ async fn a_batch_gives_each_grant_the_signature_that_it_has_alone_in_its_place()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_recorded_attempt_becomes_the_same_bytes_when_it_is_given_again() {
+async fn a_reissued_attempt_is_signed_to_the_same_transaction() {
     let world = KeystoreFixture::created().await;
     let signed = world.sign(world.claim(ATTESTER, &bundle(), DutyKind::AttestationsAndSigners).await).await.unwrap();
     let content = AttemptContent::Bundle { duty: signed.duty };
@@ -269,7 +269,7 @@ fn signal(chain_id: u64, instance: Address) -> DutyPayload {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_vote_of_each_round_is_signed_over_its_typed_data() {
+async fn governance_and_slashing_votes_are_signed_over_their_eip712_digest() {
     let world = KeystoreFixture::created().await;
     let vote = SlashingVote { chain_id: CHAIN, verifying_contract: Address::repeat_byte(2), votes: vec![1], slot: SLOT };
     let votes = [(signal(CHAIN, ROLLUP), DutyKind::GovernanceVote), (DutyPayload::SlashingVote(vote), DutyKind::SlashingVote)];
@@ -296,7 +296,7 @@ async fn a_vote_of_another_chain_or_rollup_is_not_signed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_signed_or_recorded_does_not_leave() {
+async fn signing_fails_if_the_key_is_missing_or_the_outlet_record_cannot_be_written() {
     let world = KeystoreFixture::created().await;
     let refused = world.sign(world.claim(STRANGER, &attestation(), DutyKind::Attestation).await).await;
     assert!(matches!(refused, Err(SignError::NoKey { address: STRANGER })));
@@ -319,7 +319,7 @@ async fn what_cannot_be_signed_or_recorded_does_not_leave() {
 /// Checks safety rule R18. Two keystores return the same signature for a duty, although their remote signer signs differently
 /// each time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_ever_after() {
+async fn all_keystores_return_the_first_recorded_signature_of_a_nondeterministic_remote_signer() {
     let world = KeystoreFixture::created().await;
     let signer = VaryingSigner::start(KEY_0).await;
     let (one, other) = (world.with_signer(&signer.url), world.with_signer(&signer.url));
@@ -342,7 +342,7 @@ async fn a_remote_signers_signature_leaves_as_it_is_recorded_and_is_the_same_eve
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_remote_signer_gets_wrong_is_neither_used_nor_recorded() {
+async fn a_remote_signature_by_the_wrong_key_is_neither_returned_nor_recorded() {
     let world = KeystoreFixture::created().await;
     let payload = attestation();
     let grant = async || world.claim(ATTESTER, &payload, DutyKind::Attestation).await;
@@ -370,7 +370,7 @@ async fn a_remote_signer_signs_votes_from_their_typed_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
+async fn a_request_to_an_unresponsive_remote_signer_times_out_with_a_transient_error() {
     let world = KeystoreFixture::created().await;
     // The kernel accepts connections to this listener, but no response is ever sent.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -384,7 +384,7 @@ async fn a_remote_signer_is_not_waited_for_beyond_the_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_remote_signer_gets_an_official_nodes_typed_data_and_only_a_signature_of_the_permitted_root_is_taken() {
+async fn a_remote_signature_of_typed_data_is_accepted_only_for_the_granted_root() {
     let (world, signer, attester) = (KeystoreFixture::created().await, VaryingSigner::start(KEY_1).await, PUBLISHER);
     let log = world.log.drop_in();
     world.log.upgrade().await.unwrap();

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn leadership_does_not_go_to_a_replica_that_would_hand_it_straight_back() {
+    fn leadership_transfer_picks_the_fittest_replica_and_refuses_unable_or_draining_ones() {
         assert_eq!(choice(Fit, [Degraded, Fit]), Ok(2));
         assert_eq!(choice(Fit, [Unable, Degraded]), Ok(3));
         for others in [[Unable, Unable], [Draining, Unable], [Draining, Draining]] {
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_cannot_lead_may_hand_over_to_anybody() {
+    fn an_unable_or_draining_leader_may_transfer_leadership_to_an_unfit_replica() {
         assert_eq!(choice(Unable, [Unable, Unable]), Ok(2));
         assert_eq!(choice(Draining, [Draining, Unable]), Ok(2));
     }

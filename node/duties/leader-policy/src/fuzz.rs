@@ -8,7 +8,7 @@ use crate::reports::REPORT_SERVICE;
 use crate::request::{LeaderChangeRequest, LeaderChangeResponse, REQUEST_SERVICE};
 
 #[test]
-fn messages_have_the_bytes_of_the_first_release_and_any_report_can_be_judged() {
+fn leader_policy_messages_keep_their_encoding_and_fuzzed_reports_cause_no_panic() {
     let report = REPORT_SERVICE.encode(&HealthReport {
         can_grant: true,
         l1_head: Some(5),

@@ -58,7 +58,7 @@ mod tests {
     const SLOT: Option<Slot> = Some(Slot::new(7));
 
     #[test]
-    fn a_failover_is_told_from_the_last_look_at_the_old_leader() {
+    fn the_failover_gap_is_measured_from_the_last_observation_of_the_old_leader() {
         let mut seen = LeaderHistory::default();
         seen.note(1_000, SLOT, Some(replica(1)), 4);
         seen.note(1_250, SLOT, Some(replica(1)), 4);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_elected_again_is_no_failover() {
+    fn reelection_of_the_same_leader_is_not_recorded_as_a_failover() {
         let mut seen = LeaderHistory::default();
         for (term, leader) in [(4, Some(replica(2))), (5, None), (5, Some(replica(2)))] {
             seen.note(1_000, SLOT, leader, term);
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_slots_that_are_shown_are_kept() {
+    fn leader_history_keeps_only_recent_slots() {
         let mut seen = LeaderHistory::default();
         for slot in 0..100 {
             seen.note(slot, Some(Slot::new(slot)), Some(replica(1)), 1);

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_is_in_the_way_from_the_claim_of_its_checkpoint_to_its_recorded_attempt() {
+    fn leadership_transfer_is_unsafe_from_checkpoint_claim_to_l1_attempt_except_during_collection() {
         let facts = |claimed, attempted, landed| SlotMilestones { claimed, collecting: false, attempted, landed };
         assert!(safe(facts(false, false, false)), "before a block, or between two");
         assert!(!safe(facts(true, false, false)));

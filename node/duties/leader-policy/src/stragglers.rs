@@ -89,13 +89,13 @@ mod tests {
     }
 
     #[test]
-    fn a_member_straggles_if_it_stores_nothing_and_not_if_it_is_always_one_entry_behind() {
+    fn a_member_is_a_straggler_if_its_log_stalls_but_not_if_it_trails_by_one_entry() {
         assert_eq!(lasting(storing(9), storing(9)), [(NAME, StragglerProblem::Lacks(LogIndex::new(10)))]);
         assert_eq!(lasting(storing(9), storing(19)), []);
     }
 
     #[test]
-    fn a_member_that_is_heard_and_not_reached_straggles_with_the_whole_log_too() {
+    fn a_member_with_only_one_way_connectivity_is_a_straggler_even_with_a_full_log() {
         let deaf = MemberView { last_answer: None, ..storing(20) };
         assert_eq!(lasting(deaf.clone(), deaf.clone()), [(NAME, StragglerProblem::Unreachable)]);
         assert_eq!(lasting(deaf.clone(), MemberView { last_heard: Some(REPORT_DELAY), ..deaf }), [], "it is down");

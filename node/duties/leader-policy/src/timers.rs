@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn each_profile_fits_what_it_is_for_and_not_more() {
+    fn each_timer_profile_accepts_latencies_only_up_to_its_limits() {
         let (one, multi) = (TimerProfile::OneRegion.timers(), TimerProfile::MultiRegion.timers());
         assert_eq!(measured(10, 20).conflicts(&one), vec![]);
         assert_eq!(measured(30, 160).conflicts(&multi), vec![]);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_far_member_keeps_nobody_from_starting_who_has_a_quorum_without_it() {
+    fn a_slow_member_does_not_block_startup_if_a_fast_quorum_exists() {
         let one = TimerProfile::OneRegion.timers();
         let voters = |ids: &[u64]| ids.iter().copied().map(ReplicaId::new).collect();
         assert_eq!(measured(10, 90).blocking_conflicts(&one, &voters(&[2, 3])), vec![]);
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_of_several_measurements_counts() {
+    fn repeated_latency_measurements_keep_the_fastest_values() {
         let mut best = MeasuredLatency::default();
         best.keep_fastest(measured(60, 30));
         best.keep_fastest(measured(5, 90));
@@ -173,12 +173,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_fits() {
+    fn missing_latency_measurements_cause_no_timer_conflict() {
         assert_eq!(MeasuredLatency::default().conflicts(&TimerProfile::OneRegion.timers()), vec![]);
     }
 
     #[test]
-    fn a_misfit_names_what_was_measured_and_what_is_expected() {
+    fn a_timer_conflict_message_states_the_measured_and_the_allowed_latency() {
         let misfits = measured(1, 70).conflicts(&TimerProfile::OneRegion.timers());
         assert_eq!(
             misfits[0].to_string(),
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn profiles_are_found_by_name() {
+    fn timer_profiles_are_looked_up_by_exact_name() {
         assert_eq!(TimerProfile::named("multi-region"), Some(TimerProfile::MultiRegion));
         assert_eq!(TimerProfile::named("one region"), None);
     }

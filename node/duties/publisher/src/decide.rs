@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sent_before_it_was_recorded() {
+    fn an_attempt_is_recorded_before_it_is_sent() {
         assert_eq!(decide(&facts(&[])), PublishAction::Record);
         assert_eq!(decide(&facts(&[attempt(9, 0)])), PublishAction::Send);
     }
@@ -201,14 +201,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_replaces_votes_that_were_sent_alone_and_they_use_up_none_of_its_attempts() {
+    fn a_bundle_replaces_a_votes_only_attempt_which_does_not_count_toward_the_attempt_limit() {
         assert_eq!(decide(&PublishFacts { sent_at: Some(1000), ..facts(&[votes_alone(9)]) }), PublishAction::Record);
         let open = [votes_alone(9), attempt(9, 1)];
         assert_eq!(decide(&PublishFacts { sent_at: Some(900), max_attempts: 2, ..facts(&open) }), PublishAction::Record);
     }
 
     #[test]
-    fn votes_alone_never_replace_their_slots_bundle_and_are_never_raised() {
+    fn a_votes_only_attempt_never_replaces_its_slots_bundle_and_is_never_fee_bumped() {
         let for_votes = |open: &[RecordedAttempt], sent_at| decide(&PublishFacts { has_bundle: false, sent_at, ..facts(open) });
         assert_eq!(for_votes(&[attempt(9, 0)], None), PublishAction::Wait);
         assert_eq!(for_votes(&[attempt(9, 0)], Some(900)), PublishAction::Wait);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_block_after_next_is_the_first_that_could_take_what_was_sent_late() {
+    fn the_stall_timer_starts_one_block_later_for_an_attempt_sent_late_in_an_l1_slot() {
         let since = |now| waits_since(1_200, now, 12);
         assert_eq!([since(1_190), since(1_200), since(1_207), since(1_208), since(1_300)], [1_200, 1_200, 1_200, 1_212, 1_296]);
     }
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn behind_a_gap_nothing_is_begun_and_what_was_begun_is_sent() {
+    fn a_nonce_gap_is_closed_first_unless_the_slot_already_has_a_recorded_attempt() {
         let behind = |open: &[RecordedAttempt]| decide(&PublishFacts { behind_gap: true, ..facts(open) });
         assert_eq!(behind(&[]), PublishAction::CloseGap);
         assert_eq!(behind(&[attempt(8, 0)]), PublishAction::CloseGap);
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_of_a_past_slot_is_never_started() {
+    fn an_attempt_is_not_sent_after_the_last_l1_block_of_its_slot() {
         let one = [attempt(9, 0)];
         assert_eq!(decide(&PublishFacts { head_time: 1011, ..facts(&one) }), PublishAction::SlotOver);
         assert_eq!(decide(&PublishFacts { now: 1012, ..facts(&one) }), PublishAction::SlotOver);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sent_before_the_next_l1_block_is_in_the_slot() {
+    fn publishing_waits_until_the_next_l1_block_falls_within_the_slot() {
         assert_eq!(decide(&PublishFacts { head_time: 998, ..facts(&[]) }), PublishAction::Wait);
     }
 

@@ -174,7 +174,7 @@ mod tests {
     const MARKET: L1GasPrices = L1GasPrices { base_fee_wei: 100, blob_base_fee_wei: 3, priority_fee_wei: 10 };
 
     #[test]
-    fn nothing_is_offered_that_clients_refuse_as_too_dear() {
+    fn gas_fees_are_limited_by_the_total_transaction_fee_cap() {
         let at = |gwei| next_fees_for(10_000_000, &L1GasPrices { base_fee_wei: gwei * GWEI, ..MARKET }, &[], &FeeCaps::default());
         assert_eq!(at(80).unwrap().max_fee_per_gas, 100 * GWEI);
         assert!(at(101).unwrap_err().to_string().ends_with("OLLIN_L1_TX_FEE_CAP allows 100"));
@@ -182,13 +182,13 @@ mod tests {
     }
 
     #[test]
-    fn a_first_attempt_follows_the_market() {
+    fn the_fees_of_a_first_attempt_derive_from_current_l1_gas_prices() {
         let fees = next_fees(&MARKET, &[], &FeeCaps::default()).unwrap();
         assert_eq!(fees, Fees { max_priority_fee_per_gas: 12, max_fee_per_gas: 212, max_fee_per_blob_gas: 6 });
     }
 
     #[test]
-    fn each_fee_is_twice_every_earlier_one_sent_or_not() {
+    fn replacement_fees_are_double_the_highest_fees_of_earlier_attempts() {
         let earlier = [
             Fees { max_priority_fee_per_gas: 50, max_fee_per_gas: 400, max_fee_per_blob_gas: 6 },
             Fees { max_priority_fee_per_gas: 20, max_fee_per_gas: 900, max_fee_per_blob_gas: 40 },
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_market_that_rose_fourfold_is_met_by_one_bump() {
+    fn one_fee_bump_covers_a_fourfold_rise_in_the_base_fee() {
         let first = next_fees(&MARKET, &[], &FeeCaps::default()).unwrap();
         let risen = L1GasPrices { base_fee_wei: 400, ..MARKET };
         assert!(first.max_fee_per_gas < 400);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tip_that_lost_slots_have_doubled_out_of_proportion_is_told() {
+    fn a_repeatedly_doubled_priority_fee_is_detected_as_far_above_the_market() {
         let mut fees = vec![next_fees(&MARKET, &[], &FeeCaps::default()).unwrap()];
         while !MARKET.is_far_below(fees.last().unwrap()) {
             fees.push(next_fees(&MARKET, &fees, &FeeCaps::default()).unwrap());
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_price_below_the_cap_is_paid_though_twice_the_price_is_above_it() {
+    fn fee_headroom_is_clipped_to_the_cap_but_a_price_above_the_cap_is_refused() {
         let dear = L1GasPrices { base_fee_wei: 1_500 * GWEI, blob_base_fee_wei: 1_600 * GWEI, priority_fee_wei: 10 };
         let fees = next_fees(&dear, &[], &FeeCaps::default()).unwrap();
         assert_eq!((fees.max_fee_per_gas, fees.max_fee_per_blob_gas), (2_000 * GWEI, 3_000 * GWEI));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_that_can_pay_todays_price_need_not_hold_what_is_added_in_case_it_rises() {
+    fn fee_headroom_shrinks_to_fit_the_publishers_balance() {
         let (gas, gas_per_blob) = (1_000, 100);
         let cost = |fees: Fees| fees.max_fee_per_gas * 1_000 + fees.max_fee_per_blob_gas * 100;
         let needed = cost(next_fees(&MARKET, &[], &FeeCaps::default()).unwrap());
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn twice_an_earlier_fee_above_the_cap_is_refused_and_never_clipped() {
+    fn a_replacement_fee_above_the_cap_is_refused_rather_than_clipped() {
         let earlier = [Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: 1_500 * GWEI, max_fee_per_blob_gas: 1 }];
         let refused = next_fees(&MARKET, &earlier, &FeeCaps::default()).unwrap_err();
         assert_eq!((refused.needed_wei, refused.cap_wei), (3_000 * GWEI, 2_000 * GWEI));

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nonce_is_final_with_its_block_and_gone_only_if_it_is_unspent_too() {
+    fn a_mined_nonce_is_final_with_its_l1_block_and_reorged_out_only_if_unspent_again() {
         let block = L1BlockNumber::new;
         let mined = MinedNonce {
             nonce: 3,

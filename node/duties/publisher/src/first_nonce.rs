@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn one_endpoint_that_counts_otherwise_keeps_a_publisher_from_beginning_and_a_silent_one_does_not() {
+    fn the_first_nonce_requires_all_responding_endpoints_to_agree() {
         assert_eq!(unanimous(&told(&[Some(3), None, Some(3)])), Some(3));
         assert_eq!(unanimous(&told(&[Some(3), Some(4)])), None);
         assert_eq!(unanimous(&told(&[None])), None);

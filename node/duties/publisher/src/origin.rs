@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mined_attempt_is_known_by_its_target_gas_and_fees() {
+    fn a_mined_transaction_is_matched_to_its_attempt_by_target_gas_limit_and_fees() {
         let open = [attempt(0), attempt(1), attempt(2)];
         for one in &open {
             assert_eq!(match_attempt(&open, MULTICALL, &mined(one)), Some(one));
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mined_cancellation_went_to_the_publisher_itself() {
+    fn a_mined_transaction_matches_a_cancellation_only_if_sent_to_the_publisher() {
         let mut cancelled = attempt(0);
         cancelled.request.content = AttemptContent::Cancellation;
         let spent = mined(&cancelled);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_differs_in_one_of_them_is_not_ours() {
+    fn a_transaction_with_another_target_gas_limit_or_fee_matches_no_attempt() {
         let open = [attempt(0), attempt(1)];
         let ours = mined(&open[1]);
         let fees = open[1].request.fees;

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_call_that_failed_is_left_out() {
+    fn only_calls_that_passed_simulation_stay_in_the_transaction() {
         let signature = Signature::new([1; 32].into(), [2; 32].into(), 27).unwrap();
         let vote = SlashingVote { chain_id: 1, verifying_contract: Address::ZERO, votes: vec![1], slot: Slot::new(9) };
         let execution = RoundExecution { contract: Address::ZERO, round: 1, committees: Vec::new() };

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn that_the_slot_is_over_does_not_take_the_place_of_what_kept_it() {
+    fn lateness_does_not_overwrite_an_earlier_publish_miss_cause() {
         let late = || (PublishMissCause::Late, "the slot is over".to_owned());
         let sent = || (PublishMissCause::NotMined, "attempt 0 was sent".to_owned());
         let told = |noted: &[(PublishMissCause, String)]| {
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_obstacle_is_news_once() {
+    fn a_repeated_miss_cause_counts_as_new_only_if_its_detail_changes() {
         let mut obstacle = LatestMissCause::default();
         assert!(obstacle.note(PublishMissCause::L1Down, "timeout".to_owned()));
         assert!(!obstacle.note(PublishMissCause::L1Down, "timeout".to_owned()));

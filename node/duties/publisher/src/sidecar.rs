@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_blobs_of_a_claimed_checkpoint_are_those_that_were_built() {
+    fn the_sidecar_of_a_claimed_checkpoint_matches_the_originally_built_blobs() {
         let parent = ChainState::genesis();
         let inputs = CheckpointInputs {
             chain_id: 31_337,
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_finds_the_proofs_right_in_both_forms() {
+    fn sidecars_pass_kzg_validation_with_blob_proofs_and_with_cell_proofs() {
         assert_eq!(
             [1, 11_155_111, 31_337, 7].map(ProofFormat::of_chain),
             [Some(ProofFormat::OfCells), Some(ProofFormat::OfCells), Some(ProofFormat::OfBlob), None]

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_holds_the_proposers_and_the_first_others_of_the_committee() {
+    fn a_bundle_takes_a_quorum_of_attestations_preferring_the_proposers_and_our_own() {
         let all: Vec<_> = [1, 2, 3, 4].map(|number| (address(number), sign(number))).to_vec();
         assert_eq!(of(&all).unwrap().signers, [1, 2, 3].map(address), "two thirds and one, in the committee's order");
         assert_eq!(of(&all[1..]).unwrap().signers, [2, 3, 4].map(address));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_that_l1_would_refuse_is_not_made() {
+    fn a_bundle_requires_the_proposers_attestation_and_a_quorum_of_valid_signatures() {
         let [first, second, proposer, fourth] = [1, 2, 3, 4].map(|number| (address(number), sign(number)));
         assert_eq!(of(&[first, second, fourth]), Err(BundleError::ProposerMissing { proposer: address(3) }));
         let too_few = Err(BundleError::Insufficient { have: 2, needed: 3, committee: 4, unheard: vec![address(2), address(4)] });
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signer_that_fails_costs_its_own_attestation_and_no_other() {
+    fn a_failed_signer_loses_only_its_own_attestation_unless_it_is_the_proposer() {
         let silent = |number| Err(SignError::NoAnswer { address: address(number), reason: "timeout".to_owned() });
         let broken = |number| Err(SignError::Signer { address: address(number), reason: "another key".to_owned() });
         let of = |batch| OwnAttestations::gather(batch, ROOT, address(3));

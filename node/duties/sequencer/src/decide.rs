@@ -121,20 +121,20 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_of_ours_starts_once_l1_is_read_up_to_it() {
+    fn the_sequencer_starts_its_slot_only_once_l1_is_synced() {
         assert_eq!(decide(&facts()), SlotDecision::Start);
         assert_eq!(decide(&SlotFacts { synced: false, ..facts() }), SlotDecision::Wait(WaitReason::NotSynced));
     }
 
     #[test]
-    fn after_the_initialise_deadline_only_a_claimed_slot_goes_on() {
+    fn after_the_start_deadline_only_an_already_claimed_slot_continues() {
         let late = SlotFacts { elapsed: Duration::from_secs(8), ..facts() };
         assert_eq!(decide(&late), SlotDecision::Leave(LeaveReason::TooLateToStart));
         assert_eq!(decide(&SlotFacts { claimed: true, ..late }), SlotDecision::Finish);
     }
 
     #[test]
-    fn without_transactions_a_slot_needs_leave_to_be_empty() {
+    fn an_unclaimed_slot_with_too_few_transactions_waits_and_is_then_skipped() {
         let switched_off = SlotFacts { has_enough: false, ..facts() };
         assert_eq!(decide(&switched_off), SlotDecision::Wait(WaitReason::Transactions));
         assert_eq!(
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_finished_after_the_slot_or_over_a_landed_checkpoint() {
+    fn a_claimed_slot_is_dropped_once_it_is_over_or_its_checkpoint_has_landed() {
         let claimed = SlotFacts { claimed: true, ..facts() };
         assert_eq!(
             decide(&SlotFacts { elapsed: Duration::from_secs(13), ..claimed }),
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claimed_bundle_and_a_foreign_slot_are_left_alone() {
+    fn the_sequencer_skips_other_proposers_slots_and_slots_with_a_claimed_bundle() {
         assert_eq!(decide(&SlotFacts { bundle_claimed: true, ..facts() }), SlotDecision::Leave(LeaveReason::BundleClaimed));
         assert_eq!(decide(&SlotFacts { ours: false, ..facts() }), SlotDecision::Leave(LeaveReason::NotOurs));
     }

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_ready_for_what_it_would_finish_and_for_nothing_else() {
+    fn a_follower_is_ready_for_a_draft_only_if_its_own_l1_inputs_reproduce_it() {
         let drafted = ExecutedClaims { claims: SlotClaims::single(drafted(1).checkpoint), proposal: Some(drafted(1)) };
         let elsewhere = L1Inputs { fee_per_l2_gas: 11, ..inputs() };
         let refused = rehearse(&drafted.claims, &elsewhere);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_waits_for_a_few_hundred_milliseconds_and_never_for_a_whole_l1_block() {
+    fn the_draft_timeout_grows_with_latency_but_is_capped_below_one_l1_slot() {
         let chain =
             |ethereum_slot_duration| Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration };
         let milliseconds = Duration::from_millis;

@@ -98,7 +98,7 @@ mod tests {
     const SLOT: Slot = Slot::new(7);
 
     #[test]
-    fn only_what_hinders_is_reported() {
+    fn a_slot_report_is_produced_only_for_outcomes_that_block_our_proposal() {
         for reason in [LeaveReason::NotOurs, LeaveReason::BundleClaimed, LeaveReason::Landed] {
             assert_eq!(SlotReport::concluded(SLOT, &SlotOutcome::Left(reason)), None);
         }

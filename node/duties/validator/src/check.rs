@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operators_limits_on_transactions_hold_for_other_proposers() {
+    fn validator_transaction_limits_apply_to_other_proposers_blocks() {
         let limits = |txs_per_block, txs_per_checkpoint| ValidatorLimits {
             txs_per_block,
             txs_per_checkpoint,
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_signed_parts_alone_repeat_a_checkpoint_and_only_over_exactly_its_blocks() {
+    fn reexecuting_gossiped_blocks_reproduces_the_checkpoint_only_if_none_is_missing() {
         let closing = several(1, 3).checkpoint.unwrap().propose_args();
         let repeat =
             |count: usize| reexecute(SlotClaims::from_gossip(&blocks()[..count], Some(closing), inputs().checkpoint), &inputs());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_checkpoint_that_was_executed_is_attested() {
+    fn an_attestation_must_match_a_checkpoint_executed_locally_or_published_on_l1() {
         let attestation = |coinbase| {
             let ProposeArgs { archive, fee_asset_price_modifier, header } = drafted(coinbase).checkpoint.propose_args();
             AttestationPayload { header, archive, fee_asset_price_modifier, proposer_signature: signature() }

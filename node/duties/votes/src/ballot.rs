@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn penalties_add_up_for_each_validator_and_epoch() {
+    fn slashing_penalties_add_up_per_validator_and_epoch() {
         let committees = [vec![A, B], Vec::new(), vec![B, A]];
         let offences = [(0, B), (2, B), (2, B), (1, A)];
         assert_eq!(ballot(&committees, &offences).levels(), [Spared, Small, Spared, Spared, Medium, Spared]);
@@ -88,14 +88,14 @@ mod tests {
     }
 
     #[test]
-    fn a_validator_that_is_never_slashed_is_spared_whatever_else_names_it() {
+    fn the_never_slash_list_overrides_the_always_slash_list_and_offences() {
         let (committees, both, spared) = ([vec![A, B], vec![B, A]], BTreeSet::from([A, B]), BTreeSet::from([A]));
         let listed = Ballot { always: &both, never: &spared, ..ballot(&committees, &[(0, A)]) };
         assert_eq!(listed.levels(), [Spared, Large, Large, Spared]);
     }
 
     #[test]
-    fn only_the_highest_levels_are_kept_when_there_are_too_many() {
+    fn a_ballot_over_the_slash_limit_keeps_the_largest_slashes() {
         let committees = [vec![A, B], vec![A, B]];
         let limited = Ballot { max_slashes: 2, ..ballot(&committees, &[(0, A), (0, B), (1, A), (1, B), (1, B)]) };
         assert_eq!(limited.levels(), [Small, Spared, Spared, Medium]);

@@ -180,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn a_round_votes_on_the_slots_of_an_earlier_round() {
+    fn a_slashing_round_votes_on_the_slots_of_an_earlier_round() {
         let slots = |round| target_slots(&rules(), round);
         assert!(slots(0).is_empty() && slots(1).is_empty() && slots(u64::MAX).start > Slot::new(1 << 60));
         assert_eq!([slots(2), slots(5)], [Slot::new(0)..Slot::new(128), Slot::new(384)..Slot::new(512)]);
     }
 
     #[test]
-    fn a_round_is_executed_after_its_delay_and_within_its_lifetime() {
+    fn a_slashing_round_is_executable_after_its_delay_and_within_its_lifetime() {
         let rounds = |current: u64, look_back| executable_rounds(&rules(), Slot::new(current * 128), look_back);
         assert_eq!([rounds(100, 0), rounds(100, 4), rounds(100, 99)], [71..72, 67..72, 66..72]);
         assert!(rounds(0, 4).is_empty() && rounds(30, 4).is_empty(), "the first two rounds have no votes");

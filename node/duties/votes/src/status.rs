@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_variable_is_overridden_only_if_both_sides_name_different_values() {
+    fn a_vote_setting_counts_as_overridden_only_if_the_cluster_sets_a_different_value() {
         let (one, other) = (Address::repeat_byte(1), Address::repeat_byte(2));
         let settings = VotePolicy { governance_payload: Some(one), slash_always: Some([one].into()), slash_never: None };
         let cluster = VotePolicy { governance_payload: Some(other), slash_never: Some([other].into()), ..settings.clone() };

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_names_a_replica_or_none() {
+    fn cluster_transfer_accepts_an_optional_nonzero_replica_id() {
         let parsed = |arguments: &[&str]| {
             let cli = Cli::try_parse_from(["ollin", "cluster", "transfer"].iter().chain(arguments)).ok()?;
             let OperatorCommand::Cluster(ClusterCommand::Transfer(transfer)) = cli.command else { return None };

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duty_is_bound_by_the_form_of_its_hash_that_was_signed() {
+    fn signed_rows_convert_to_duties_whether_or_not_the_hash_was_eip191_prefixed() {
         let hash = B256::repeat_byte(3);
         let rows = vec![
             signed("ATTESTATION", 9, hash, eip191(hash)),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_signature_proves_is_left_to_the_stop_line() {
+    fn rows_without_a_valid_signature_are_not_imported_but_count_for_the_stop_line() {
         let (hash, other) = (B256::repeat_byte(3), B256::repeat_byte(4));
         let good = signed("ATTESTATION", 9, hash, eip191(hash));
         let unproven = [
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_official_signer_writes_is_refused_whole() {
+    fn an_official_duty_table_that_is_empty_or_has_a_malformed_row_is_rejected() {
         let good = signed("ATTESTATION", 9, B256::ZERO, eip191(B256::ZERO));
         let bad = [
             OfficialDutyRow { slot: -1, ..good.clone() },

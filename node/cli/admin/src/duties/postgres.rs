@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identifier_cannot_end_early() {
+    fn quoting_an_sql_identifier_escapes_embedded_double_quotes() {
         assert_eq!(quote_identifier("aztec"), "\"aztec\"");
         assert_eq!(quote_identifier("a\" FROM PUBLIC; --"), "\"a\"\" FROM PUBLIC; --\"");
     }

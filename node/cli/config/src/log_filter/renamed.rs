@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn every_old_path_leads_to_a_module_that_exists() {
+    fn every_old_log_filter_path_maps_to_an_existing_module() {
         for (old, new) in RENAMED {
             assert_eq!(parse(&format!("info;debug:{old}")).unwrap().directives, format!("info,{new}=debug"));
             assert!(source(new).is_file(), "{old} leads to {new}, which does not exist");
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_module_below_a_renamed_one_follows_it_and_a_longer_name_does_not() {
+    fn a_log_filter_rename_applies_to_submodules_but_not_to_names_with_the_same_prefix() {
         assert_eq!(current_path("ollin_journal::missed"), "ollin_duty_monitor::missed");
         assert_eq!(current_path("ollin_lead::lead"), "ollin_leader_policy::policy");
         assert_eq!(current_path("ollin_leader_policy"), "ollin_leader_policy");

@@ -63,7 +63,7 @@ fn file_with(changes: &Value) -> String {
 }
 
 #[tokio::test]
-async fn the_guides_settings_are_completed_by_the_profile_and_the_file() {
+async fn the_network_profile_and_network_file_supply_the_missing_testnet_settings() {
     for name in ["testnet", "alpha-testnet"] {
         let config = Host::new().resolve(&[("NETWORK", name)]).await;
         let (l1, sequencer) = (config.l1.as_ref().unwrap(), &config.sequencer);
@@ -75,7 +75,7 @@ async fn the_guides_settings_are_completed_by_the_profile_and_the_file() {
 }
 
 #[tokio::test]
-async fn the_operator_overrides_the_file_which_overrides_the_profile() {
+async fn the_environment_overrides_the_network_file_which_overrides_the_network_profile() {
     let host = Host::new();
     let sub_slot = async |changes: &[(&str, &str)]| {
         let config = host.resolve(changes).await;
@@ -96,7 +96,7 @@ async fn blob_stores_that_are_not_http_or_are_repeated_are_skipped() {
 }
 
 #[tokio::test]
-async fn a_replica_that_only_signs_and_a_witness_without_l1_take_nothing_from_the_network() {
+async fn signing_only_replicas_and_witnesses_without_l1_ignore_the_network_file() {
     let host = Host::new();
     host.publish("not even JSON");
     let signing = StartRequest { modules: Modules { node: true, ..Modules::default() }, ..request() };
@@ -136,7 +136,7 @@ async fn a_sequencer_without_p2p_is_refused_on_mainnet_and_warned_on_testnet() {
 }
 
 #[tokio::test]
-async fn a_bad_file_is_refused_at_the_first_start_and_replaced_by_the_copy_later() {
+async fn a_bad_network_file_fails_the_first_start_but_later_starts_use_the_saved_copy() {
     let (first, later) = (Host::new(), Host::new());
     later.resolve(&[]).await.network.save_copy().unwrap();
     for (content, words) in [
@@ -164,7 +164,7 @@ async fn a_bad_file_is_refused_at_the_first_start_and_replaced_by_the_copy_later
 }
 
 #[tokio::test]
-async fn a_location_that_is_no_file_is_refused() {
+async fn an_unreadable_or_unsupported_network_file_location_is_rejected() {
     let host = Host::new();
     for (location, words) in [
         ("/nowhere/networks.json", "/nowhere/networks.json cannot be read"),
@@ -180,7 +180,7 @@ async fn a_location_that_is_no_file_is_refused() {
 }
 
 #[tokio::test]
-async fn a_later_start_keeps_the_registry_of_the_copy() {
+async fn a_restart_keeps_the_saved_registry_address_if_the_network_file_changes_it() {
     let host = Host::new();
     host.resolve(&[]).await.network.save_copy().unwrap();
     host.publish(&file_with(&json!({"registryAddress": Address::repeat_byte(0x22)})));
@@ -190,7 +190,7 @@ async fn a_later_start_keeps_the_registry_of_the_copy() {
 }
 
 #[tokio::test]
-async fn a_replica_with_a_signing_log_needs_neither_file_nor_copy_if_it_is_given_the_registry() {
+async fn a_replica_restarts_without_a_network_file_if_the_registry_address_is_set() {
     let host = Host::new();
     fs::remove_file(host.file()).unwrap();
     fs::create_dir(host.0.path().join("consensus")).unwrap();
@@ -204,7 +204,7 @@ async fn a_replica_with_a_signing_log_needs_neither_file_nor_copy_if_it_is_given
 }
 
 #[test]
-fn every_variable_of_a_profile_is_a_setting() {
+fn every_variable_in_a_network_profile_is_a_known_setting() {
     for (variable, _) in ["devnet", "testnet", "mainnet", "next-net"].into_iter().flat_map(super::profile::of) {
         assert!(crate::setting::SETTINGS.iter().any(|setting| setting.env == variable), "{variable}");
     }

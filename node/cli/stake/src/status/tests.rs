@@ -81,7 +81,7 @@ fn assert_row(status: &StakeReport, name: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn a_recorded_checkpoint_of_version_5_is_counted() {
+async fn stake_status_counts_the_attestation_and_proposal_of_a_v5_checkpoint() {
     let text = include_str!("../../../../chain/l1/fixtures/checkpoint-v5.json");
     let recorded: serde_json::Value = serde_json::from_str(text).unwrap();
     let committee = serde_json::from_value(recorded["committee"].clone()).unwrap();
@@ -92,7 +92,7 @@ async fn a_recorded_checkpoint_of_version_5_is_counted() {
 }
 
 #[tokio::test]
-async fn an_attester_that_misses_everything_is_shown_beside_its_committee() {
+async fn stake_status_shows_the_attestation_rates_of_the_attester_and_its_committee() {
     for root in [DIGEST, *eip191(DIGEST).get()] {
         let direct = without_last_member(root);
         let call = BundledCall { target: Address::ZERO, allow_failure: true, calldata: direct.input.to_vec() };
@@ -105,7 +105,7 @@ async fn an_attester_that_misses_everything_is_shown_beside_its_committee() {
 }
 
 #[tokio::test]
-async fn unreadable_attestations_are_never_shown_as_none_due() {
+async fn stake_status_distinguishes_unreadable_attestations_from_none_due() {
     let endpoint = rollup(vec![hidden(), without_last_member(keccak256("a form of a later release"))]);
     let member = status(&endpoint, key(3).address()).await;
     assert_row(&member, "attestations", "unreadable in 2 checkpoints; committee unreadable in 2 checkpoints");
@@ -121,14 +121,14 @@ async fn unreadable_attestations_are_never_shown_as_none_due() {
 }
 
 #[tokio::test]
-async fn a_rate_names_the_checkpoints_that_it_leaves_out() {
+async fn an_attestation_rate_states_how_many_unreadable_checkpoints_it_excludes() {
     let status = status(&rollup(vec![without_last_member(DIGEST), hidden()]), key(3).address()).await;
     let expected = "0 of 1 (0%), and unreadable in 1 checkpoint; committee 3 of 4 (75%), and unreadable in 1 checkpoint";
     assert_row(&status, "attestations", expected);
 }
 
 #[tokio::test]
-async fn a_checkpoint_that_nodes_reject_is_a_missed_proposal() {
+async fn a_checkpoint_with_invalid_or_too_few_attestations_counts_as_a_missed_proposal() {
     let (good, prefixed) = (Some(DIGEST), Some(*eip191(DIGEST).get()));
     let too_few = proposal([good, good, None, None]);
     let wrong = proposal([Some(B256::ZERO), good, good, good]);
@@ -140,7 +140,7 @@ async fn a_checkpoint_that_nodes_reject_is_a_missed_proposal() {
 }
 
 #[tokio::test]
-async fn a_zombie_is_described_by_both_of_its_causes() {
+async fn stake_status_explains_the_zombie_state_as_a_requested_exit_or_a_slashing() {
     let status = status(&MockL1Endpoint { status: ZOMBIE, ..rollup(vec![hidden()]) }, key(3).address()).await;
     let expected = "zombie (out of the set, by its own request or by slashing; `ollin sequencer exit` claims the stake)";
     assert_row(&status, "state", expected);

@@ -99,7 +99,7 @@ fn note_taken_back(tx: &Tx, took: TimeSpent, suspects: &mut Suspects) {
 }
 
 #[test]
-fn a_block_ends_when_its_time_is_spent_though_it_has_gas_left() {
+fn block_filling_stops_at_the_time_limit_even_with_gas_left() {
     let slow = [0, 1].map(|seed| calling(seed, HASHER));
     assert_eq!(filled(&slow, &roomy()).0, [0, 1]);
     // Each transaction runs about 16,000 permutations, which no machine finishes in a millisecond.
@@ -107,7 +107,7 @@ fn a_block_ends_when_its_time_is_spent_though_it_has_gas_left() {
 }
 
 #[test]
-fn only_the_first_transaction_may_exceed_the_share_of_its_block() {
+fn only_the_first_transaction_may_exceed_a_blocks_share_of_the_checkpoint_capacity() {
     let budget = BlockBudget { share: BlockCapacity::of_checkpoint(1_200_000), ..roomy() };
     assert_eq!(filled(&[calling(0, HASHER), transfer(1)], &budget).0, [0]);
     assert_eq!(filled(&[transfer(0), calling(1, HASHER), transfer(2), transfer(3)], &budget).0, [0, 2]);
@@ -117,7 +117,7 @@ fn only_the_first_transaction_may_exceed_the_share_of_its_block() {
 }
 
 #[test]
-fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others_in_later_blocks() {
+fn a_payers_public_calls_are_deprioritized_after_one_fails_without_paying() {
     let (mut suspects, instant) = (Suspects::default(), BlockBudget { time: Duration::from_millis(1), ..roomy() });
     let offered = [calling(1, QUICK), transfer(2), with_own_payer(calling(3, QUICK))];
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1, 2]);
@@ -126,7 +126,7 @@ fn the_public_calls_of_a_payer_that_has_failed_unpaid_wait_behind_all_others_in_
 }
 
 #[test]
-fn a_transaction_that_was_taken_back_after_a_long_run_opens_the_next_block() {
+fn a_slow_transaction_that_was_rolled_back_goes_first_in_the_next_block() {
     let (mut suspects, offered) = (Suspects::default(), [transfer(0), calling(1, HASHER)]);
     assert_eq!(filled_with(&offered, &roomy(), &mut suspects).0, [0, 1]);
     note_taken_back(&offered[1], TimeSpent { elapsed: roomy().time / 2, processor: roomy().time / 2 }, &mut suspects);
@@ -134,7 +134,7 @@ fn a_transaction_that_was_taken_back_after_a_long_run_opens_the_next_block() {
 }
 
 #[test]
-fn calls_that_were_taken_back_let_an_untried_one_into_the_reserve() {
+fn an_untried_transaction_gets_reserved_block_space_before_a_rolled_back_one() {
     let (mut suspects, budget) = (Suspects::default(), BlockBudget { max_transactions: 2, ..roomy() });
     let offered = [transfer(0), calling(1, QUICK), calling(2, QUICK)];
     assert_eq!(filled_with(&offered, &budget, &mut suspects).0, [0, 1]);
@@ -143,7 +143,7 @@ fn calls_that_were_taken_back_let_an_untried_one_into_the_reserve() {
 }
 
 #[test]
-fn a_payer_is_not_blamed_for_a_busy_host() {
+fn a_fee_payer_is_marked_wasteful_by_cpu_time_rather_than_elapsed_time() {
     let (mut suspects, tx, elapsed) = (Suspects::default(), calling(0, QUICK), roomy().time / 10);
     for (processor, is_blamed) in [(Duration::from_millis(1), false), (elapsed, true)] {
         note_taken_back(&tx, TimeSpent { elapsed, processor }, &mut suspects);
@@ -152,7 +152,7 @@ fn a_payer_is_not_blamed_for_a_busy_host() {
 }
 
 #[test]
-fn without_time_only_one_transaction_is_run_even_if_it_does_not_fit() {
+fn a_zero_time_budget_tries_only_one_transaction_even_if_it_does_not_fit() {
     let (database, mut suspects) = (Database::begin(&FundedAccounts::TestAccounts.genesis()), Suspects::default());
     let mut block = BlockExecution::new(
         database.state().fork().unwrap(),
@@ -168,7 +168,7 @@ fn without_time_only_one_transaction_is_run_even_if_it_does_not_fit() {
 }
 
 #[test]
-fn a_transfer_enters_the_block_whatever_expensive_transactions_offer_more() {
+fn expensive_higher_priority_transactions_cannot_keep_a_transfer_out_of_a_block() {
     let with_logs = |seed| {
         let mut tx = transfer(seed);
         side_effects(&mut tx).private_logs = padded(vec![PrivateLog { fields: [Fr::from_u64(1); 16], emitted_length: 16 }; 64]);
@@ -198,7 +198,7 @@ fn a_transfer_enters_the_block_whatever_expensive_transactions_offer_more() {
 }
 
 #[test]
-fn a_block_takes_as_many_transfers_with_default_limits_as_their_used_gas_allows() {
+fn transfers_fill_a_block_by_gas_used_rather_than_by_gas_limit() {
     let default = |seed| {
         let mut tx = transfer(seed);
         tx.data.constants.gas_settings.gas_limits = Gas { da_gas: 196_608, l2_gas: 6_540_000 };

@@ -7,7 +7,7 @@ fn changed(inputs: &L1Inputs) -> Result<ClosedCheckpoint, AbandonReason> {
 }
 
 #[test]
-fn what_was_built_is_re_executed_to_the_same_bytes_at_a_later_l1_block() {
+fn reexecution_at_a_later_l1_block_reproduces_the_claimed_checkpoint() {
     let later = L1Inputs { l1_block: L1BlockNumber::new(103), ..inputs() };
     for claims in [SlotClaims::single(claimed()), several(2, 3)] {
         assert_eq!(reexecute(claims.clone(), &later).map(|again| Some(again.checkpoint)), Ok(claims.checkpoint));
@@ -15,7 +15,7 @@ fn what_was_built_is_re_executed_to_the_same_bytes_at_a_later_l1_block() {
 }
 
 #[test]
-fn only_the_first_block_tells_the_start_and_only_that_of_the_last_sub_slot_travels_with_the_checkpoint() {
+fn only_the_first_block_has_start_data_and_the_checkpoint_embeds_the_last_block() {
     let SlotClaims { blocks, checkpoint } = several(1, 3);
     let places: Vec<_> = blocks.iter().map(|block| (block.index.get(), block.start.is_some(), block.is_last)).collect();
     assert_eq!(places, [(0, true, false), (1, false, false), (2, false, false)]);
@@ -24,14 +24,14 @@ fn only_the_first_block_tells_the_start_and_only_that_of_the_last_sub_slot_trave
 }
 
 #[test]
-fn a_block_that_names_other_transactions_than_it_holds_is_never_sent() {
+fn reexecution_rejects_a_block_with_a_forged_transaction_list() {
     let mut forged = several(1, 3);
     forged.blocks[1].tx_hashes.push(Fr::from_u64(1));
     assert!(matches!(reexecute(forged, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
 }
 
 #[test]
-fn blocks_of_two_proposals_make_no_checkpoint() {
+fn reexecution_rejects_a_checkpoint_with_mixed_or_missing_blocks() {
     let mut mixed = several(1, 2);
     mixed.blocks[1] = several(2, 2).blocks.remove(1);
     assert!(matches!(reexecute(mixed, &inputs()), Err(AbandonReason::HeaderDiffers { .. })));
@@ -40,13 +40,13 @@ fn blocks_of_two_proposals_make_no_checkpoint() {
 }
 
 #[test]
-fn a_changed_fee_gives_the_slot_up() {
+fn reexecution_abandons_the_slot_if_the_gas_fee_changed() {
     let reason = AbandonReason::FeeChanged { claimed: 10_200_000, found: 11 };
     assert_eq!(changed(&L1Inputs { fee_per_l2_gas: 11, ..inputs() }), Err(reason));
 }
 
 #[test]
-fn a_changed_inbox_gives_the_slot_up() {
+fn reexecution_abandons_the_slot_if_the_inbox_messages_changed() {
     assert!(matches!(
         changed(&L1Inputs { messages: vec![Fr::from_u64(3)], ..inputs() }),
         Err(AbandonReason::InboxChanged { .. })
@@ -54,7 +54,7 @@ fn a_changed_inbox_gives_the_slot_up() {
 }
 
 #[test]
-fn a_changed_parent_gives_the_slot_up() {
+fn reexecution_abandons_the_slot_if_the_parent_state_changed() {
     let mut other = begin(3).builder;
     other.add(&content(0)).unwrap();
     let parent = other.finish().unwrap().state;
@@ -62,7 +62,7 @@ fn a_changed_parent_gives_the_slot_up() {
 }
 
 #[test]
-fn a_claimed_header_that_execution_does_not_give_is_never_sent() {
+fn reexecution_rejects_a_forged_checkpoint_header() {
     let mut forged = claimed();
     forged.header.total_mana_used = Fr::from_u64(1);
     assert!(matches!(reexecute(SlotClaims::single(forged), &inputs()), Err(AbandonReason::HeaderDiffers { .. })));

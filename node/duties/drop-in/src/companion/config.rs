@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_a_name_or_an_address_of_either_kind() {
+    fn a_replica_host_is_a_dns_name_or_ip_address_without_a_port() {
         let with_port = |text: &str| text.parse::<ReplicaHost>().ok().map(|host| host.with_port(1));
         let hosts = [("One.Example", "one.example:1"), ("192.0.2.1", "192.0.2.1:1"), ("::1", "[::1]:1"), ("[::1]", "[::1]:1")];
         for (text, expected) in hosts {

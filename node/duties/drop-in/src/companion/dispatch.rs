@@ -155,12 +155,12 @@ mod tests {
     }
 
     #[test]
-    fn a_prompt_answer_needs_one_copy() {
+    fn a_request_that_is_answered_promptly_goes_to_only_one_replica() {
         assert_eq!(simulate(3, &[(99, CopyOutcome::Answered)]).copies, [(0, 0)]);
     }
 
     #[test]
-    fn a_failure_moves_on_at_once_and_silence_after_the_delay() {
+    fn the_next_replica_is_tried_immediately_on_failure_and_after_a_delay_on_no_response() {
         let run = simulate(
             3,
             &[
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_hears_at_once_that_no_replica_accepts_the_companion() {
+    fn forwarding_fails_without_delay_if_every_replica_reports_misconfiguration() {
         assert_eq!(simulate(3, &[(2, CopyOutcome::Misconfigured)]).stopped_at, Duration::from_millis(6));
     }
 
@@ -187,7 +187,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(29), failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn one_answer_comes_from_an_asked_replica_and_no_copy_follows_it(
+        fn forwarding_ends_within_the_timeout_and_accepts_at_most_one_response(
             replicas in 1..6_usize,
             script in prop::collection::vec(ending(), 1..12),
         ) {

@@ -10,7 +10,7 @@ use crate::database::fuzz::{BIND_ALLOCATION_BYTES, answers_of_a_replica, stateme
 /// Checks that a replica sends at most one response per request. A second response would stay on the connection, and be mistaken
 /// for the response to the next request.
 #[test]
-fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
+fn a_replica_sends_at_most_one_response_to_a_fuzzed_request() {
     Fuzz::new("companion-request").seeds(statement_frames()).base_memory_bytes(BIND_ALLOCATION_BYTES).run(|bytes| {
         let Ok(RequestScan::Whole(size)) = find_request(bytes) else { return };
         assert!(size <= MAX_FRAME_BYTES && find_request(&bytes[..size - 1]).is_ok_and(|start| start == RequestScan::Partial));
@@ -20,7 +20,7 @@ fn a_replica_gives_at_most_one_answer_to_a_request_and_nothing_after_it() {
 }
 
 #[test]
-fn the_end_of_an_answer_does_not_depend_on_what_follows_it() {
+fn the_end_of_a_postgres_response_is_found_regardless_of_trailing_bytes() {
     let seeds =
         [[frame(b'C', b"UPDATE 1\0"), ready()].concat(), [error("ERROR", "57P03"), ready()].concat(), error("FATAL", "28P01")];
     Fuzz::new("companion-answer").seeds(seeds).run(|bytes| {

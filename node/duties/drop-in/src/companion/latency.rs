@@ -64,13 +64,13 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_follows_distant_replicas() {
+    fn the_hedging_delay_tracks_recent_replica_latency_within_bounds() {
         assert_eq!([delay_ms(&[]), delay_ms(&[(1, 150), (1, 160), (1, 320)]), delay_ms(&[(1, 3000)])], [100, 480, 1500]);
         assert_eq!(delay_ms(&[[(1, 3000); MAX_SAMPLES], [(1, 2); MAX_SAMPLES]].concat()), 100);
     }
 
     #[test]
-    fn one_election_does_not_raise_it_however_many_requests_have_waited() {
+    fn a_burst_of_slow_concurrent_requests_does_not_raise_the_hedging_delay() {
         assert_eq!(delay_ms(&[(1, 2), (1, 3), (48, 600)]), 100);
     }
 }

@@ -148,7 +148,7 @@ fn error_in(answer: &[u8]) -> Option<ErrorFrame> {
 }
 
 #[tokio::test]
-async fn a_request_goes_on_unchanged_until_a_replica_answers_and_that_replica_is_preferred() {
+async fn the_companion_retries_a_request_unchanged_and_then_prefers_the_replica_that_answered() {
     let mut setup = CompanionFixture::new(3).await;
     let request = [frame(b'P', b"\0update\0\0\0"), frame(b'E', &[0; 5]), frame(b'S', &[])].concat();
     setup.send(&request).await;
@@ -161,7 +161,7 @@ async fn a_request_goes_on_unchanged_until_a_replica_answers_and_that_replica_is
 }
 
 #[tokio::test]
-async fn a_refusal_is_final_whatever_its_code() {
+async fn the_companion_relays_a_refusal_even_with_an_unknown_error_code() {
     for code in ["55000", "XX999"] {
         let (mut setup, refusal) = (CompanionFixture::new(3).await, [error("ERROR", code), ready()].concat());
         setup.send(&query("update")).await;
@@ -170,7 +170,7 @@ async fn a_refusal_is_final_whatever_its_code() {
 }
 
 #[tokio::test]
-async fn a_late_answer_never_reaches_the_next_request() {
+async fn a_late_response_is_never_returned_for_the_next_request() {
     let mut setup = CompanionFixture::new(2).await;
     setup.send(&query("first")).await;
     let (one, other) = (setup.next_request().await, setup.next_request().await);
@@ -193,7 +193,7 @@ async fn a_late_answer_never_reaches_the_next_request() {
 }
 
 #[tokio::test]
-async fn without_any_answer_the_node_gets_an_error_and_keeps_its_connection() {
+async fn the_companion_returns_an_error_but_keeps_the_connection_if_all_replicas_fail() {
     let mut setup = CompanionFixture::new(2).await;
     setup.send(&query("update")).await;
     let answer = setup.answer(|_| Some(error("FATAL", "28P01"))).await;
@@ -204,7 +204,7 @@ async fn without_any_answer_the_node_gets_an_error_and_keeps_its_connection() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_too_large_or_no_statement_reaches_no_replica() {
+async fn the_companion_does_not_forward_oversized_or_malformed_requests() {
     let many_small_frames = frame(b'H', &[]).repeat(MAX_FRAME_BYTES / 5 + 1);
     for bytes in [
         frame(b'Q', &vec![0; MAX_FRAME_BYTES])[..5].to_vec(),

@@ -62,7 +62,7 @@ pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
 }
 
 #[test]
-fn every_sync_is_answered_and_every_answer_can_be_written() {
+fn fuzzed_postgres_frames_get_encodable_responses_and_every_sync_gets_ready_for_query() {
     Fuzz::new("database-frames")
         .seeds(statement_frames())
         .base_memory_bytes(BIND_ALLOCATION_BYTES)
@@ -70,7 +70,7 @@ fn every_sync_is_answered_and_every_answer_can_be_written() {
 }
 
 #[test]
-fn nobody_logs_in_without_the_secret() {
+fn a_fuzzed_scram_login_never_succeeds_without_the_secret() {
     let first = SASLInitialResponse::new("SCRAM-SHA-256".to_owned(), Some("n,,n=*,r=abcd".into()));
     let last = SASLResponse::new("c=biws,r=NONCE,p=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=".into());
     let passwords = [PasswordMessageFamily::SASLInitialResponse(first), PasswordMessageFamily::SASLResponse(last)];
@@ -104,7 +104,7 @@ fn nobody_logs_in_without_the_secret() {
 }
 
 #[test]
-fn no_text_is_the_insert_of_both_families() {
+fn no_fuzzed_sql_matches_both_the_v4_and_the_v5_insert_statement() {
     let seeds = [Family::V4, Family::V5].into_iter().flat_map(texts).map(|(_, text)| text.clone().into_bytes());
     Fuzz::new("database-statement").seeds(seeds).dictionary(&[";", "\n", "--"]).run(|bytes| {
         let meanings = [Family::V4, Family::V5].map(|family| Statement::of(&String::from_utf8_lossy(bytes), family));
@@ -113,7 +113,7 @@ fn no_text_is_the_insert_of_both_families() {
 }
 
 #[test]
-fn a_harmless_statement_gets_a_small_answer_with_a_value_for_each_column() {
+fn fuzzed_harmless_statements_return_bounded_columns_and_complete_rows() {
     let seeds = ["/* a */ SELECT 1 AS b, now(); -- c", "SHOW TimeZone", "SET a = 1"].map(|text| text.as_bytes().to_vec());
     Fuzz::new("database-harmless").seeds(seeds).dictionary(&["--", "/*", "*/", ",", " as ", "true", "é"]).run(|bytes| {
         let text = String::from_utf8_lossy(bytes);
@@ -128,7 +128,7 @@ fn a_harmless_statement_gets_a_small_answer_with_a_value_for_each_column() {
 }
 
 #[test]
-fn the_row_of_an_insert_names_the_duty_that_was_claimed() {
+fn the_row_returned_by_an_insert_has_the_requested_rollup_duty_and_token() {
     let (address, hash) = (Address::repeat_byte(0xab), B256::repeat_byte(1));
     let seeds = ["0|BLOCK_PROPOSAL", "-1|ATTESTATION"]
         .map(|kind| format!("{address}|{address}|7|8|{kind}|{hash}|node|token").into_bytes());

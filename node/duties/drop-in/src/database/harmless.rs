@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_and_drivers_send_is_answered_in_any_spelling() {
+    fn health_check_and_driver_queries_are_answered_regardless_of_case_and_comments() {
         for (text, expected) in [
             ("SELECT 1", "?column?=1"),
             ("  select\n1 ; ", "?column?=1"),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_reads_or_changes_a_table_is_answered() {
+    fn sql_that_accesses_a_table_or_begins_a_transaction_is_not_classified_as_harmless() {
         let texts = [
             "SELECT 1 FROM validator_duties",
             "SELECT 1 AS a FROM b",
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn only_parameters_and_changes_of_its_tables_look_like_a_node() {
+    fn only_parameterized_or_writing_sql_on_application_tables_is_attributed_to_a_node() {
         let of_nodes = [
             "WITH inserted AS (INSERT INTO validator_duties (slot, expires_at) VALUES ($1, $2)) SELECT * FROM inserted",
             "select status from validator_duties where slot = $1",

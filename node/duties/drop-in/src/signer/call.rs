@@ -120,7 +120,7 @@ mod tests {
     use crate::signing_service::ReplicaUnavailable;
 
     #[test]
-    fn only_a_companion_is_told_to_ask_elsewhere_and_never_for_a_verdict() {
+    fn only_companions_are_told_to_try_another_replica_and_never_for_a_final_refusal() {
         let (address, slot) = (Address::ZERO, Slot::new(7));
         let duty = Duty { slot, kind: DutyKind::Attestation, attester: address };
         let codes = |error: SignRequestError| {

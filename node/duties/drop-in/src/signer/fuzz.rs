@@ -35,7 +35,7 @@ fn samples() -> [String; 3] {
 }
 
 #[test]
-fn typed_data_that_differs_in_one_place_is_refused_for_that() {
+fn typed_data_with_a_wrong_type_domain_or_field_is_rejected_with_the_reason() {
     let [block, vote, signal] = samples();
     assert_eq!(OURS.read(&block).unwrap().hash(), b256!("b91107fe8295ad084d5c0c0aafd840447359a3423f8dd5c8eebcdfef553e2dc4"));
     assert!(OURS.read(&vote).is_ok() && OURS.read(&signal).is_ok());
@@ -60,7 +60,7 @@ fn typed_data_that_differs_in_one_place_is_refused_for_that() {
 }
 
 #[test]
-fn no_typed_data_is_taken_on_two_chains() {
+fn fuzzed_typed_data_is_never_accepted_for_two_chain_ids() {
     let other = Domains { chain: BoundRollup { id: 2, rollup: ROLLUP }, ..OURS };
     Fuzz::new("typed-data").seeds(samples().map(String::into_bytes)).dictionary(&["SignedTxs", "null", "1e999", "[[[["]).run(
         |bytes| {
@@ -71,7 +71,7 @@ fn no_typed_data_is_taken_on_two_chains() {
 }
 
 #[test]
-fn a_refusal_of_any_body_is_one_short_line() {
+fn the_error_for_a_fuzzed_signer_request_is_one_short_line() {
     let body = |method| json!({"id": "1", "method": method, "params": [ROLLUP, B256::ZERO]}).to_string().into_bytes();
     Fuzz::new("signer-call")
         .seeds(["eth_accounts", "eth_sign", "eth_signTypedData"].map(body))

@@ -198,7 +198,7 @@ mod tests {
     /// Otherwise, any client of the database port could claim an arbitrary digest as a vote, such as the digest of an exit or a
     /// transaction, and have `eth_sign` sign it.
     #[test]
-    fn a_bound_digest_is_signed_only_for_whoever_shows_typed_data_of_that_very_duty() {
+    fn a_message_to_sign_matches_only_a_duty_of_its_kind_slot_and_protocol_version() {
         let (slot, digest) = (Slot::new(7), SigningRoot::new(B256::ZERO));
         let rollup = |primary| MessageToSign::Rollup { primary, payload_hash: B256::ZERO, digest };
         let vote = |kind, slot| MessageToSign::Vote { kind, slot, digest };

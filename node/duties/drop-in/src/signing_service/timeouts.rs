@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_waits_grow_with_the_timers_and_a_request_ends_before_the_nodes_timeout() {
+    fn port_timeouts_grow_with_the_election_time_but_the_request_timeout_is_capped() {
         let slowest = RaftTimers { election_timeout_max: Duration::from_secs(60), ..RaftTimers::MULTI_REGION };
         let waits_ms = [RaftTimers::ONE_REGION, RaftTimers::MULTI_REGION, slowest].map(|timers| {
             let waits = PortTimeouts::for_election_time(timers.longest_time_to_election());

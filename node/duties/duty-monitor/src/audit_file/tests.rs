@@ -37,7 +37,7 @@ fn checked(place: &TempDir) -> AuditSummary {
 }
 
 #[test]
-fn a_copy_goes_on_after_a_restart_and_after_a_line_that_was_cut() {
+fn the_audit_file_resumes_after_a_restart_and_rewrites_a_truncated_record() {
     let place = tempfile::tempdir().unwrap();
     open(&place).copy(&page(0, 3), &head(3)).unwrap();
     let path = place.path().join("audit").join(format!("{:020}.jsonl", 0));
@@ -53,7 +53,7 @@ fn a_copy_goes_on_after_a_restart_and_after_a_line_that_was_cut() {
 }
 
 #[test]
-fn segments_are_followed_by_new_ones_and_only_the_latest_stay() {
+fn audit_segments_rotate_and_only_the_newest_are_kept() {
     let place = tempfile::tempdir().unwrap();
     let mut files = open(&place);
     files.segment_bytes = 2_000;
@@ -69,7 +69,7 @@ fn segments_are_followed_by_new_ones_and_only_the_latest_stay() {
 }
 
 #[test]
-fn what_the_state_keeps_no_more_is_a_gap() {
+fn audit_records_pruned_before_being_copied_are_reported_as_a_gap() {
     let place = tempfile::tempdir().unwrap();
     let mut files = open(&place);
     files.copy(&page(0, 3), &head(3)).unwrap();
@@ -79,7 +79,7 @@ fn what_the_state_keeps_no_more_is_a_gap() {
 }
 
 #[test]
-fn files_of_another_history_or_cluster_and_damaged_ones_are_set_aside_and_kept() {
+fn damaged_audit_files_and_those_of_another_history_or_cluster_are_moved_aside() {
     let place = tempfile::tempdir().unwrap();
     open(&place).copy(&page(0, 3), &head(3)).unwrap();
     // Use the same cluster id with a different history, so the hash differs at the same record count.

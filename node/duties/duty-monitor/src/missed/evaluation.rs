@@ -255,7 +255,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_landed_slot_with_all_our_attestations_is_not_missed() {
+    fn no_duty_is_missed_if_our_checkpoint_landed_and_all_our_attestations_were_signed() {
         let landed = FinishedSlot { signers: Some(vec![OURS, ALSO_OURS]), ..facts() };
         assert_eq!(missed_native_duties(&landed), []);
         // L1 includes only as many attestations as it needs. An attestation that was signed but left out does not count as
@@ -266,13 +266,13 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_slot_of_another_proposer_without_checkpoint_asks_nothing_of_us() {
+    fn no_duty_is_missed_if_another_proposer_publishes_no_checkpoint() {
         assert_eq!(missed_native_duties(&FinishedSlot { proposer: Some(THEIRS), ..facts() }), []);
         assert_eq!(missed_native_duties(&FinishedSlot { proposer: None, ..facts() }), []);
     }
 
     #[test]
-    fn attestations_to_another_proposers_checkpoint_are_missed_for_want_of_p2p() {
+    fn missed_attestations_to_another_proposer_have_the_reason_no_p2p_or_not_heard() {
         let theirs = FinishedSlot { proposer: Some(THEIRS), signers: Some(vec![THEIRS]), ..facts() };
         let missed = missed_native_duties(&theirs);
         assert_eq!(reasons(&theirs), [(DutyName::Attestation, MissReason::NoP2p)]);
@@ -283,7 +283,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn every_missed_proposal_has_the_most_telling_reason() {
+    fn a_missed_proposal_is_given_the_most_specific_reason() {
         let zero = alloy_primitives::B256::ZERO;
         let seen_at = Sighting::L1 { block: L1BlockNumber::new(7), transaction: zero };
         let frozen = ForeignSignature { duty: duty(DutyKind::Attestation, OURS), root: SigningRoot::new(zero), seen: seen_at };
@@ -344,7 +344,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_no_longer_known_is_said_and_not_guessed() {
+    fn a_pruned_proposal_is_reported_as_not_kept_and_a_pruned_attestation_is_not_assumed_missed() {
         let pruned = FinishedSlot { is_pruned: true, ..facts() };
         assert_eq!(reasons(&pruned), [(DutyName::CheckpointProposal, MissReason::NotKept)]);
         assert_eq!(missed_native_duties(&FinishedSlot { proposer: Some(THEIRS), ..pruned }), []);
@@ -360,14 +360,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_was_bound_under_an_earlier_floor_is_not_missed_because_of_it() {
+    fn a_floor_raised_after_a_duty_was_claimed_is_not_the_reason_for_the_miss() {
         let bound = [duty(DutyKind::CheckpointProposal, OURS)].into();
         let raised = FinishedSlot { floor: Some(SLOT), bound, ..facts() };
         assert_eq!(reasons(&raised), [(DutyName::CheckpointProposal, MissReason::Late)]);
     }
 
     #[test]
-    fn a_released_attesters_later_slots_are_no_longer_ours() {
+    fn slots_after_an_attesters_release_do_not_count_as_missed() {
         let released = |last: u64| AttesterState { released: Some(Slot::new(last)), ..AttesterState::default() };
         let after = FinishedSlot { attester_states: [(OURS, released(19))].into(), ..facts() };
         assert_eq!(missed_native_duties(&after), []);

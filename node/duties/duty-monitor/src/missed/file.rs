@@ -207,7 +207,7 @@ mod tests {
 
     /// Simulates a cluster that is down for a month, or 36,500 slots, and was the proposer in every tenth slot.
     #[test]
-    fn a_long_absence_is_one_record_for_each_reason_also_after_a_restart() {
+    fn a_long_outage_is_merged_into_one_missed_duty_record_even_across_a_restart() {
         let place = tempfile::tempdir().unwrap();
         let mut book = MissedDutyFile::open(place.path()).unwrap();
         book.record(one(99), vec![missed(99)]).unwrap();
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_finds_what_was_recorded_and_a_cut_line_is_passed_over() {
+    fn reopening_the_missed_duty_file_keeps_its_records_and_skips_a_truncated_line() {
         let place = tempfile::tempdir().unwrap();
         let mut book = MissedDutyFile::open(place.path()).unwrap();
         book.record(one(7), vec![]).unwrap();
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_year_of_slots_takes_two_bounded_files() {
+    fn missed_duty_records_rotate_between_two_files_of_bounded_size() {
         let place = tempfile::tempdir().unwrap();
         let mut book = MissedDutyFile::open(place.path()).unwrap();
         book.file_bytes = 20_000;

@@ -211,7 +211,7 @@ mod tests {
     const SLOT: Slot = Slot::new(20);
 
     #[test]
-    fn every_obstacle_has_its_reason() {
+    fn sequencer_and_publisher_miss_causes_map_to_the_expected_miss_reasons() {
         let duty = Duty { slot: SLOT, kind: DutyKind::CheckpointProposal, attester: Address::ZERO };
         let root = SigningRoot::new(B256::ZERO);
         let refused = |refusal| MissCause::Refused(refusal);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_silence_of_l1_is_remembered_in_bounded_space() {
+    fn the_observation_log_stays_bounded_during_a_long_l1_outage() {
         let mut seen = ObservationLog::default();
         let silent =
             ClusterObservation { leader: Some(ReplicaId::new(1)), unfit: None, halted: None, open: true, l1_answers: false };
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kept_a_slot_waiting_is_told_and_not_that_it_then_was_late() {
+    fn a_report_of_lateness_does_not_overwrite_a_more_specific_miss_cause() {
         let mut seen = ObservationLog::default();
         let report = |miss_cause| SlotReport { slot: SLOT, cause: miss_cause, detail: String::new() };
         seen.sequencer(report(MissCause::Late));

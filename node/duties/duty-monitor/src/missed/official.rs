@@ -80,12 +80,12 @@ mod tests {
     }
 
     #[test]
-    fn a_drop_in_attesters_slot_is_no_miss_of_our_engines() {
+    fn a_drop_in_attester_has_no_missed_native_duties() {
         assert_eq!(missed_native_duties(&mixed()), []);
     }
 
     #[test]
-    fn an_unbound_duty_was_not_asked_for_unless_the_cluster_stood_in_its_way() {
+    fn an_unclaimed_drop_in_duty_is_reported_as_not_asked_unless_the_cluster_blocked_it() {
         let leaderless = SlotObservations { leaderless: 60, ..mixed().seen };
         for (facts, reason) in [
             (mixed(), Some(MissReason::NotAsked)),

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_landed_checkpoint_counts_with_its_attestations_and_a_lost_one_is_one_miss() {
+    fn a_landed_checkpoint_counts_as_done_with_its_attestations_and_a_lost_one_as_one_miss() {
         assert_eq!(counts(&native(&FinishedSlot { signers: Some(vec![OURS, ALSO_OURS]), ..facts() })), ([1, 0, 2, 0], None));
         for reason in [MissReason::SignerFailed, MissReason::PublishFailed, MissReason::NotMined] {
             // Our own attestation to a checkpoint that never landed is no success.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_that_the_cluster_does_not_owe_count_neither_way() {
+    fn slots_without_a_duty_due_count_as_neither_done_nor_missed() {
         let before_the_floor = FinishedSlot { floor: Some(facts().slot), ..facts() };
         let unattested = FinishedSlot { proposer: THEIRS, signers: Some(Vec::new()), ..before_the_floor.clone() };
         for facts in
@@ -163,14 +163,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_that_was_begun_after_a_wait_for_transactions_was_not_left_empty_on_purpose() {
+    fn a_claimed_proposal_counts_as_missed_despite_an_earlier_nothing_to_build_report() {
         let begun =
             FinishedSlot { bound: [duty(DutyKind::CheckpointProposal, OURS)].into(), ..reported(MissReason::NothingToBuild) };
         assert_eq!(counts(&native(&begun)), ([0, 1, 0, 0], Some(MissReason::Late)));
     }
 
     #[test]
-    fn a_follower_asks_the_leaders_and_doubts_only_a_slot_that_may_have_been_left_empty() {
+    fn a_followers_review_of_a_miss_lists_the_leaders_to_ask_and_flags_a_possibly_idle_slot() {
         let [two, three] = [2, 3].map(ReplicaId::new);
         let mut followed = facts();
         followed.seen.leaders = vec![two, three];
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_no_official_node_asked_for_counts_only_if_no_node_is_heard() {
+    fn an_unrequested_proposal_is_missed_only_if_no_official_node_is_active_or_a_block_was_claimed() {
         let (idle, heard) = (drop_in(&[]), EmptySlotRules { hears_official_node: true, ..RULES });
         let missed = official::unrequested(&idle, DutyKind::CheckpointProposal, &[OURS]);
         let silent = review(&idle, &missed, RULES);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn an_official_nodes_checkpoint_is_done_only_if_it_lands_and_its_votes_count_neither_way() {
+    fn an_official_nodes_checkpoint_counts_as_done_only_on_l1_and_votes_are_not_tallied() {
         let signed = drop_in(&[DutyKind::CheckpointProposal, DutyKind::Attestation, DutyKind::AttestationsAndSigners]);
         assert_eq!(counts(&review(&signed, &[], RULES)), ([1, 0, 1, 0], None));
         let lost = Vec::from_iter(official::unpublished(&signed));

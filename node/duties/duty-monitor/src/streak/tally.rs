@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_takes_the_leaders_word_for_the_reason_and_for_a_slot_left_empty() {
+    fn a_follower_adopts_the_leaders_slot_tally() {
         let follower = review(MissReason::LedElsewhere, led_by(&[TWO], false));
         for told in [SlotTally::missed_proposal(MissReason::SignerFailed), SlotTally::default()] {
             assert_eq!(follower.conclude(ONE, &[(TWO, Some(told))].into()), (told, TWO));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failover_the_latest_leader_that_knows_the_cause_is_believed() {
+    fn after_a_failover_the_tally_comes_from_the_latest_leader_that_knows_the_cause() {
         let [vague, known] = [MissReason::Failover, MissReason::NotMined].map(SlotTally::missed_proposal);
         let (free, third) = (SlotTally::default(), review(MissReason::Failover, led_by(&[THREE, TWO], false)));
         assert_eq!(third.conclude(ONE, &[(TWO, Some(free)), (THREE, Some(known))].into()), (known, THREE));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn without_the_leaders_word_a_miss_counts_unless_the_slot_may_have_been_left_empty() {
+    fn without_the_leaders_tally_a_miss_counts_unless_the_slot_may_be_empty_on_purpose() {
         let silent = [(TWO, None)].into();
         let sure = review(MissReason::LedElsewhere, led_by(&[TWO], false));
         assert_eq!(sure.conclude(ONE, &silent), (sure.tally, ONE));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_that_was_not_asked_for_counts_only_if_every_replica_confirms_it() {
+    fn an_unrequested_proposal_counts_as_missed_only_if_every_replica_agrees() {
         let unasked = review(MissReason::NotAsked, SecondOpinion::Everybody);
         let concluded = |third| unasked.conclude(ONE, &[(TWO, Some(unasked.tally)), (THREE, third)].into()).0;
         assert_eq!(concluded(Some(unasked.tally)), unasked.tally);

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tally_keeps_its_bytes_and_any_response_can_be_counted() {
+    fn slot_tally_encoding_is_stable_and_one_fuzzed_tally_never_triggers_a_streak_warning() {
         let response = TALLY_SERVICE.encode(&Some(SlotTally::missed_proposal(MissReason::InvalidProposal)));
         assert_eq!(response, [1, 1, 0, 1, 1, 31, 0, 0, 0][..]);
         Fuzz::new("slot-tally").seeds([Vec::from(response)]).run(|bytes| {

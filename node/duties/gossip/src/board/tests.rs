@@ -13,7 +13,7 @@ fn block_of(index: u64, transactions: usize) -> BlockProposal {
 }
 
 #[test]
-fn a_second_root_is_an_equivocation_even_under_the_same_archive_root() {
+fn a_second_signing_root_is_an_equivocation_even_with_the_same_archive_root() {
     let mut board = Board::default();
     let posted = [0, 0, 1, 2, 3].map(|variant| hear(&mut board, attestation(2, PROPOSER, terms(variant))));
     let expected =
@@ -28,7 +28,7 @@ fn a_second_root_is_an_equivocation_even_under_the_same_archive_root() {
 }
 
 #[test]
-fn a_message_that_the_mirror_brought_is_still_forwarded_once() {
+fn a_message_mirrored_from_another_replica_is_still_new_once_when_gossiped() {
     let (mut board, message) = (Board::default(), attestation(2, PROPOSER, terms(0)));
     assert_eq!(
         [(); 2].map(|()| board.post(&recovered(message.clone()), MessageSource::Mirror)),
@@ -38,7 +38,7 @@ fn a_message_that_the_mirror_brought_is_still_forwarded_once() {
 }
 
 #[test]
-fn a_last_block_that_a_forwarder_cut_off_is_taken_when_it_comes() {
+fn a_checkpoint_first_gossiped_without_its_last_block_is_accepted_again_with_it() {
     let mut board = Board::default();
     let with = |last_block| checkpoint(PROPOSER, terms(0), last_block);
     let posted = [None, Some(block_of(1, 1)), Some(block_of(1, 1)), None].map(|last_block| hear(&mut board, with(last_block)));
@@ -53,7 +53,7 @@ fn a_last_block_that_a_forwarder_cut_off_is_taken_when_it_comes() {
 }
 
 #[test]
-fn a_proposer_cannot_grow_the_board_without_bound() {
+fn the_gossip_board_limits_blocks_transactions_and_retained_slots() {
     let mut board = Board::default();
     let posted = [(71, 1), (72, 1), (0, 65_536), (1, 65_536)];
     let posted = posted.map(|(index, transactions)| hear(&mut board, ConsensusMessage::Block(block_of(index, transactions))));

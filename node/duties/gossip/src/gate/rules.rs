@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_counts_only_under_the_signatures_of_those_whose_duty_it_is() {
+    fn gossip_is_accepted_only_if_signed_by_the_proposer_or_committee_as_required() {
         let cases = [
             (ConsensusMessage::Block(block(PROPOSER, 0, vec![])), GossipVerdict::Accept),
             (ConsensusMessage::Block(block(2, 0, vec![])), GossipVerdict::Reject(Penalty::Moderate)),
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn undecodable_bytes_and_signatures_that_nobody_makes_are_rejected() {
+    fn truncated_gossip_messages_and_malformed_signatures_are_rejected() {
         // In both messages, the signature follows the 380 bytes of the checkpoint's terms.
         let cases =
             [(checkpoint(PROPOSER, terms(0), None), Penalty::Moderate), (attestation(2, PROPOSER, terms(0)), Penalty::Severe)];
@@ -223,14 +223,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_that_is_one_off_is_ignored_and_one_further_off_is_rejected() {
+    fn gossip_for_an_adjacent_slot_is_ignored_and_for_a_distant_slot_rejected() {
         let verdicts = [MessageTiming::Early, MessageTiming::Near, MessageTiming::Far]
             .map(|timing| check_timing(timing).map_err(|refusal| refusal.verdict(GossipTopic::BlockProposal)));
         assert_eq!(verdicts, [Ok(()), Err(GossipVerdict::Ignore), Err(GossipVerdict::Reject(Penalty::Mild))]);
     }
 
     #[test]
-    fn embedded_transactions_must_be_listed_signed_and_hash_to_their_names() {
+    fn embedded_transactions_must_be_listed_signed_by_the_proposer_and_match_their_hashes() {
         let (listed, other) = (test_transaction(7, 1), test_transaction(7, 2));
         let proposal = recovered(ConsensusMessage::Block(block(PROPOSER, 0, vec![listed.hash.get()])));
         let check = |signer, tx: Tx| {

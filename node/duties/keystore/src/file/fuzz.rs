@@ -12,7 +12,7 @@ const PHRASE: &str = "test test test test test test test test test test test jun
 const RECIPIENT: &str = "0x0000000000000000000000000000000000000000000000000000000000000007";
 
 #[test]
-fn a_keystore_is_read_or_its_faults_are_named_without_its_secrets() {
+fn a_fuzzed_keystore_parses_or_gives_errors_that_reveal_no_secret() {
     let mnemonic = json!({"mnemonic": PHRASE, "addressIndex": 1, "addressCount": 2});
     let file = json!({"path": "/nowhere/key.json", "password": "password"});
     let validator = json!({
@@ -42,7 +42,7 @@ fn a_keystore_is_read_or_its_faults_are_named_without_its_secrets() {
 }
 
 #[test]
-fn a_key_file_is_decrypted_only_with_parameters_within_reason() {
+fn a_fuzzed_key_file_parses_only_with_a_bounded_key_derivation_cost() {
     let seed = include_bytes!("../../fixtures/v3.json").to_vec();
     let pbkdf2 = json!({
         "version": 3, "address": "00", "crypto": {

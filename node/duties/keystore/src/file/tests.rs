@@ -81,7 +81,7 @@ fn only_fault(document: &Value) -> KeystoreFault {
 }
 
 #[test]
-fn the_guides_file_works() {
+fn the_keystore_from_the_official_guide_loads_without_warnings() {
     let document = json!({
         "schemaVersion": 1,
         "validators": [{
@@ -105,7 +105,7 @@ fn the_guides_file_works() {
 }
 
 #[test]
-fn the_attesters_of_a_block_are_its_publishers_and_each_its_own_coinbase_by_default() {
+fn publishers_and_coinbase_default_to_the_attesters_of_the_validator_entry() {
     let keystore = load_one(&keystore(json!([validator(json!([KEY_0, KEY_1])), validator(json!(KEY_2))])));
     let entries: Vec<_> = keystore.attesters().map(|entry| (entry.address, entry.coinbase, entry.publishers.clone())).collect();
     let both = vec![ATTESTER_0, ATTESTER_1];
@@ -116,7 +116,7 @@ fn the_attesters_of_a_block_are_its_publishers_and_each_its_own_coinbase_by_defa
 }
 
 #[test]
-fn the_guides_placeholders_are_named_with_their_remedy() {
+fn placeholders_left_in_a_keystore_are_each_reported_with_the_expected_format() {
     let document = json!({
         "schemaVersion": 1,
         "validators": [{
@@ -141,7 +141,7 @@ fn the_guides_placeholders_are_named_with_their_remedy() {
 }
 
 #[test]
-fn a_wrong_key_is_shown_by_its_length_only() {
+fn the_error_for_an_invalid_private_key_shows_only_its_length() {
     let bare = &KEY_0[2..];
     for (key, found, remedy) in [
         (bare, "is <64 characters>", "write 0x in front"),
@@ -159,7 +159,7 @@ fn a_wrong_key_is_shown_by_its_length_only() {
 }
 
 #[test]
-fn a_key_in_a_public_field_is_not_shown() {
+fn a_private_key_pasted_into_an_address_field_is_redacted_in_the_error() {
     for field in ["coinbase", "feeRecipient"] {
         let mut document = keystore(json!([validator(json!([KEY_0]))]));
         // Append a digit to the key so that it is too long for a fee recipient. Both fields then reject it.
@@ -170,7 +170,7 @@ fn a_key_in_a_public_field_is_not_shown() {
 }
 
 #[test]
-fn addresses_are_read_as_the_official_node_reads_them() {
+fn keystore_addresses_may_be_single_case_but_mixed_case_needs_a_valid_checksum() {
     let with = |coinbase: &str| json!({"attester": KEY_0, "feeRecipient": RECIPIENT, "coinbase": coinbase});
     let checksummed = ATTESTER_1.to_string();
     for good in [&checksummed, &checksummed.to_lowercase(), &checksummed[2..].to_uppercase(), &checksummed[2..]] {
@@ -212,7 +212,7 @@ fn unknown_and_misspelt_fields_are_refused_with_the_right_name() {
 }
 
 #[test]
-fn forms_that_no_reader_should_guess_at_are_refused() {
+fn a_malformed_keystore_is_rejected_with_the_path_of_the_bad_field() {
     let cases = [
         (json!({"validators": []}), "schemaVersion"),
         (json!({"schemaVersion": "1", "validators": []}), "schemaVersion"),
@@ -245,7 +245,7 @@ fn forms_that_no_reader_should_guess_at_are_refused() {
 }
 
 #[test]
-fn an_attesters_key_may_be_at_the_remote_signer_that_is_named_nearest_to_it() {
+fn an_attester_uses_the_most_specific_remote_signer_setting() {
     let (whole, block, own) = ("http://user:hunter2@whole.example/", "https://block.example:9000/", "http://own.example/");
     let mut document = keystore(json!([validator(json!([ATTESTER_0.to_string()])), validator(json!([]))]));
     document["remoteSigner"] = json!(whole);
@@ -264,7 +264,7 @@ fn an_attesters_key_may_be_at_the_remote_signer_that_is_named_nearest_to_it() {
 }
 
 #[test]
-fn what_a_remote_signer_cannot_be_is_refused_by_its_field() {
+fn an_unsupported_remote_signer_setup_is_rejected_with_the_field_and_the_fix() {
     let url = "https://user:hunter2@signer.example";
     let address = json!(ATTESTER_0.to_string());
     let with = |attester: &Value, publisher: &Value, signer: Value| {
@@ -292,7 +292,7 @@ fn what_a_remote_signer_cannot_be_is_refused_by_its_field() {
 }
 
 #[test]
-fn text_that_is_not_json_is_refused_by_line_and_quotes_nothing() {
+fn invalid_keystore_json_is_reported_by_line_without_quoting_a_key() {
     for text in ["", "{", &format!("{{\"schemaVersion\": {KEY_0}}}"), "{\"a\":1,\"a\":2}"] {
         let folder = Folder::new(&[]);
         folder.write("keystore.json", text);
@@ -303,7 +303,7 @@ fn text_that_is_not_json_is_refused_by_line_and_quotes_nothing() {
 }
 
 #[test]
-fn a_mnemonic_gives_accounts_outside_and_addresses_inside() {
+fn a_mnemonic_derives_attesters_by_address_index_and_count() {
     let document = keystore(json!([validator(json!({"mnemonic": format!("  {PHRASE} "), "addressCount": 3}))]));
     let addresses: Vec<_> = load_one(&document).attesters().map(|entry| entry.address).collect();
     let mut expected = vec![ATTESTER_0, ATTESTER_1, ATTESTER_2];
@@ -334,7 +334,7 @@ fn json_v3_files_and_directories_are_opened_with_their_password() {
 }
 
 #[test]
-fn a_key_file_opens_whatever_tool_and_keyboard_it_was_made_with() {
+fn json_v3_key_files_decrypt_across_tool_and_password_encoding_variants() {
     let variants: Vec<Value> = serde_json::from_str(include_str!("../../fixtures/v3-variants.json")).unwrap();
     let keys = Folder::new(&[]);
     for variant in variants {
@@ -345,7 +345,7 @@ fn a_key_file_opens_whatever_tool_and_keyboard_it_was_made_with() {
 }
 
 #[test]
-fn a_json_v3_file_is_checked_before_and_after_it_is_opened() {
+fn a_json_v3_file_with_a_wrong_password_or_invalid_fields_is_rejected() {
     let account = |path: &str, password: &str| keystore(json!([validator(json!({"path": path, "password": password}))]));
     let keys = Folder::new(&[]);
     let fault = only_fault(&account(&v3(&keys, "key.json"), "wrong"));
@@ -373,7 +373,7 @@ fn a_json_v3_file_is_checked_before_and_after_it_is_opened() {
 }
 
 #[test]
-fn an_attester_that_stands_twice_is_refused_also_behind_files_and_phrases() {
+fn a_duplicate_attester_is_rejected_across_raw_keys_key_files_and_mnemonics() {
     let keys = Folder::new(&[]);
     let file = json!({"path": v3(&keys, "key.json"), "password": "test"});
     let phrase = json!({"mnemonic": PHRASE});
@@ -401,7 +401,7 @@ fn an_attester_that_stands_twice_is_refused_also_behind_files_and_phrases() {
 }
 
 #[test]
-fn files_of_a_directory_are_merged_in_the_order_of_their_names() {
+fn keystores_in_a_directory_are_merged_and_must_share_a_schema_version() {
     let folder = Folder::new(&[
         ("b.json", &keystore(json!([validator(json!([KEY_1]))]))),
         ("a.JSON", &keystore(json!([validator(json!([KEY_0]))]))),
@@ -416,7 +416,7 @@ fn files_of_a_directory_are_merged_in_the_order_of_their_names() {
 }
 
 #[test]
-fn schema_2_defaults_hold_for_validators_without_their_own() {
+fn schema_2_top_level_defaults_apply_to_validators_and_must_agree_across_files() {
     let mut document = json!({
         "schemaVersion": 2,
         "publisher": [KEY_2],
@@ -437,7 +437,7 @@ fn schema_2_defaults_hold_for_validators_without_their_own() {
 }
 
 #[test]
-fn two_provers_are_refused_and_one_is_without_use() {
+fn two_prover_entries_are_rejected_and_a_single_one_is_reported_as_unused() {
     let with = |key: &str, prover: &str| json!({"schemaVersion": 1, "validators": [validator(json!(key))], "prover": prover});
     let folder = Folder::new(&[("a.json", &with(KEY_0, KEY_2)), ("b.json", &with(KEY_1, KEY_2))]);
     assert_eq!(folder.faults()[0].field, "prover");
@@ -447,7 +447,7 @@ fn two_provers_are_refused_and_one_is_without_use() {
 }
 
 #[test]
-fn a_file_that_others_can_read_is_warned_about() {
+fn a_world_readable_keystore_causes_a_warning() {
     let folder = Folder::new(&[("keystore.json", &keystore(json!([validator(json!([KEY_0]))])))]);
     let path = folder.0.path().join("keystore.json");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
@@ -459,7 +459,7 @@ fn a_file_that_others_can_read_is_warned_about() {
 }
 
 #[test]
-fn a_path_without_files_says_which() {
+fn an_empty_keystore_directory_and_a_missing_path_give_distinct_errors() {
     let folder = Folder::new(&[]);
     assert!(matches!(folder.load(), Err(KeystoreError::Empty { .. })));
     let missing = load(&folder.0.path().join("absent")).unwrap_err();
@@ -467,7 +467,7 @@ fn a_path_without_files_says_which() {
 }
 
 #[test]
-fn no_cut_of_a_good_file_panics_or_loads() {
+fn a_keystore_truncated_at_any_byte_is_rejected_without_a_panic() {
     let text = keystore(json!([validator(json!([KEY_0]))])).to_string();
     let folder = Folder::new(&[]);
     for end in 0..text.len() {
@@ -477,7 +477,7 @@ fn no_cut_of_a_good_file_panics_or_loads() {
 }
 
 #[test]
-fn a_secret_that_root_lends_to_this_replica_alone_is_not_open() {
+fn a_group_readable_secret_is_private_only_if_root_owns_it_and_the_group_is_not_shared() {
     let cases = [
         (0o440, 0, 0, false),
         (0o640, 0, 0, false),
@@ -492,7 +492,7 @@ fn a_secret_that_root_lends_to_this_replica_alone_is_not_open() {
 }
 
 #[test]
-fn what_is_no_keystore_is_named_and_left_alone() {
+fn key_files_and_staker_output_in_the_keystore_directory_are_skipped_with_a_warning() {
     let registration = json!({"attester": ATTESTER_0, "proofOfPossession": {"x": "0x01", "y": "0x02"}});
     let folder = Folder::new(&[("staker.json", &registration), ("stakers.json", &json!([registration]))]);
     let path = v3(&folder, "key.json");
@@ -507,7 +507,7 @@ fn what_is_no_keystore_is_named_and_left_alone() {
 }
 
 #[test]
-fn files_are_read_as_other_tools_save_them() {
+fn keystores_with_a_bom_and_ethers_key_files_load_but_utf16_is_rejected() {
     let folder = Folder::new(&[]);
     let of_ethers = include_str!("../../fixtures/v3.json").replace(r#""crypto""#, r#""Crypto""#);
     let path = folder.write("key", &format!("\u{feff}{of_ethers}"));

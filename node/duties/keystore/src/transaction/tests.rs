@@ -116,7 +116,7 @@ fn decode_blob(signed: &SignedTransaction, blobs: impl Into<BlobTransactionSidec
 }
 
 #[test]
-fn a_bundle_is_aggregate3_of_propose_with_the_recorded_numbers() {
+fn a_bundle_transaction_calls_propose_via_multicall_with_the_recorded_nonce_and_fees() {
     let attempt = attempt();
     let tx = decode_blob(&sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt), sidecar());
     assert_eq!((tx.chain_id, tx.nonce, tx.gas_limit, tx.to, tx.value), (CHAIN, 9, 900_000, MULTICALL3, U256::ZERO));
@@ -131,7 +131,7 @@ fn a_bundle_is_aggregate3_of_propose_with_the_recorded_numbers() {
 }
 
 #[test]
-fn the_same_attempt_gives_the_same_bytes() {
+fn signing_the_same_attempt_twice_gives_the_same_transaction() {
     let attempt = attempt();
     let once = || sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
     assert_eq!(once(), once());
@@ -140,7 +140,7 @@ fn the_same_attempt_gives_the_same_bytes() {
 }
 
 #[test]
-fn parts_that_differ_from_the_log_are_refused() {
+fn bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected() {
     let refused =
         |attempt: RecordedAttempt, parts: TransactionParts| build_bundle(BOUND, &attempt, Some(&bundle()), parts).unwrap_err();
     let stray = Address::repeat_byte(9);
@@ -166,7 +166,7 @@ fn parts_that_differ_from_the_log_are_refused() {
 /// Checks that a transaction can also be encoded with EIP-7594 cell proofs. Mainnet and Sepolia accept only that form since
 /// Fusaka.
 #[test]
-fn the_form_of_the_proofs_changes_the_bytes_and_not_the_hash() {
+fn a_blob_transaction_is_the_same_with_blob_proofs_or_cell_proofs() {
     let attempt = attempt();
     let signed = sign(build_bundle(BOUND, &attempt, Some(&bundle()), parts()).unwrap(), &attempt);
     let BlobTransactionSidecar { blobs, commitments, .. } = sidecar();
@@ -175,7 +175,7 @@ fn the_form_of_the_proofs_changes_the_bytes_and_not_the_hash() {
 }
 
 #[test]
-fn a_sidecar_that_is_not_the_bundles_is_refused() {
+fn a_sidecar_that_does_not_match_the_bundles_blobs_is_rejected() {
     let mut other = sidecar();
     other.commitments[0] = Bytes48::repeat_byte(0x82);
     let mut more = sidecar();
@@ -194,7 +194,7 @@ fn a_sidecar_that_is_not_the_bundles_is_refused() {
 }
 
 #[test]
-fn a_cancellation_sends_nothing_to_oneself() {
+fn a_cancellation_is_a_zero_value_transfer_to_the_publisher() {
     let attempt = cancellation(false);
     let signed = sign(build_cancellation(BOUND, &attempt).unwrap(), &attempt);
     assert!(matches!(signed.raw(Some(sidecar().into())), Err(TransactionError::Sidecar { expected: 0, .. })));
@@ -205,7 +205,7 @@ fn a_cancellation_sends_nothing_to_oneself() {
 }
 
 #[test]
-fn a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment() {
+fn cancelling_a_blob_transaction_uses_a_zero_blob_with_a_valid_commitment() {
     let attempt = cancellation(true);
     let point = Bytes48::from(*BlobCommitment::ZERO_BLOB.as_bytes());
     let zero = BlobTransactionSidecar { blobs: vec![Blob::ZERO], commitments: vec![point], proofs: vec![point] };
@@ -218,7 +218,7 @@ fn a_cancellation_of_blobs_holds_a_blob_of_zeros_with_its_true_commitment() {
 }
 
 #[test]
-fn each_content_has_its_own_way() {
+fn transaction_builders_reject_an_attempt_with_the_wrong_content() {
     assert!(matches!(build_cancellation(BOUND, &attempt()), Err(TransactionError::Content { .. })));
     assert!(matches!(build_bundle(BOUND, &cancellation(true), None, parts()), Err(TransactionError::Content { .. })));
     assert!(matches!(build_bundle(BOUND, &attempt(), None, parts()), Err(TransactionError::Content { .. })));
@@ -268,7 +268,7 @@ fn build_with_votes(attempt: &RecordedAttempt, parts: &CallParts) -> Result<Unsi
 }
 
 #[test]
-fn votes_follow_the_bundle_and_may_each_fail_alone() {
+fn vote_calls_follow_propose_in_the_multicall_and_may_fail_independently() {
     let attempt = attempt_with_calls(Some(root()));
     let tx = decode_blob(&sign(build_with_votes(&attempt, &call_parts()).unwrap(), &attempt), sidecar());
     assert_eq!((tx.to, tx.value), (MULTICALL3, U256::ZERO));
@@ -289,7 +289,7 @@ fn votes_without_a_bundle_carry_a_blob_of_zeros() {
 }
 
 #[test]
-fn votes_and_executions_that_differ_from_the_log_are_refused() {
+fn votes_and_round_executions_that_differ_from_the_signing_log_are_rejected() {
     let other_executions = [
         RoundExecution { contract: GOVERNANCE, ..execution() },
         RoundExecution { round: 8, ..execution() },

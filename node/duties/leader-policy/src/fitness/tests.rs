@@ -41,7 +41,7 @@ fn class_of(change: impl FnOnce(&mut HealthReport)) -> (FitnessClass, Vec<Fitnes
 }
 
 #[test]
-fn every_reading_has_its_class_and_its_reason() {
+fn health_report_values_map_to_the_expected_fitness_class_and_problem() {
     assert_eq!(class_of(|_| ()), (FitnessClass::Fit, vec![]));
     assert_eq!(class_of(|report| report.can_grant = false), (FitnessClass::Unable, vec![FitnessProblem::NoGrants]));
     assert_eq!(class_of(|report| report.signs = KeyCoverage::Some), (FitnessClass::Degraded, vec![FitnessProblem::KeysMissing]));
@@ -85,14 +85,14 @@ fn every_reading_has_its_class_and_its_reason() {
 }
 
 #[test]
-fn where_l1_is_fast_a_few_blocks_are_no_lag() {
+fn l1_lag_is_assessed_by_time_rather_than_by_block_count() {
     let report = HealthReport { l1_head: Some(95), archiver_block: Some(95), ..well() };
     let fast = |l1_slot_ms| Assessment::of(&report, &ClusterBaseline { l1_slot_ms, ..reference() }).class;
     assert_eq!([fast(1_000), fast(1_200), fast(2_400)], [FitnessClass::Fit, FitnessClass::Degraded, FitnessClass::Unable]);
 }
 
 #[test]
-fn the_gravest_reason_comes_first_and_makes_the_class() {
+fn the_worst_fitness_problem_is_listed_first_and_determines_the_class() {
     let (class, reasons) = class_of(|report| {
         report.l1_endpoints_up = 1;
         report.disk_stalled = true;
@@ -104,7 +104,7 @@ fn the_gravest_reason_comes_first_and_makes_the_class() {
 }
 
 #[test]
-fn an_l1_that_stands_still_for_all_and_a_clock_that_differs_from_nobodys_are_no_reasons() {
+fn a_cluster_wide_l1_stall_or_a_lone_replicas_clock_offset_does_not_lower_fitness() {
     let old = HealthReport { l1_head: Some(7), archiver_block: Some(7), ..well() };
     let reference = ClusterBaseline::of([&old, &old, &old].into_iter(), 12_000, 100);
     assert_eq!(Assessment::of(&old, &reference).class, FitnessClass::Fit);
@@ -114,7 +114,7 @@ fn an_l1_that_stands_still_for_all_and_a_clock_that_differs_from_nobodys_are_no_
 }
 
 #[test]
-fn of_two_clocks_the_one_is_behind_that_shows_l1_blocks_of_the_future() {
+fn of_two_replicas_the_one_that_sees_l1_timestamps_in_the_future_is_degraded() {
     let behind = HealthReport { l1_head_delay_ms: Some(-3_000), ..well() };
     let reference = ClusterBaseline::of([&behind, &well()].into_iter(), 12_000, 100);
     assert_eq!(Assessment::of(&well(), &reference).class, FitnessClass::Fit);
@@ -122,7 +122,7 @@ fn of_two_clocks_the_one_is_behind_that_shows_l1_blocks_of_the_future() {
 }
 
 #[test]
-fn one_clock_of_three_that_is_off_is_the_one_that_is_blamed() {
+fn of_three_replicas_only_the_one_with_a_skewed_clock_is_unfit() {
     let off = HealthReport { l1_head_delay_ms: Some(-20_000), ..well() };
     let reference = ClusterBaseline::of([&off, &well(), &well()].into_iter(), 12_000, 100);
     assert_eq!(Assessment::of(&off, &reference).class, FitnessClass::Unable);
@@ -130,7 +130,7 @@ fn one_clock_of_three_that_is_off_is_the_one_that_is_blamed() {
 }
 
 #[test]
-fn a_replica_is_unable_after_a_while_and_of_another_class_after_a_longer_one() {
+fn fitness_class_changes_are_debounced_except_for_draining() {
     let seen = |class| Assessment { class, reasons: vec![] };
     let mut steady = DebouncedClass::default();
     assert_eq!(steady.observe(0, &seen(FitnessClass::Fit), DELAYS), FitnessClass::Fit);
@@ -158,7 +158,7 @@ fn a_replica_is_unable_after_a_while_and_of_another_class_after_a_longer_one() {
 }
 
 #[test]
-fn a_replica_that_starts_unable_counts_as_fit_as_soon_as_it_is() {
+fn the_first_change_to_fit_after_startup_is_not_debounced() {
     let seen = |class| Assessment { class, reasons: vec![] };
     let mut steady = DebouncedClass::default();
     assert_eq!(steady.observe(0, &seen(FitnessClass::Unable), DELAYS), FitnessClass::Unable);
@@ -176,7 +176,7 @@ fn decided(own: FitnessClass, others: &[SuccessorCandidate], hand_overs_ms: Vec<
 }
 
 #[test]
-fn leadership_goes_to_the_best_voter_that_is_fresh_and_caught_up_and_only_to_a_better_one() {
+fn leadership_transfers_only_to_the_fittest_up_to_date_voter_that_is_fitter_than_the_leader() {
     use FitnessClass::{Degraded, Draining, Fit, Unable};
     let to = |id, class| HandOverDecision::HandOver { to: ReplicaId::new(id), class };
     assert_eq!(decided(Unable, &[candidate(2, Degraded), candidate(3, Fit)], vec![], 0), to(3, Fit));
@@ -195,7 +195,7 @@ fn leadership_goes_to_the_best_voter_that_is_fresh_and_caught_up_and_only_to_a_b
 }
 
 #[test]
-fn the_pause_between_hand_overs_doubles_and_a_drain_does_not_wait_for_it() {
+fn the_backoff_between_leadership_transfers_doubles_but_does_not_delay_a_drain() {
     let fit = [candidate(2, FitnessClass::Fit)];
     let too_soon = |at_ms| HandOverDecision::Stay(StayReason::TooSoon { at_ms });
     assert_eq!(decided(FitnessClass::Unable, &fit, vec![1_000], 2_000), too_soon(1_000 + SLOT_MS));
@@ -213,7 +213,7 @@ fn the_pause_between_hand_overs_doubles_and_a_drain_does_not_wait_for_it() {
 }
 
 #[test]
-fn an_unfit_follower_stands_back_for_a_better_one_and_not_for_ever() {
+fn an_unfit_follower_skips_elections_for_a_limited_time_if_a_fitter_one_is_alive() {
     let rules = HandOverRules::for_slots(SLOT_MS);
     let fit = [candidate(2, FitnessClass::Fit)];
     assert!(should_skip_election(FitnessClass::Unable, &fit, 0, &rules));
@@ -282,7 +282,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_sequence_of_classes_makes_leadership_go_to_and_fro(
+    fn leadership_transfers_stay_rate_limited_for_any_sequence_of_fitness_changes(
         events in events(vec![FitnessClass::Unable, FitnessClass::Degraded, FitnessClass::Fit])
     ) {
         let hand_overs = played(&events);
@@ -291,7 +291,7 @@ proptest! {
     }
 
     #[test]
-    fn an_operator_moves_leadership_at_most_once_with_each_drain(
+    fn each_drain_adds_at_most_one_leadership_transfer_beyond_the_rate_limit(
         events in events(vec![FitnessClass::Unable, FitnessClass::Draining, FitnessClass::Fit])
     ) {
         let drains = events.iter().filter(|(_, _, class)| *class == FitnessClass::Draining).count();
@@ -303,7 +303,7 @@ proptest! {
 }
 
 #[test]
-fn two_replicas_that_fail_in_turns_for_an_hour_move_leadership_a_few_times() {
+fn two_replicas_failing_alternately_for_an_hour_cause_few_leadership_transfers() {
     let events: Vec<Event> = (0..240)
         .map(|turn| (15_000, 1 + turn % 2, if turn / 2 % 2 == 0 { FitnessClass::Unable } else { FitnessClass::Fit }))
         .collect();
@@ -312,7 +312,7 @@ fn two_replicas_that_fail_in_turns_for_an_hour_move_leadership_a_few_times() {
 }
 
 #[test]
-fn a_leader_that_only_signs_needs_the_present_and_no_answer_of_l1() {
+fn unreachable_l1_makes_a_signing_only_replica_degraded_rather_than_unable() {
     let class = |report: &HealthReport, only_signs| Assessment::of(report, &ClusterBaseline { only_signs, ..reference() }).class;
     let silent =
         HealthReport { can_grant: true, l1_endpoints: 2, l1_head: Some(40), archiver_block: Some(40), ..HealthReport::default() };

@@ -42,7 +42,7 @@ async fn spender(urls: &[&String]) -> Result<Result<RecordedAttempt, u64>, Disag
 }
 
 #[tokio::test]
-async fn a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise() {
+async fn a_nonce_counts_as_spent_by_an_unknown_transaction_only_if_no_endpoint_disagrees() {
     let (hides, shows, lags) = (endpoint(SPENT_BY_ANOTHER).await, endpoint(MINED).await, endpoint(UNSPENT).await);
     assert_eq!(spender(&[&hides, &shows]).await, Ok(Ok(attempt())), "one endpoint was believed");
     assert_eq!(spender(&[&hides, &hides, &shows]).await, Ok(Ok(attempt())));
@@ -51,13 +51,13 @@ async fn a_spent_nonce_is_foreign_only_if_no_endpoint_says_otherwise() {
 }
 
 #[tokio::test]
-async fn nonces_that_others_spent_in_a_row_are_found_at_once() {
+async fn consecutive_nonces_spent_by_unknown_transactions_are_found_in_one_check() {
     let further = |by| endpoint(MockAccount { count: NONCE + 1 + by, ..SPENT_BY_ANOTHER });
     assert_eq!(spender(&[&further(4).await, &further(2).await]).await, Ok(Err(NONCE + 2)), "as far as all see it");
 }
 
 #[tokio::test]
-async fn a_mined_attempt_is_gone_only_if_no_endpoint_says_otherwise() {
+async fn a_mined_attempt_counts_as_reorged_out_only_if_no_endpoint_disagrees() {
     let (hides, shows, lags) = (endpoint(UNSPENT).await, endpoint(MINED).await, endpoint(SPENT_BY_ANOTHER).await);
     for other in [&shows, &lags] {
         let l1 = l1(&[&hides, other]).await;
@@ -77,7 +77,7 @@ async fn a_nonce_is_unspent_only_if_no_endpoint_says_otherwise() {
 }
 
 #[tokio::test]
-async fn more_than_half_of_the_configured_endpoints_must_answer() {
+async fn a_nonce_check_waits_for_a_majority_of_endpoints_and_times_out_only_if_none_disagrees() {
     let (up, down) = (endpoint(SPENT_BY_ANOTHER).await, dead().await);
     assert_eq!(spender(&[&up]).await, Ok(Err(NONCE)));
     assert_eq!(spender(&[&up, &up, &down]).await, Ok(Err(NONCE)));

@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn votes_leave_enough_for_a_checkpoint_that_must_outbid_them() {
+    fn sending_votes_requires_enough_balance_left_for_a_replacement_checkpoint() {
         let request = |gas_limit, wei| AttemptRequest {
             slot: Slot::new(9),
             publisher: Address::ZERO,

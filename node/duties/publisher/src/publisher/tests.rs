@@ -149,7 +149,7 @@ fn deadline() -> Instant {
 /// Checks that an attempt is not recorded if the publisher account cannot pay for it. Every recorded attempt doubles the next
 /// attempt's fees, even if it is never sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_publisher_cannot_pay_is_not_recorded() {
+async fn an_attempt_that_the_publisher_cannot_afford_is_not_recorded() {
     let mut bound = BoundBundleFixture::new().await;
     let refused = bound.step(MockAccount { balance: COST / 2, ..MockAccount::default() }).await;
     assert!(matches!(refused, Err(PublishStepError::Send(SendError::InsufficientFunds(_)))), "{refused:?}");
@@ -161,7 +161,7 @@ async fn what_the_publisher_cannot_pay_is_not_recorded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again() {
+async fn a_nonce_gap_is_filled_before_another_attempt_is_recorded_at_a_later_nonce() {
     let mut bound = BoundBundleFixture::new().await;
     let earlier = bound.record_earlier(1).await;
 
@@ -187,7 +187,7 @@ async fn behind_a_gap_in_the_nonces_nothing_is_recorded_until_it_is_open_again()
 /// Checks that the publisher cancels a nonce once doubling its fees again would exceed the fee cap. Fees at a nonce only rise, so
 /// the publisher account would otherwise be stuck forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_nonce_for_which_no_bundle_can_pay_any_more_is_cancelled() {
+async fn a_nonce_is_cancelled_if_its_replacement_fees_would_exceed_the_cap() {
     let mut bound = BoundBundleFixture::new().await;
     let cap = FeeCaps::default().max_fee_wei;
     bound.record_earlier(cap / 2 + 1).await;
@@ -209,7 +209,7 @@ async fn a_nonce_for_which_no_bundle_can_pay_any_more_is_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_attempt_of_this_slot_is_never_cancelled() {
+async fn an_attempt_of_the_current_slot_is_retried_rather_than_cancelled_when_funds_are_low() {
     let mut bound = BoundBundleFixture::new().await;
     let poor = MockAccount { count: NONCE, balance: COST, ..MockAccount::default() };
     let unsigned = bound.step(poor).await;
@@ -224,7 +224,7 @@ async fn an_attempt_of_this_slot_is_never_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bundle_goes_without_the_votes_that_the_publisher_cannot_pay_for() {
+async fn votes_are_dropped_from_a_bundle_if_the_publisher_cannot_afford_them() {
     let mut bound = BoundBundleFixture::new().await;
     let calls =
         ProposerCalls { attester: ATTESTER, has_bundle: true, has_signal: true, has_slashing_vote: false, execution: None };
@@ -240,7 +240,7 @@ async fn a_bundle_goes_without_the_votes_that_the_publisher_cannot_pay_for() {
 }
 
 #[test]
-fn the_next_bundle_can_replace_the_dearest_transaction_that_votes_may_cause() {
+fn vote_fee_caps_leave_room_for_a_bundle_to_replace_even_their_cancellation() {
     let caps = FeeCaps::default();
     let FeeCaps { max_fee_wei, max_blob_fee_wei, .. } = caps.for_votes().for_cancellation();
     let dearest = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: max_fee_wei, max_fee_per_blob_gas: max_blob_fee_wei };
@@ -278,7 +278,7 @@ fn keystore() -> UnboundKeystore {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_it() {
+async fn an_unfunded_publisher_falls_back_to_the_next_account_which_then_keeps_the_slot() {
     let mut bound = BoundBundleFixture::with(keystore()).await;
     let duty = duty(bound.job.slot);
     let (poor, rich) = (MockAccount::default(), MockAccount { balance: COST, ..MockAccount::default() });
@@ -299,7 +299,7 @@ async fn the_next_account_pays_for_one_that_cannot_and_whoever_leads_stays_with_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_account_that_has_begun_is_not_followed_by_another() {
+async fn the_publisher_account_does_not_change_once_it_has_an_attempt_for_the_slot() {
     let mut bound = BoundBundleFixture::with(keystore()).await;
     let (slot, duty) = (bound.job.slot, duty(bound.job.slot));
     let fees = Fees { max_priority_fee_per_gas: 1, max_fee_per_gas: 1, max_fee_per_blob_gas: 1 };
@@ -314,7 +314,7 @@ async fn an_account_that_has_begun_is_not_followed_by_another() {
 }
 
 #[test]
-fn a_simulated_block_of_the_next_slot_means_that_the_slot_is_over() {
+fn an_invalid_slot_number_revert_in_simulation_means_the_slot_is_over() {
     let refused = |name: &str| {
         let revert = ollin_l1::RevertReason { name: name.to_owned(), arguments: Vec::new() };
         PublishStepError::from(SimulationError::Refused { revert })

@@ -33,7 +33,7 @@ fn manner() -> ReplicaSetup {
 /// Checks that the sequencer or the publisher reports the right reason for each problem that can block a checkpoint. The cases
 /// run concurrently on one shared L1, which is possible because none of them publishes a checkpoint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
+async fn the_sequencer_and_publisher_report_the_cause_of_each_missed_checkpoint() {
     let dev = dev_l1().await;
     let dear = FeeCaps { max_fee_wei: 1, ..FeeCaps::default() };
     let sequencer = async |manner, is_it: fn(&MissCause) -> bool, words| {
@@ -70,7 +70,7 @@ async fn what_stands_in_the_way_is_stated_by_whom_it_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_not_read() {
+async fn an_unmined_transaction_is_reported_as_not_mined_and_a_paused_l1_as_l1_behind() {
     let dev = dev_l1().await;
     let mut replica = TestSequencerNode::start(&dev, manner()).await;
     // Have L1 mine empty blocks until the end of the slot in which the transaction was sent.
@@ -89,7 +89,7 @@ async fn what_was_sent_and_not_mined_is_told_so_and_an_l1_that_stands_still_is_n
 /// nonce never fall, so the publisher must cancel that nonce. It must also skip the keystore's first publisher account, which has
 /// no ether.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() {
+async fn checkpoints_land_again_after_dropped_transactions_push_fees_to_the_cap() {
     let dev = dev_l1().await;
     let caps = FeeCaps { max_fee_wei: first_fee(&dev).await * 3 / 2, ..FeeCaps::default() };
     let replica = TestSequencerNode::start(&dev, ReplicaSetup { caps, first_publisher: Some(NOBODYS_ETHER), ..manner() }).await;
@@ -100,7 +100,7 @@ async fn after_an_l1_that_forgot_all_attempts_up_to_the_caps_slots_land_again() 
 /// Checks that we lose no slot after another proposer has published a checkpoint with too few attestations. L1 accepts such a
 /// checkpoint unverified, so our proposer must invalidate it in the same transaction as its own proposal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slot_lands_on_top_of_what_anothers_bad_checkpoint_stood_on() {
+async fn another_proposers_invalid_checkpoint_is_invalidated_without_losing_our_slot() {
     let dev = ollin_dev_l1::start(Options::new(RollupProfile::Committee)).await.unwrap();
     let replica = TestSequencerNode::start(&dev, ReplicaSetup { others: 1, ..manner() }).await;
     let stranger = dev.info().validators.last().unwrap().address;

@@ -116,7 +116,7 @@ async fn asked(drafts: &mut Receiver<ServiceRequest>, begun: &mut JoinHandle<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
+async fn the_leader_waits_until_one_follower_has_executed_its_draft() {
     let cluster = Cluster::created().await;
     let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
     let (draft, own) = drafted(10);
@@ -132,7 +132,7 @@ async fn a_checkpoint_is_not_claimed_before_another_replica_has_executed_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprotected() {
+async fn a_slot_proceeds_as_unprotected_if_no_follower_can_reproduce_the_draft() {
     let cluster = Cluster::created().await;
     let (leader, [mut first, mut second]) = cluster.leader_and_drafts();
     let (_, own) = drafted(10);
@@ -152,7 +152,7 @@ async fn a_slot_that_no_other_replica_could_finish_is_begun_and_counts_as_unprot
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn each_block_is_rehearsed_and_one_that_was_not_leaves_its_slot_unprotected() {
+async fn a_slot_stays_unprotected_once_followers_fail_to_execute_one_of_its_block_drafts() {
     let cluster = Cluster::created().await;
     let (leader, [mut first, second]) = cluster.leader_and_drafts();
     drop(second);
@@ -175,7 +175,7 @@ async fn each_block_is_rehearsed_and_one_that_was_not_leaves_its_slot_unprotecte
 }
 
 #[test]
-fn a_checkpoint_of_one_block_is_drafted_as_earlier_releases_read_it() {
+fn a_single_block_draft_keeps_the_encoding_of_earlier_releases() {
     let (draft, _) = drafted(9);
     assert_eq!(DRAFT_SERVICE.decode(&draft.encode()), draft.claims.checkpoint.map(|checkpoint| (PROPOSER, checkpoint)));
 }
@@ -184,7 +184,7 @@ mod fuzz {
     use super::*;
 
     #[test]
-    fn hostile_drafts_are_refused_or_read_as_they_are_written() {
+    fn a_fuzzed_draft_is_rejected_or_survives_encoding_and_decoding() {
         let (draft, ready) = drafted(9);
         let seeds = [draft.encode(), open_draft().encode(), DRAFT_SERVICE.encode(&Ok::<_, NotReady>(ready))];
         ollin_fuzz::Fuzz::new("draft").seeds(seeds.map(Vec::from)).run(|bytes| {

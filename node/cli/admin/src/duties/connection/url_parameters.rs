@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_may_hold_a_slash_anywhere() {
+    fn a_password_in_a_postgres_url_may_contain_unescaped_slashes() {
         for password in ["/Xy9", "12/ab", "a/b"] {
             let parameters = parse(&format!("postgres://aztec:{password}@db/ha")).unwrap();
             assert_eq!(["password", "host", "database"].map(|name| parameters[name].as_str()), [password, "db", "ha"]);

@@ -8,7 +8,7 @@ use super::*;
 /// Fuzzes the conversion of `validator_duties` rows, and checks that a duty is bound only to a root that the row's signature
 /// proves. Each line of the fuzz input holds the columns of one row.
 #[test]
-fn a_table_binds_what_a_signature_proves_and_nothing_else() {
+fn a_fuzzed_duty_table_imports_only_roots_proven_by_a_signature() {
     let hash = B256::repeat_byte(3);
     let rows = [
         signed("ATTESTATION", 9, hash, eip191(hash)),

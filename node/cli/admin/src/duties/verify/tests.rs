@@ -36,7 +36,7 @@ fn interchange() -> String {
 }
 
 #[test]
-fn audits_of_two_replicas_and_a_file_hold_and_a_data_directory_is_understood() {
+fn verify_accepts_a_data_directory_an_audit_directory_and_an_interchange_file() {
     let place = tempfile::tempdir().unwrap();
     let (one, two) = (place.path().join("one"), place.path().join("two"));
     let head = audit(&one.join("audit"), 3);
@@ -50,7 +50,7 @@ fn audits_of_two_replicas_and_a_file_hold_and_a_data_directory_is_understood() {
 }
 
 #[test]
-fn what_does_not_hold_is_named() {
+fn verify_reports_diverging_audit_logs_a_wrong_head_and_tampered_files() {
     let place = tempfile::tempdir().unwrap();
     let (one, two) = (place.path().join("one"), place.path().join("two"));
     let (head, other) = (audit(&one, 3), audit(&two, 4));
@@ -70,7 +70,7 @@ fn what_does_not_hold_is_named() {
 }
 
 #[test]
-fn nothing_to_check_is_an_error_and_not_a_pass() {
+fn verify_fails_on_an_empty_or_missing_directory() {
     let place = tempfile::tempdir().unwrap();
     assert!(verify(&[place.path().to_owned()], None).is_err());
     assert!(verify(&[place.path().join("absent")], None).is_err());

@@ -7,7 +7,7 @@ use ollin_schema::view::{DutyName, MissReason};
 use super::*;
 
 #[test]
-fn whatever_a_record_holds_what_is_shown_is_bounded_and_newest_first() {
+fn a_fuzzed_missed_duty_file_yields_a_bounded_list_with_the_newest_first() {
     let missed = |slot: u64, reason| MissedDuty {
         slot: Slot::new(slot),
         until: Slot::new(slot),

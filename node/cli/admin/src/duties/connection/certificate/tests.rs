@@ -22,7 +22,7 @@ fn trusting(root: &str, verification: Verification) -> ServerVerifier {
 }
 
 #[test]
-fn what_openssl_accepts_is_accepted_only_from_its_authority_for_its_name_and_in_its_time() {
+fn a_legacy_server_certificate_is_checked_for_issuer_host_name_and_validity_period() {
     for (chain, root) in [
         (&["version-1"][..], "root"),
         (&["version-1-of-intermediate", "intermediate"], "root"),
@@ -39,7 +39,7 @@ fn what_openssl_accepts_is_accepted_only_from_its_authority_for_its_name_and_in_
 }
 
 #[test]
-fn only_an_authority_may_issue_a_certificate_of_version_1() {
+fn an_x509_v1_certificate_must_chain_through_cas_to_a_configured_root() {
     let verifier = trusting("root", Verification::Full);
     assert!(!accepts(&verifier, &["version-1-of-intermediate", "not-an-authority"], "localhost", NOW_S));
     assert!(!accepts(&verifier, &["version-1-of-intermediate"], "localhost", NOW_S));
@@ -48,7 +48,7 @@ fn only_an_authority_may_issue_a_certificate_of_version_1() {
 }
 
 #[test]
-fn the_common_name_does_not_count_beside_a_list_of_names() {
+fn the_common_name_is_ignored_if_a_certificate_has_subject_alt_names() {
     let verifier = trusting("root", Verification::Full);
     assert_eq!(["db.example", "localhost"].map(|host| accepts(&verifier, &["other-name"], host, NOW_S)), [true, false]);
 }

@@ -20,7 +20,7 @@ fn target(url: &str, variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn a_url_names_the_same_database_as_for_the_nodes() {
+fn postgres_urls_are_parsed_as_the_official_node_parses_them() {
     for (url, expected) in [
         ("postgresql://owner:p%40ss@db:6543/ha?pgbouncer=true&schema=public&connect_timeout=soon", "owner|p@ss|db|6543|ha"),
         ("pg://owner:p@s's\\ 100%@[2001:db8::1]/h%20a", "owner|p@s's\\ 100%|2001:db8::1|5432|h a"),
@@ -39,7 +39,7 @@ fn a_url_names_the_same_database_as_for_the_nodes() {
 }
 
 #[test]
-fn the_environment_fills_in_what_the_url_leaves_out() {
+fn pg_variables_and_the_password_file_supply_settings_missing_from_the_url() {
     let variables = [("PGHOST", "h"), ("PGPORT", "1"), ("PGUSER", "u"), ("USER", "x"), ("PGPASSWORD", "p"), ("PGDATABASE", "d")];
     assert_eq!(target("postgres://", &variables), "u|p|h|1|d");
     assert_eq!(target("postgres://a:b@c:2/e", &variables), "a|b|c|2|e");
@@ -50,7 +50,7 @@ fn the_environment_fills_in_what_the_url_leaves_out() {
 }
 
 #[test]
-fn a_server_is_verified_wherever_the_url_or_the_environment_asks_for_it() {
+fn tls_mode_and_verification_follow_the_connection_string_then_the_environment() {
     use SslMode::{Disable, Prefer, Require};
     use Verification::{Authority, Full, None};
 
@@ -91,7 +91,7 @@ fn a_server_is_verified_wherever_the_url_or_the_environment_asks_for_it() {
 }
 
 #[test]
-fn any_text_is_read_or_refused_without_its_password() {
+fn errors_for_fuzzed_connection_strings_never_show_the_password() {
     let seeds = [b"postgres://owner:SwordFish@[::1]:1,db/ha?ssl=1&port=2#x".to_vec(), b"host=db password=SwordFish".to_vec()];
     Fuzz::new("postgres-url").seeds(seeds).dictionary(&["socket:", "%2F", "é", "'", "\\"]).max_input_bytes(512).run(|bytes| {
         if let Err(error) = ConnectionSettings::read(&String::from_utf8_lossy(bytes), &|_| None) {
