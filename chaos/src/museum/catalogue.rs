@@ -5,7 +5,7 @@ use ollin_planted::Fault;
 use super::exhibit::Catcher::{Seeds as Simulated, Test};
 use super::exhibit::Planting::{Patch, Switch};
 use super::exhibit::Suite::{
-    Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model, Node,
+    AdminService, Builder, Chaos, Clock, Consensus, DropIn, Evidence, Gossip, Guard, GuardTests, Keystore, KeystoreTests, Model,
     Publisher, Sequencer, Validator,
 };
 use super::exhibit::{Exhibit, Seeds};
@@ -364,8 +364,8 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::HoleServed), rule: "S7", place: "consensus/src/transport/validation.rs", catchers: &[
         Test(Consensus, "transport::validation::tests::frame_validation_refuses_index_gaps_and_impossible_terms_or_indexes", "Hole"),
     ] },
-    Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/src/admin/duties.rs", catchers: &[
-        Test(Node, "admin::duties::tests::a_slot_counts_as_over_only_once_a_later_slot_has_begun", "it may not have been released yet"),
+    Exhibit { fault: Switch(Fault::RootShownEarly), rule: "R25", place: "node/replica/admin-service/src/duties.rs", catchers: &[
+        Test(AdminService, "duties::tests::a_slot_counts_as_over_only_once_a_later_slot_has_begun", "it may not have been released yet"),
     ] },
     Exhibit { fault: Switch(Fault::CreationUnlistened), rule: "R9", place: "node/duties/doppelganger/src/check.rs", catchers: &[
         Test(Evidence, "check::tests::the_doppelganger_check_scans_a_minimum_of_slots_except_on_the_development_chain", "right: 128"),

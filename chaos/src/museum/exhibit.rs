@@ -52,7 +52,7 @@ pub(crate) enum Suite {
     DropIn,
     Gossip,
     Validator,
-    Node,
+    AdminService,
 }
 
 /// The range `0..end` of simulation seeds.
@@ -141,7 +141,7 @@ impl Suite {
             Self::Publisher => ("lib", "ollin_publisher"),
             Self::Gossip => ("lib", "ollin_gossip"),
             Self::Validator => ("lib", "ollin_validator"),
-            Self::Node => ("bin", "ollin"),
+            Self::AdminService => ("lib", "ollin_admin_service"),
         }
     }
 }
