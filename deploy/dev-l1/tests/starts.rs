@@ -51,6 +51,7 @@ fn process_exists(pid: u32) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs anvil and the contracts from npm"]
 async fn the_demo_l1_starts_with_a_working_rollup_obeys_mining_controls_and_stops_anvil() {
     let l1 = start(Options { prover: Prover::On, ..Options::new(RollupProfile::Demo) }).await.unwrap();
     let info = l1.info();
@@ -130,6 +131,7 @@ async fn fee_after(provider: &RootProvider, number: u64) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "needs anvil and the contracts from npm"]
 async fn the_dev_l1_reports_an_error_when_anvil_is_killed() {
     let mut l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
     kill("-KILL", l1.info().pid_anvil);
@@ -139,6 +141,7 @@ async fn the_dev_l1_reports_an_error_when_anvil_is_killed() {
 }
 
 #[tokio::test]
+#[ignore = "needs anvil and the contracts from npm"]
 async fn the_dev_l1_binary_writes_its_info_file_and_anvil_exits_when_the_binary_is_killed() {
     let directory = tempfile::tempdir().unwrap();
     for signal in ["-TERM", "-KILL"] {
@@ -174,6 +177,7 @@ async fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "needs anvil and the contracts from npm"]
 async fn starting_the_dev_l1_on_a_busy_port_fails_with_the_port_number() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();

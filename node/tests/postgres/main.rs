@@ -85,6 +85,7 @@ fn said(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_reads_the_signed_duties_and_blocks_all_further_writes() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
@@ -123,6 +124,7 @@ fn a_postgres_import_reads_the_signed_duties_and_blocks_all_further_writes() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_by_a_role_that_does_not_own_the_table_fails_without_changes() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
@@ -134,6 +136,7 @@ fn a_postgres_import_by_a_role_that_does_not_own_the_table_fails_without_changes
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_refuses_an_unknown_schema_version_or_several_rollups() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");
@@ -149,6 +152,7 @@ fn a_postgres_import_refuses_an_unknown_schema_version_or_several_rollups() {
 
 /// Checks that the import waits for an open write transaction, and includes the row that the transaction wrote.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_waits_for_an_open_write_transaction_and_includes_its_row() {
     let (server, directory) = (database(), tempfile::tempdir().unwrap());
     let file = directory.path().join("duties.json");

@@ -22,6 +22,7 @@ fn import(server: &PostgresTestServer, query: &str, variables: &[(&str, &str)]) 
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_supports_official_node_tls_urls_and_x509_v1_certificates() {
     let server = database();
     server.execute("postgres", "ALTER ROLE aztec PASSWORD 'SwordFish'");

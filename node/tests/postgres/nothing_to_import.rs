@@ -40,6 +40,7 @@ fn assert_locked(server: &PostgresTestServer, rollup: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs the development L1 and PostgreSQL"]
 async fn the_steps_suggested_for_an_empty_duties_table_lock_it_and_create_a_cluster() {
     let (server, (l1, host, _)) = (empty_database(), on_l1().await);
     let cluster = LoopbackCluster::new(&l1, &host, 3);
@@ -86,6 +87,7 @@ async fn the_steps_suggested_for_an_empty_duties_table_lock_it_and_create_a_clus
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_suggested_sql_to_lock_an_empty_duties_table_fails_if_a_row_was_added_since() {
     let (server, host) = (empty_database(), OperatorShell::new());
     let line = import(&server, &format!("--rollup {ROLLUP} --out duties.json"));
@@ -100,6 +102,7 @@ async fn the_suggested_sql_to_lock_an_empty_duties_table_fails_if_a_row_was_adde
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_sql_suggested_for_a_table_of_other_rollups_blocks_writes_for_every_rollup() {
     let (server, host) = (database(), OperatorShell::new());
     let refused = host.refused(&import(&server, &format!("--rollup {OTHER_ROLLUP} --out duties.json")), "postgres").await;

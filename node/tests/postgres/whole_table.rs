@@ -14,6 +14,7 @@ fn import_after(change: &str) -> (bool, String) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_is_refused_if_row_level_security_may_hide_rows() {
     let (is_imported, text) = import_after(
         "ALTER TABLE validator_duties ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
@@ -23,6 +24,7 @@ fn a_postgres_import_is_refused_if_row_level_security_may_hide_rows() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_refuses_a_view_or_a_child_table() {
     let view = "ALTER TABLE validator_duties RENAME TO whole;
         CREATE VIEW validator_duties AS SELECT * FROM whole WHERE slot < 10; ALTER VIEW validator_duties OWNER TO aztec";
@@ -34,6 +36,7 @@ fn a_postgres_import_refuses_a_view_or_a_child_table() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_refuses_a_replication_subscriber_and_warns_on_a_publication() {
     let (source, copy, directory) = (database(), database(), tempfile::tempdir().unwrap());
     source.execute("postgres", "CREATE PUBLICATION upgrade FOR TABLE validator_duties");
@@ -47,6 +50,7 @@ fn a_postgres_import_refuses_a_replication_subscriber_and_warns_on_a_publication
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_is_refused_if_another_schema_has_later_duties_of_the_attester() {
     let copy = r#"CREATE SCHEMA "the nodes" AUTHORIZATION aztec; SET ROLE aztec;
         CREATE TABLE "the nodes".validator_duties AS SELECT * FROM validator_duties;
@@ -60,6 +64,7 @@ fn a_postgres_import_is_refused_if_another_schema_has_later_duties_of_the_attest
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_postgres_import_warns_of_a_second_duties_table_and_an_unknown_trigger() {
     let (is_imported, text) = import_after(
         "CREATE SCHEMA signer; CREATE TABLE signer.validator_duties (LIKE validator_duties);

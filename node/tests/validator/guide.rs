@@ -24,6 +24,7 @@ impl Rows {
 }
 
 #[tokio::test]
+#[ignore = "needs the development L1"]
 async fn the_manuals_commands_take_a_validator_from_key_creation_to_stake_withdrawal() {
     let (l1, stranger, withdrawer) = on_l1().await;
     let (cluster, mut rows) = (LoopbackCluster::new(&l1, &stranger, 1), Rows::read());

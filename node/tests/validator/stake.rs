@@ -14,6 +14,7 @@ async fn status(host: &OperatorShell, attester: Address) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs the development L1"]
 async fn a_stake_can_be_registered_slashed_and_withdrawn_after_the_exit_delay() {
     let (l1, host, withdrawer) = on_l1().await;
     an_endpoint_is_all_that_status_needs(&l1, &host).await;

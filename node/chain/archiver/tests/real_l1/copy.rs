@@ -13,6 +13,7 @@ use crate::proposer::{Proposer, PublishMode, l1_config};
 use crate::{MAX_WAIT, Running, dev_l1};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn an_archive_copy_is_accepted_only_if_intact_and_only_as_far_as_l1_confirms_it() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();

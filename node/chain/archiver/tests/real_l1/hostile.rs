@@ -15,6 +15,7 @@ use crate::provider::{KEY, Limit, start_proxy};
 use crate::{Running, dev_l1};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn a_propose_call_built_inside_a_contract_is_recovered_from_a_transaction_trace() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let (direct, config) = (&dev.info().rpc_url, l1_config(&dev));
@@ -55,6 +56,7 @@ async fn a_propose_call_built_inside_a_contract_is_recovered_from_a_transaction_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn a_late_event_replacing_an_invalid_checkpoint_is_found_despite_an_equal_archive_root() {
     let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
     let (lagging, account) = start_proxy(&dev.info().rpc_url, Limit::NoTraces).await;
@@ -81,7 +83,7 @@ async fn a_late_event_replacing_an_invalid_checkpoint_is_found_despite_an_equal_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "waits for three prunes: about two and a half minutes"]
+#[ignore = "needs the development L1, and waits for three prunes: about two and a half minutes"]
 async fn the_archiver_recovers_once_a_checkpoint_with_a_false_archive_root_is_pruned() {
     const PRUNED: Duration = Duration::from_secs(120);
     let dev = dev_l1(RollupProfile::Prune, Prover::Off).await;

@@ -23,6 +23,7 @@ struct LimitsFixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn archiver_sync_handles_the_range_rate_and_history_limits_of_l1_providers() {
     let chain = LimitsFixture::make().await;
     chain.ranges_are_divided().await;

@@ -73,6 +73,7 @@ async fn dev_l1(profile: RollupProfile, prover: Prover) -> DevL1 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_restart() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     // This blob store never responds. Empty checkpoints can be rebuilt locally, so they must not wait for blobs.
@@ -164,6 +165,7 @@ async fn the_archiver_syncs_checkpoints_and_inbox_messages_across_a_reorg_and_a_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn an_unverifiable_checkpoint_halts_the_archiver_until_an_l1_reorg_removes_it() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
@@ -192,6 +194,7 @@ async fn an_unverifiable_checkpoint_halts_the_archiver_until_an_l1_reorg_removes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn a_checkpoint_with_bad_attestations_is_skipped_and_tracked_until_l1_removes_it() {
     let dev = dev_l1(RollupProfile::Committee, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
@@ -232,6 +235,7 @@ async fn a_checkpoint_with_bad_attestations_is_skipped_and_tracked_until_l1_remo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn a_wrong_registry_address_and_an_unreachable_l1_endpoint_give_different_errors() {
     let dev = dev_l1(RollupProfile::Demo, Prover::Off).await;
     let config = l1_config(&dev);
@@ -260,7 +264,7 @@ async fn a_wrong_registry_address_and_an_unreachable_l1_endpoint_give_different_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes two epochs: about a minute and a half"]
+#[ignore = "needs the development L1, and takes two epochs: about a minute and a half"]
 async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
     let dev = dev_l1(RollupProfile::Prune, Prover::Off).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();
@@ -284,7 +288,7 @@ async fn unproven_checkpoints_are_dropped_when_a_prune_is_due() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes an epoch: about half a minute"]
+#[ignore = "needs the development L1, and takes an epoch: about half a minute"]
 async fn the_proven_and_finalized_tips_advance_when_a_checkpoint_is_proven() {
     let dev = dev_l1(RollupProfile::Demo, Prover::On).await;
     let l1 = L1::connect(l1_config(&dev)).await.unwrap();

@@ -33,6 +33,7 @@ fn manner() -> ReplicaSetup {
 /// Checks that the sequencer or the publisher reports the right reason for each problem that can block a checkpoint. The cases
 /// run concurrently on one shared L1, which is possible because none of them publishes a checkpoint.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn the_sequencer_and_publisher_report_the_cause_of_each_missed_checkpoint() {
     let dev = dev_l1().await;
     let dear = FeeCaps { max_fee_wei: 1, ..FeeCaps::default() };
@@ -70,6 +71,7 @@ async fn the_sequencer_and_publisher_report_the_cause_of_each_missed_checkpoint(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn an_unmined_transaction_is_reported_as_not_mined_and_a_paused_l1_as_l1_behind() {
     let dev = dev_l1().await;
     let mut replica = TestSequencerNode::start(&dev, manner()).await;
@@ -89,6 +91,7 @@ async fn an_unmined_transaction_is_reported_as_not_mined_and_a_paused_l1_as_l1_b
 /// nonce never fall, so the publisher must cancel that nonce. It must also skip the keystore's first publisher account, which has
 /// no ether.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn checkpoints_land_again_after_dropped_transactions_push_fees_to_the_cap() {
     let dev = dev_l1().await;
     let caps = FeeCaps { max_fee_wei: first_fee(&dev).await * 3 / 2, ..FeeCaps::default() };
@@ -100,6 +103,7 @@ async fn checkpoints_land_again_after_dropped_transactions_push_fees_to_the_cap(
 /// Checks that we lose no slot after another proposer has published a checkpoint with too few attestations. L1 accepts such a
 /// checkpoint unverified, so our proposer must invalidate it in the same transaction as its own proposal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the development L1"]
 async fn another_proposers_invalid_checkpoint_is_invalidated_without_losing_our_slot() {
     let dev = ollin_dev_l1::start(Options::new(RollupProfile::Committee)).await.unwrap();
     let replica = TestSequencerNode::start(&dev, ReplicaSetup { others: 1, ..manner() }).await;
