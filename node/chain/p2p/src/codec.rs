@@ -225,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_response_that_declares_a_size_above_the_limit_is_refused() {
+    fn oversized_peer_responses_are_refused_and_fuzzed_ones_cause_no_panic() {
         let response = |bytes: usize| [vec![0], compress(&vec![0; bytes]).unwrap()].concat();
         assert_eq!(PeerResponse::decode(&response(1 << 20), 1 << 20).unwrap(), PeerResponse::Success(vec![0; 1 << 20]));
         assert!(PeerResponse::decode(&response((1 << 20) + 1), 1 << 20).is_err());

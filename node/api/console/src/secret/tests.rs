@@ -55,7 +55,7 @@ fn a_password_is_redacted_in_its_url_but_the_same_word_elsewhere_is_kept() {
 }
 
 #[test]
-fn a_password_is_hidden_whatever_characters_it_has() {
+fn a_fuzzed_password_is_hidden_whatever_characters_it_has() {
     Fuzz::new("password-in-url").seeds([b"p@ss: /?#".to_vec()]).dictionary(&["key=", "\"", "é"]).max_input_bytes(256).run(
         |bytes| {
             let noise = String::from_utf8_lossy(bytes);
