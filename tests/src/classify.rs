@@ -1,4 +1,4 @@
-//! Classifies each slot of a test run as published on L1, excusably missed during a failover, or lost.
+//! Decides for scenarios and drills whether a slot was published on L1, missed for a reason that the test accepts, or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,9 @@ use ollin_chaos::{Emitted, OutletHistory};
 use crate::chain::LandedCheckpoint;
 use crate::clock::SlotClock;
 
+/// The length below which a disruption explains no slot, in milliseconds. A successor must then still finish the slot.
+const HARMLESS_MS: u64 = 500;
+
 /// A period in which the cluster had no active leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderlessPeriod {
@@ -14,6 +17,27 @@ pub struct LeaderlessPeriod {
     pub from_ms: u64,
     /// The time at which another replica was first seen as the active leader, in milliseconds since the Unix epoch.
     pub until_ms: u64,
+}
+
+/// A period in which an injected fault kept the cluster from working, in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug)]
+pub struct Disruption {
+    pub from_ms: u64,
+    pub until_ms: u64,
+}
+
+/// The periods of a test run that can account for a missed slot.
+#[derive(Clone, Copy, Debug)]
+pub struct Outages<'a> {
+    pub leaderless: &'a [LeaderlessPeriod],
+    pub disruptions: &'a [Disruption],
+}
+
+impl<'a> Outages<'a> {
+    /// Returns the outages of a test that accepts no disruption, so that every slot that a leader could start must land.
+    pub const fn only_leaderless(leaderless: &'a [LeaderlessPeriod]) -> Self {
+        Self { leaderless, disruptions: &[] }
+    }
 }
 
 /// The facts about one slot that the harness can observe from L1, outlet records and failpoints.
@@ -27,20 +51,19 @@ pub struct SlotEvidence {
     pub claimed: bool,
 }
 
-/// Returns a verdict (landed, excused or lost) for every slot from `first` to `last` inclusive. It is based on the outlet records
-/// in `history`, the checkpoints on L1, and the periods without a leader (`gaps`).
+/// Returns a verdict for every slot from `first` to `last` inclusive, from the outlet records in `history` and the checkpoints on L1.
 pub fn verdicts(
     (first, last): (u64, u64),
     history: &OutletHistory,
     landed: &BTreeMap<u64, LandedCheckpoint>,
-    gaps: &[LeaderlessPeriod],
+    outages: Outages<'_>,
     clock: &SlotClock,
 ) -> Vec<(u64, SlotVerdict)> {
     let claimed: BTreeSet<u64> = history.emissions.iter().map(|one| slot_of(&one.emitted)).collect();
     let judge = |slot| {
         let facts =
             SlotEvidence { slot, l1_block: landed.get(&slot).map(LandedCheckpoint::l1_block), claimed: claimed.contains(&slot) };
-        (slot, SlotVerdict::of(facts, gaps, clock))
+        (slot, SlotVerdict::of(facts, outages, clock))
     };
     (first..=last).map(judge).collect()
 }
@@ -60,14 +83,15 @@ pub enum SlotVerdict {
     /// The slot was missed, but excusably. Nothing was claimed for it, and no leader was active at the deadline for starting its
     /// checkpoint.
     Excused,
+    /// The slot was missed during a disruption that overlaps the time in which it was built and published.
+    Disrupted,
     /// The slot's checkpoint should be on L1 but is not.
     Lost,
 }
 
 impl SlotVerdict {
-    /// Decides whether a slot landed on L1, was excusably missed, or was lost. `gaps` lists all periods of the test run without
-    /// an active leader.
-    pub fn of(facts: SlotEvidence, gaps: &[LeaderlessPeriod], clock: &SlotClock) -> Self {
+    /// Classifies one slot.
+    pub fn of(facts: SlotEvidence, outages: Outages<'_>, clock: &SlotClock) -> Self {
         if let Some(l1_block) = facts.l1_block {
             return Self::Landed(l1_block);
         }
@@ -76,8 +100,15 @@ impl SlotVerdict {
         };
         // A gap excuses the slot only if it spans the deadline. A leader that was killed after the deadline had time to claim the
         // slot.
-        let leaderless = gaps.iter().any(|gap| gap.from_ms < deadline_ms && gap.until_ms > deadline_ms);
-        if !facts.claimed && leaderless { Self::Excused } else { Self::Lost }
+        let leaderless = outages.leaderless.iter().any(|gap| gap.from_ms < deadline_ms && gap.until_ms > deadline_ms);
+        if !facts.claimed && leaderless {
+            return Self::Excused;
+        }
+        let (start_ms, end_ms) = (clock.build_start_ms(facts.slot), clock.slot_end(facts.slot) * 1000);
+        let is_disrupted = outages.disruptions.iter().any(|period| {
+            period.from_ms < end_ms && period.until_ms > start_ms && period.until_ms.saturating_sub(period.from_ms) >= HARMLESS_MS
+        });
+        if is_disrupted { Self::Disrupted } else { Self::Lost }
     }
 }
 
@@ -85,7 +116,8 @@ impl std::fmt::Display for SlotVerdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Landed(l1_block) => write!(f, "landed in {l1_block}"),
-            Self::Excused => f.write_str("not ours to keep"),
+            Self::Excused => f.write_str("missed while no replica led"),
+            Self::Disrupted => f.write_str("lost to the injected fault"),
             Self::Lost => f.write_str("LOST"),
         }
     }
@@ -103,7 +135,7 @@ mod tests {
             .map(|(before, after)| LeaderlessPeriod { from_ms: deadline - before, until_ms: deadline + after })
             .into_iter()
             .collect();
-        SlotVerdict::of(SlotEvidence { slot: 5, l1_block, claimed }, &gaps, &CLOCK)
+        SlotVerdict::of(SlotEvidence { slot: 5, l1_block, claimed }, Outages::only_leaderless(&gaps), &CLOCK)
     }
 
     #[test]
@@ -131,6 +163,24 @@ mod tests {
         let deadline = CLOCK.initialize_deadline_ms(5).unwrap();
         let gaps = [LeaderlessPeriod { from_ms: deadline - 900, until_ms: deadline - 1 }];
         let facts = SlotEvidence { slot: 5, l1_block: None, claimed: false };
-        assert_eq!(SlotVerdict::of(facts, &gaps, &CLOCK), SlotVerdict::Lost);
+        assert_eq!(SlotVerdict::of(facts, Outages::only_leaderless(&gaps), &CLOCK), SlotVerdict::Lost);
+    }
+
+    fn disrupted_slots(from_ms: u64, until_ms: u64) -> Vec<u64> {
+        let clock = SlotClock { genesis_time: 0, slot_duration: 6, ethereum_slot_duration: 1 };
+        let outages = Outages { leaderless: &[], disruptions: &[Disruption { from_ms, until_ms }] };
+        let verdict = |slot| SlotVerdict::of(SlotEvidence { slot, l1_block: None, claimed: true }, outages, &clock);
+        (1..10).filter(|slot| verdict(*slot) == SlotVerdict::Disrupted).collect()
+    }
+
+    #[test]
+    fn a_disruption_explains_only_the_missed_slots_that_were_built_during_it() {
+        assert_eq!(disrupted_slots(13_000, 14_000), [2]);
+        assert_eq!(disrupted_slots(13_000, 17_500), [2, 3], "slot 3 is built from one L1 slot before its start");
+    }
+
+    #[test]
+    fn a_disruption_of_150_ms_explains_no_missed_slot() {
+        assert_eq!(disrupted_slots(13_000, 13_150), [0; 0]);
     }
 }

@@ -22,7 +22,6 @@ mod clock;
 mod context;
 mod directory;
 mod disk;
-mod disruption;
 mod history;
 mod kill;
 mod l1;

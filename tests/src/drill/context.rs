@@ -11,10 +11,9 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::disruption::Disruption;
 use super::history::InjectedFault;
 use crate::chain::LandedCheckpoint;
-use crate::classify::LeaderlessPeriod;
+use crate::classify::{Disruption, LeaderlessPeriod};
 use crate::clock::now_ms;
 use crate::l1_proxy::{L1Proxy, L1ProxyMode};
 use crate::replica::ReplicaProcess;

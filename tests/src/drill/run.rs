@@ -11,11 +11,10 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::context::{DrillContext, landed};
-use super::disruption::Disruption;
 use super::history;
 use super::report::SlotCounts;
 use super::{DrillName, DrillReport};
-use crate::classify::{LeaderlessPeriod, SlotVerdict, verdicts};
+use crate::classify::{Outages, SlotVerdict, verdicts};
 use crate::l1_proxy::L1Proxy;
 use crate::world::World;
 
@@ -174,7 +173,8 @@ impl DrillCluster {
             seconds: 0,
         };
         let last_slot = self.world.clock().slot_now().saturating_sub(1);
-        match self.judge_history(&faults, place, (first_slot, last_slot), (&gaps, &disruptions)).await {
+        let outages = Outages { leaderless: &gaps, disruptions: &disruptions };
+        match self.judge_history(&faults, place, (first_slot, last_slot), outages).await {
             Ok((violations, slots)) => (report.violations, report.slots) = (violations, slots),
             Err(fault) => report.stuck.push(format!("judging: {fault:#}")),
         }
@@ -189,7 +189,7 @@ impl DrillCluster {
         faults: &[history::InjectedFault],
         place: &Path,
         slots: (u64, u64),
-        (gaps, disruptions): (&[LeaderlessPeriod], &[Disruption]),
+        outages: Outages<'_>,
     ) -> Result<(Vec<String>, SlotCounts)> {
         let landed = landed(&self.world).await?;
         let facts: Vec<ChainFact> = landed.values().map(|one| one.fact).collect();
@@ -205,23 +205,19 @@ impl DrillCluster {
             println!("  VIOLATION {violation}");
         }
         let mut counts = SlotCounts::default();
-        for (slot, verdict) in verdicts(slots, &outlets, &landed, gaps, self.world.clock()) {
+        for (slot, verdict) in verdicts(slots, &outlets, &landed, outages, self.world.clock()) {
             counts.over += 1;
             match verdict {
                 SlotVerdict::Landed(_) => counts.landed += 1,
                 SlotVerdict::Excused => {}
-                SlotVerdict::Lost => {
+                SlotVerdict::Disrupted | SlotVerdict::Lost => {
                     counts.lost += 1;
-                    let is_explained = disruptions.iter().any(|period| period.explains(slot, self.world.clock()));
-                    counts.unexplained += u64::from(!is_explained);
-                    println!(
-                        "  slot {slot} {verdict}{}",
-                        if is_explained { " to the fault" } else { ", and no fault explains it" }
-                    );
+                    counts.unexplained += u64::from(verdict == SlotVerdict::Lost);
+                    println!("  slot {slot} {verdict}");
                 }
             }
         }
-        let was_slow = gaps.iter().any(|gap| gap.until_ms.saturating_sub(gap.from_ms) > SLOW_TAKEOVER_MS);
+        let was_slow = outages.leaderless.iter().any(|gap| gap.until_ms.saturating_sub(gap.from_ms) > SLOW_TAKEOVER_MS);
         if counts.lost > 0 || was_slow {
             let logs = place.join("logs");
             history::keep_logs(&self.world, &logs)?;

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use super::leader_kill::{LeaderKillReport, kill_leader_with_transactions, wait_between_slots};
-use crate::classify::{LeaderlessPeriod, SlotVerdict, verdicts};
+use crate::classify::{LeaderlessPeriod, Outages, SlotVerdict, verdicts};
 use crate::failpoint::Failpoint;
 use crate::report::{ScenarioOutcome, median};
 use crate::traffic;
@@ -78,14 +78,14 @@ pub(super) async fn check_no_slot_lost(
     let landed = world.chain().landed().await?;
     let history = world.outlets()?;
     let mut counts = [0_u64; 3];
-    for (slot, verdict) in verdicts((first, last), &history, &landed, gaps, world.clock()) {
+    for (slot, verdict) in verdicts((first, last), &history, &landed, Outages::only_leaderless(gaps), world.clock()) {
         match verdict {
             SlotVerdict::Landed(_) => counts[0] += 1,
             SlotVerdict::Excused => {
                 counts[1] += 1;
                 println!("  slot {slot} {verdict}");
             }
-            SlotVerdict::Lost => {
+            SlotVerdict::Disrupted | SlotVerdict::Lost => {
                 counts[2] += 1;
                 outcome.check(format!("slot {slot} {verdict}"), false);
             }
@@ -93,8 +93,8 @@ pub(super) async fn check_no_slot_lost(
     }
     outcome.figure(
         format!("slots {first}..={last}"),
-        format!("{} landed, {} not ours to keep, {} lost", counts[0], counts[1], counts[2]),
+        format!("{} landed, {} missed while no replica led, {} lost", counts[0], counts[1], counts[2]),
     );
-    outcome.check(format!("every slot that was ours to keep in {first}..={last} is on L1"), counts[2] == 0);
+    outcome.check(format!("every slot that a leader could start in {first}..={last} is on L1"), counts[2] == 0);
     Ok(())
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use ollin_chaos::{Emitted, OutletHistory};
 
 use crate::chain::LandedCheckpoint;
-use crate::classify::{LeaderlessPeriod, SlotEvidence, SlotVerdict, slot_of};
+use crate::classify::{LeaderlessPeriod, Outages, SlotEvidence, SlotVerdict, slot_of};
 use crate::clock::now_ms;
 use crate::failpoint::Failpoint;
 use crate::report::ScenarioOutcome;
@@ -112,7 +112,7 @@ pub(super) async fn kill_held_leader(
     let next_grant_ms = ms_to_next_emission(world, old_leader, slot, killed_ms)?;
     world.restart(old_leader).await?;
     let facts = SlotEvidence { slot, l1_block: landed.as_ref().map(LandedCheckpoint::l1_block), claimed: point.follows_claim() };
-    let verdict = SlotVerdict::of(facts, &[gap], world.clock());
+    let verdict = SlotVerdict::of(facts, Outages::only_leaderless(&[gap]), world.clock());
     Ok(LeaderKillReport { point, slot, old_leader, new_leader, gap, next_grant_ms, landed, verdict })
 }
 
