@@ -34,9 +34,21 @@ pub(crate) async fn load_or_deploy(
     if entry.is_dir() {
         return read(&entry);
     }
+    // Tests that start together need the same deployment. One of them makes it, and the others wait.
+    let _lock = lock(&states).await.map_err(|source| DevL1Error::File { action: "lock", path: states.clone(), source })?;
+    if entry.is_dir() {
+        return read(&entry);
+    }
     let deployed = deploy(packages, &parameters, profile.backdate_s(), &states).await?;
     write(&deployed, &states, &entry)?;
     Ok(deployed)
+}
+
+/// Creates `directory`, and waits for an exclusive lock on it. Dropping the result releases the lock.
+async fn lock(directory: &Path) -> std::io::Result<std::fs::File> {
+    std::fs::create_dir_all(directory)?;
+    let file = std::fs::File::open(directory)?;
+    tokio::task::spawn_blocking(move || file.lock().map(|()| file)).await?
 }
 
 fn read(entry: &Path) -> Result<DeployedState, DevL1Error> {
