@@ -86,7 +86,7 @@ fn targets(module: &str) -> Option<Vec<String>> {
         return None;
     }
     if module.starts_with("ollin") || LIBRARIES.contains(&module) {
-        return Some(vec![renamed::current_path(module)]);
+        return Some(renamed::current_targets(module));
     }
     // The official node treats `sequencer:publisher` as part of `sequencer`, so only the text before the colon selects the
     // module.

@@ -2,6 +2,10 @@
 
 /// The old and the current path of every renamed crate or module that writes log lines.
 const RENAMED: &[(&str, &str)] = &[
+    ("ollin::admin", "ollin_admin_service"),
+    ("ollin::start::rollup", "ollin_rollup_connector"),
+    ("ollin::status", "ollin_status"),
+    ("ollin::telemetry", "ollin_telemetry"),
     ("ollin_archiver::at_work", "ollin_archiver::recent_attestations"),
     ("ollin_archiver::sync::judge", "ollin_archiver::sync::process"),
     ("ollin_consensus::halt", "ollin_consensus::primitives::halt"),
@@ -24,8 +28,15 @@ const RENAMED: &[(&str, &str)] = &[
     ("ollin_validator::repeater", "ollin_validator::reexecutor"),
 ];
 
+/// Returns the log targets of everything that is at or below `path`, or was there in an earlier release.
+pub(super) fn current_targets(path: &str) -> Vec<String> {
+    let (current, parent) = (current_path(path), format!("{path}::"));
+    let moved_out = RENAMED.iter().filter(|(old, new)| old.starts_with(&parent) && !new.starts_with(&current));
+    std::iter::once(current.as_str()).chain(moved_out.map(|(_, new)| *new)).map(str::to_owned).collect()
+}
+
 /// Returns the current path of the crate or module that an earlier release had at `path`. Any other path is returned unchanged.
-pub(super) fn current_path(path: &str) -> String {
+fn current_path(path: &str) -> String {
     let translate = |(old, new): &(&str, &str)| {
         let rest = path.strip_prefix(old).filter(|rest| rest.is_empty() || rest.starts_with("::"))?;
         Some((old.len(), format!("{new}{rest}")))
@@ -49,6 +60,12 @@ mod tests {
         let ours = &manifest["workspace"]["dependencies"];
         let folder = if name == "ollin" { "node" } else { ours[name.replace('_', "-")]["path"].as_str().unwrap() };
         root.join(folder).join("src").join(module.replace("::", "/")).with_extension("rs")
+    }
+
+    #[test]
+    fn a_log_filter_for_a_module_still_covers_the_submodules_that_moved_out_of_it() {
+        assert_eq!(current_targets("ollin::start"), ["ollin::start", "ollin_rollup_connector"]);
+        assert_eq!(current_targets("ollin"), ["ollin"], "a target matches by prefix, so this covers every crate");
     }
 
     #[test]
