@@ -21,41 +21,82 @@ const REPLICA_SIGNER_PORT: &str = "companion.replica_signer_port";
 const NON_SETTING_VARIABLES: [&str; 3] = ["OLLIN_CONFIG", "OLLIN_CACHE", "OLLIN_CLUSTER_DIRECTORY"];
 
 /// All settings of a companion, in the order in which they are printed and their errors are reported.
-static SETTINGS: SettingsTable = &[
-    setting("log.level", "LOG_LEVEL", "Default level, then filters").default("info"),
-    setting("log.json", "LOG_JSON", "Log one JSON object a line").switch().default("false"),
-    setting("companion.replica_hosts", "OLLIN_REPLICA_HOSTS", "The replicas' own hosts, separated by commas")
-        .list()
-        .flag("replica-hosts"),
-    setting("companion.replica_database_port", "OLLIN_REPLICA_DATABASE_PORT", "The replicas' database port")
-        .number()
-        .flag("replica-database-port")
-        .default("5432"),
+pub(crate) static SETTINGS: SettingsTable = &[
+    setting("log.level", "LOG_LEVEL", "The log level, with the same filters as on a replica.").default("info"),
+    setting("log.json", "LOG_JSON", "If `true`, each log line is a JSON object.").switch().default("false"),
+    setting(
+        "companion.replica_hosts",
+        "OLLIN_REPLICA_HOSTS",
+        "The hosts of the replicas, separated by commas. Write each as it was given to `ollin cluster certificates`, but \
+         without the port. Do not list witnesses.",
+    )
+    .list()
+    .flag("replica-hosts")
+    .when_unset("required"),
+    setting(
+        "companion.replica_database_port",
+        "OLLIN_REPLICA_DATABASE_PORT",
+        "The replicas' database port, which is their `OLLIN_DATABASE_PORT`.",
+    )
+    .number()
+    .flag("replica-database-port")
+    .default("5432"),
     setting(
         "companion.replica_signer_port",
         "OLLIN_REPLICA_SIGNER_PORT",
-        "The replicas' signer port; unset: no signer is offered",
+        "The replicas' signer port, which is their `OLLIN_SIGNER_PORT`. Without this setting, the companion opens no signer \
+         port.",
     )
     .number()
-    .flag("replica-signer-port"),
-    setting("companion.database_name", "OLLIN_DATABASE_NAME", "The name that `ollin cluster create` printed")
-        .flag("database-name"),
-    setting("ports.authority", "OLLIN_PORTS_AUTHORITY", "The cluster's ca.pem, the only authority that is trusted")
-        .flag("authority"),
-    setting("ports.secret_file", "OLLIN_PORTS_SECRET_FILE", "File with this node's line NAME SECRET").flag("secret-file"),
-    setting("ports.listen_address", "OLLIN_PORTS_LISTEN_ADDRESS", "Address on which all three ports listen").default("127.0.0.1"),
-    setting("ports.database_port", "OLLIN_DATABASE_PORT", "Port at which the node finds its HA database")
+    .flag("replica-signer-port")
+    .when_unset("none"),
+    setting(
+        "companion.database_name",
+        "OLLIN_DATABASE_NAME",
+        "The name of the cluster's database. `ollin cluster create` prints it, and `ollin status` shows it.",
+    )
+    .flag("database-name")
+    .when_unset("required"),
+    setting(
+        "ports.authority",
+        "OLLIN_PORTS_AUTHORITY",
+        "The cluster's `ca.pem`. The companion trusts no other certificate authority.",
+    )
+    .flag("authority")
+    .when_unset("required, unless all replicas are on loopback"),
+    setting(
+        "ports.secret_file",
+        "OLLIN_PORTS_SECRET_FILE",
+        "A file with this node's line `NAME SECRET`. It may have two such lines while you replace the secret. The companion \
+         reads the file again when it changes.",
+    )
+    .flag("secret-file")
+    .when_unset("required"),
+    setting(
+        "ports.listen_address",
+        "OLLIN_PORTS_LISTEN_ADDRESS",
+        "The address on which the companion's three ports listen. These ports have no TLS, so any other address causes a \
+         warning.",
+    )
+    .default("127.0.0.1"),
+    setting(
+        "ports.database_port",
+        "OLLIN_DATABASE_PORT",
+        "The companion's database port. Use it in the node's `VALIDATOR_HA_DATABASE_URL`.",
+    )
+    .number()
+    .default("15432"),
+    setting("ports.signer_port", "OLLIN_SIGNER_PORT", "The companion's signer port. Use it in the node's `remoteSigner`.")
         .number()
-        .default("15432"),
-    setting("ports.signer_port", "OLLIN_SIGNER_PORT", "Port at which the node finds its remote signer").number().default("19000"),
-    setting("rpc.port", "AZTEC_PORT", "Port of /status and /metrics").number().flag("port").default("18080"),
+        .default("19000"),
+    setting("rpc.port", "AZTEC_PORT", "The port that serves `/status` and `/metrics`.").number().flag("port").default("18080"),
 ];
 
 /// Declares a companion setting. If its value is invalid, the error message hides anything that looks like the official node's
 /// login secret. That secret is kept in or next to the companion's `.env` file, so it could be pasted into any setting by
 /// mistake.
-const fn setting(key: &'static str, env: &'static str, help: &'static str) -> SettingSpec {
-    text(key, env, help).hiding_port_secrets()
+const fn setting(key: &'static str, env: &'static str, description: &'static str) -> SettingSpec {
+    text(key, env, description).hiding_port_secrets()
 }
 
 /// The complete, validated configuration of a companion.
