@@ -2,10 +2,10 @@
 
 use anyhow::Context;
 use clap::Args;
-use metrics_exporter_prometheus::PrometheusBuilder;
 use ollin_config::{CompanionRequest, CompanionSettings};
 use ollin_console::out;
 use ollin_drop_in::Companion;
+use ollin_telemetry::metric;
 
 use crate::start::Signals;
 
@@ -43,7 +43,7 @@ async fn serve(settings: &CompanionSettings) -> anyhow::Result<()> {
     let (mut signals, config) = (Signals::listen()?, &settings.companion);
     settings.notes.iter().for_each(|note| tracing::warn!("{note}"));
     let (metrics, process) =
-        (PrometheusBuilder::new().install_recorder().context("metrics")?, metrics_process::Collector::default());
+        (metric::install_recorder(metric::COMPANION).context("metrics")?, metrics_process::Collector::default());
     process.describe();
     let render_metrics = Box::new(move || {
         process.collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::PrometheusHandle;
 use ollin_config::NodeConfig;
 use ollin_console::output;
 use ollin_l1::{L1, RelatedContracts};
@@ -13,6 +13,7 @@ use ollin_rpc::{AdminKey, AdminViews, NodeDescription, P2pView, Views, serve_adm
 use ollin_schema::AdminCommand;
 use ollin_schema::view::{AdminConfig, L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 use ollin_status::{Feeds, P2pStatusView, unready_because};
+use ollin_telemetry::metric;
 use ollin_votes::Votes;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -40,7 +41,7 @@ pub(super) struct HttpPorts {
 
 impl HttpPorts {
     pub(super) async fn bind(config: &NodeConfig, runtime: Handle) -> anyhow::Result<Self> {
-        let metrics = PrometheusBuilder::new().install_recorder().context("metrics")?;
+        let metrics = metric::install_recorder(metric::REPLICA).context("metrics")?;
         ollin_telemetry::register_alert_metrics(config);
         let key = AdminKey::resolve(config.rpc.admin_key.clone())?;
         // Print a new admin key at once. Its hash is already stored, so the operator must get the key even if the next step

@@ -11,6 +11,7 @@ use ollin_admin::ClusterHealth;
 use ollin_doctor::CertificateValidity;
 use ollin_duty_monitor::streak::{MissStreak, StreakFeed};
 use ollin_schema::view::ClusterStatus;
+use ollin_telemetry::metric;
 use tokio::sync::watch;
 
 const WEI_PER_ETHER: f64 = 1e18;
@@ -30,6 +31,7 @@ impl StatusGauges {
         let (status, streak) = (self.status.borrow().clone(), *self.streak.borrow());
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
+            metric::describe(metric::REPLICA);
             set_health(&status, streak);
             set_lag(&status);
             if let Some(since) = self.reads_l1_since {
@@ -96,6 +98,7 @@ mod tests {
         };
         let present = [
             "ollin_health 1",
+            "# HELP ollin_quorum 1 while this replica knows a leader with a quorum, and 0 otherwise.",
             "ollin_quorum 1",
             r#"ollin_warning{code="drained"} 1"#,
             r#"ollin_member_lag_entries{member="2"} 7"#,

@@ -8,8 +8,6 @@ use ollin_protocol::units::Slot;
 use ollin_rpc::P2pView;
 use ollin_schema::view::{AttestationTally, P2pSection, StatusWarning, WarningCode};
 
-use crate::transactions::gauge;
-
 /// A read-only view of this replica's p2p peers and of the attestations that it has collected.
 #[derive(Clone)]
 pub struct P2pStatusView(pub Gossip);
@@ -23,9 +21,9 @@ impl P2pStatusView {
             let committee = self.0.cached_committee(slot)?.committee.len();
             Some(AttestationTally { slot, collected, needed: required_signatures(committee), committee })
         });
-        gauge("ollin_p2p_peers", network.peers.len());
-        gauge("ollin_attestations_collected", attestations.map_or(0, |tally| tally.collected));
-        gauge("ollin_attestations_needed", attestations.map_or(0, |tally| tally.needed));
+        metrics::gauge!("ollin_p2p_peers").set(network.peers.len() as f64);
+        metrics::gauge!("ollin_attestations_collected").set(attestations.map_or(0, |tally| tally.collected) as f64);
+        metrics::gauge!("ollin_attestations_needed").set(attestations.map_or(0, |tally| tally.needed) as f64);
         for (topic, peers) in &network.mesh {
             metrics::gauge!("ollin_p2p_mesh_peers", "topic" => topic.name()).set(u32::try_from(*peers).unwrap_or(u32::MAX));
         }

@@ -20,10 +20,10 @@ impl TransactionsView {
     pub(crate) fn section(&self, now_ms: u64) -> TransactionsSection {
         let (pool, state) = (self.mempool.pool().summary(), self.state());
         let oldest_ms = pool.oldest_received_ms.map(|received| now_ms.saturating_sub(received));
-        gauge("ollin_pool_pending", pool.pending);
-        gauge("ollin_pool_bytes", pool.bytes);
-        gauge("ollin_pool_oldest_seconds", oldest_ms.unwrap_or(0) / 1000);
-        gauge("ollin_world_state_block", state.map_or(0, |state| state.block.get()));
+        metrics::gauge!("ollin_pool_pending").set(pool.pending as f64);
+        metrics::gauge!("ollin_pool_bytes").set(pool.bytes as f64);
+        metrics::gauge!("ollin_pool_oldest_seconds").set((oldest_ms.unwrap_or(0) / 1000) as f64);
+        metrics::gauge!("ollin_world_state_block").set(state.map_or(0, |state| state.block.get()) as f64);
         let last_block = state.and_then(|state| self.archiver.block(state.block).ok()?).map(|block| LastBlock {
             number: block.number(),
             slot: block.header.global_variables.slot,
@@ -66,8 +66,4 @@ impl TransactionsView {
             messages: trees.l1_to_l2_message.root.to_word(),
         })
     }
-}
-
-pub(crate) fn gauge(name: &'static str, value: impl TryInto<u32>) {
-    metrics::gauge!(name).set(value.try_into().unwrap_or(u32::MAX));
 }

@@ -1,4 +1,4 @@
-//! Sets up this process's log output, and the metrics that belong to no other crate.
+//! Sets up this process's log output, and the metrics that belong to no other crate. [`metric`] defines all metrics.
 //!
 //! [`init`] starts the logging, and [`flush`] precedes the end of the process. A reader of the log that hangs never blocks a task.
 
@@ -6,6 +6,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod log_queue;
+pub mod metric;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::PanicHookInfo;

@@ -57,13 +57,18 @@ impl Forwarder {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
         let mut dispatch = Dispatch::new(order.len(), self.latency.lock().copy_delay());
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
-        let mut counter = "ollin_companion_requests_total";
+        let mut is_first = true;
         loop {
             match dispatch.next(started.elapsed()) {
                 DispatchAction::Send(turn) => {
                     let replica = Arc::clone(&self.replicas[order[turn]]);
-                    metrics::counter!(counter, "replica" => replica.endpoint.host.to_string(), "port" => C::PORT).increment(1);
-                    counter = "ollin_companion_copies_total";
+                    let host = replica.endpoint.host.to_string();
+                    if is_first {
+                        metrics::counter!("ollin_companion_requests_total", "replica" => host, "port" => C::PORT).increment(1);
+                    } else {
+                        metrics::counter!("ollin_companion_copies_total", "replica" => host, "port" => C::PORT).increment(1);
+                    }
+                    is_first = false;
                     let (login, request, answered, sent) = (login.clone(), request.clone(), answered.clone(), Instant::now());
                     copies.push(async move { (turn, replica.send_copy::<C>(&login, request, &answered).await, sent) });
                 }

@@ -93,9 +93,9 @@ impl ReplicaClient {
         };
         let outcome = copy.await.transpose()?;
         if let Err(failure) = &outcome {
-            let labels =
-                [("replica", self.endpoint.host.to_string()), ("port", C::PORT.into()), ("reason", failure.reason().into())];
-            metrics::counter!("ollin_companion_failures_total", &labels).increment(1);
+            let (host, reason) = (self.endpoint.host.to_string(), failure.reason());
+            metrics::counter!("ollin_companion_failures_total", "replica" => host, "port" => C::PORT, "reason" => reason)
+                .increment(1);
         }
         Some(outcome)
     }
