@@ -1,7 +1,7 @@
 //! Stores *held* transactions, which were fetched for a proposed block. They bypass admission, so they are kept apart from
 //! pending transactions until their block is on L1.
 
-use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::Slot;
 
 use crate::entry::TxMetadata;
@@ -23,12 +23,8 @@ impl Pool {
     /// [`PoolError::Store`].
     pub fn hold(&self, slot: Slot, transactions: &[VerifiedTx]) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
-        let new: Vec<&Tx> = transactions
-            .iter()
-            .map(|tx| &**tx)
-            .filter(|tx| !index.holds(tx.hash))
-            .take(index.remaining_hold_capacity(slot))
-            .collect();
+        let new: Vec<_> =
+            transactions.iter().filter(|tx| !index.holds(tx.hash)).take(index.remaining_hold_capacity(slot)).collect();
         self.apply_changes(&mut index, new.iter().map(|tx| PoolChange::Held(TxMetadata::of(tx, now_ms()), slot)).collect(), &new)
     }
 
@@ -42,7 +38,7 @@ impl Pool {
             let change = match self.archiver.block_of(hash)? {
                 Some(block) if block <= on_l1 => PoolChange::Mined(hash, block),
                 None if slot < open => {
-                    if let Some(tx) = self.body(hash) {
+                    if let Some(tx) = self.verified_body(hash) {
                         drop(self.add(&tx, TxSource::Replica)?);
                     }
                     PoolChange::Settled(hash)

@@ -2,7 +2,7 @@
 //!
 //! A wallet's transaction goes through these steps:
 //!
-//! 1. [`Mempool`] receives it and passes it to this replica's [`Pool`].
+//! 1. [`Mempool`] receives it, verifies its proof, and passes it to this replica's [`Pool`] as a [`VerifiedTx`].
 //! 2. The pool validates it, applies the official node's replacement and eviction rules (the `index` module), and writes it to
 //!    disk.
 //! 3. [`Mempool`] offers it to the other replicas before responding to the wallet. On each of them, the [`PoolSync`] task adds it

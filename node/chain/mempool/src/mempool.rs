@@ -92,7 +92,7 @@ impl Mempool {
     /// accepted it.
     pub async fn send(&self, tx: Tx) -> Result<Result<(), PoolRefusal>, PoolError> {
         let hash = tx.hash;
-        let submit = |pool: &Pool, tx: &Tx, fees| {
+        let submit = |pool: &Pool, tx: &VerifiedTx, fees| {
             let is_mined = pool.archiver.block_of(tx.hash)?.is_some();
             Ok(pool.submit(tx, fees)?.map(|taken| (taken, (!is_mined).then(|| PoolRequest::Offer(tx.to_bytes().into())))))
         };
@@ -174,16 +174,16 @@ impl Mempool {
     ///
     /// # Errors
     /// [`PoolError::Missing`].
-    pub async fn bodies(&self, hashes: &[TxHash]) -> Result<Vec<Tx>, PoolError> {
+    pub async fn bodies(&self, hashes: &[TxHash]) -> Result<Vec<VerifiedTx>, PoolError> {
         let wanted = hashes.to_vec();
-        let own = move |pool: &Pool| Ok(wanted.into_iter().filter_map(|hash| Some((hash, pool.body(hash)?))).collect());
-        let mut found: BTreeMap<TxHash, Tx> = self.blocking(own).await?;
+        let own = move |pool: &Pool| Ok(wanted.into_iter().filter_map(|hash| Some((hash, pool.verified_body(hash)?))).collect());
+        let mut found: BTreeMap<TxHash, VerifiedTx> = self.blocking(own).await?;
         let lacking: Vec<TxHash> = hashes.iter().copied().filter(|hash| !found.contains_key(hash)).collect();
         let mut fetched = pin!(self.fetch_from_all(&lacking));
         while found.len() < hashes.len()
             && let Some(tx) = fetched.next().await
         {
-            found.insert(tx.hash, tx.into_inner());
+            found.insert(tx.hash, tx);
         }
         hashes.iter().map(|hash| found.remove(hash).ok_or(PoolError::Missing(*hash))).collect()
     }
@@ -309,12 +309,12 @@ impl Mempool {
         tokio::task::spawn_blocking(move || work(&pool)).await?
     }
 
-    async fn run_validation<T: Send + 'static>(
+    async fn run_validation<Body: std::borrow::Borrow<Tx> + Send + 'static, T: Send + 'static>(
         &self,
-        tx: Tx,
-        judge: fn(&Pool, &Tx, GasFees) -> Result<T, PoolError>,
+        tx: Body,
+        judge: fn(&Pool, &Body, GasFees) -> Result<T, PoolError>,
     ) -> Result<T, PoolError> {
-        self.await_anchor(&tx).await;
+        self.await_anchor(tx.borrow()).await;
         let fees = self.min_fees().await?;
         let turn = Arc::clone(&self.wallets).acquire_owned().await;
         self.blocking(move |pool| {

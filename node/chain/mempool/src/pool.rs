@@ -205,10 +205,10 @@ impl Pool {
     ///
     /// # Errors
     /// [`PoolError::Store`].
-    pub fn protect(&self, slot: Slot, transactions: &[Tx]) -> Result<(), PoolError> {
+    pub fn protect(&self, slot: Slot, transactions: &[VerifiedTx]) -> Result<(), PoolError> {
         let mut index = self.index.upgradable_read();
         index.with_upgraded(|index| transactions.iter().for_each(|tx| index.protect(tx.hash, slot)));
-        let new: Vec<&Tx> = transactions.iter().filter(|tx| !index.holds(tx.hash)).collect();
+        let new: Vec<_> = transactions.iter().filter(|tx| !index.holds(tx.hash)).collect();
         if let Some(followed) = self.followed.lock().as_mut() {
             new.iter().for_each(|tx| followed.note_pending(tx.hash, None));
         }
@@ -235,7 +235,7 @@ impl Pool {
     }
 
     /// Validates a wallet's transaction and adds it to the pool.
-    pub(crate) fn submit(&self, tx: &Tx, gas_fees: GasFees) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
+    pub(crate) fn submit(&self, tx: &VerifiedTx, gas_fees: GasFees) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
         let reasons = self.check(tx, gas_fees)?;
         if reasons.is_empty() {
             return self.add(tx, TxSource::Wallet);
@@ -248,7 +248,7 @@ impl Pool {
 
     /// Adds a transaction that has passed the stateless checks. Its fee is not compared with the current gas price, because the
     /// price may fall.
-    pub(crate) fn add(&self, tx: &Tx, source: TxSource) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
+    pub(crate) fn add(&self, tx: &VerifiedTx, source: TxSource) -> Result<Result<AddOutcome, PoolRefusal>, PoolError> {
         if let Err(reason) = check_provable(tx) {
             return Ok(Err(PoolRefusal::Invalid(reason.into())));
         }
@@ -310,9 +310,9 @@ impl Pool {
         &self,
         index: &mut IndexWriter<'_>,
         changes: Vec<PoolChange>,
-        bodies: &[&Tx],
+        bodies: &[&VerifiedTx],
     ) -> Result<(), PoolError> {
-        self.store.write(&changes, bodies)?;
+        self.store.write(&changes, &bodies.iter().map(|&tx| &**tx).collect::<Vec<&Tx>>())?;
         for change in &changes {
             if let PoolChange::Dropped(hash, reason) = change {
                 metrics::counter!("ollin_pool_dropped_total").increment(1);

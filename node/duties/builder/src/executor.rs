@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use alloy_primitives::B256;
 use ollin_archiver::{ArchiverHandle, Durability};
 use ollin_execution::{BlockExecution, SkipReason, ValidatorLimits};
-use ollin_mempool::{Mempool, TxCandidate};
+use ollin_mempool::{Mempool, TxCandidate, VerifiedTx};
 use ollin_protocol::blob::{BlobCommitment, decode_blob_input};
 use ollin_protocol::chain::{BlockContent, CheckpointBuildError};
 use ollin_protocol::field::Fr;
 use ollin_protocol::payload::BlockPayload;
-use ollin_protocol::tx::{Tx, TxHash};
+use ollin_protocol::tx::TxHash;
 use ollin_protocol::units::{BlockNumber, ReplicaId, Slot};
 use ollin_world_state::BlockSealError;
 use serde::{Deserialize, Serialize};
@@ -109,7 +109,7 @@ pub struct DraftResult {
 /// The input for rebuilding a claimed block: its stored effects, or the bodies of its transactions.
 enum BlockSource {
     Effects(BlockContent),
-    Bodies(Vec<Tx>),
+    Bodies(Vec<VerifiedTx>),
 }
 
 impl Author {
@@ -317,8 +317,9 @@ impl Executor {
         block.limit_capacity(pool.limits().block_capacity());
         let mut suspects = self.suspects.lock();
         suspects.begin_slot(earlier.slot);
-        let filled =
-            Filler::new(&mut block, budget, &mut suspects).fill(best, &|hash| pool.body(hash)).map_err(BlockSealError::from)?;
+        let filled = Filler::new(&mut block, budget, &mut suspects)
+            .fill(best, &|hash| pool.verified_body(hash))
+            .map_err(BlockSealError::from)?;
         let is_enough = filled.is_enough(budget);
         drop(suspects);
         self.mempool.drop_failed(filled.failed);
@@ -331,7 +332,12 @@ impl Executor {
 
     /// Executes the given transactions as the next block. A failing transaction invalidates the block but stays in the pool,
     /// because otherwise a hostile proposer could empty the pool.
-    fn execute(&self, earlier: &CheckpointProgress, bodies: &[Tx], author: Author) -> Result<BlockOutput, ExecutionError> {
+    fn execute(
+        &self,
+        earlier: &CheckpointProgress,
+        bodies: &[VerifiedTx],
+        author: Author,
+    ) -> Result<BlockOutput, ExecutionError> {
         let (started, mut block) = (Instant::now(), earlier.next_block(self.mempool.pool().runtime()));
         let mut deadline = None;
         if let Author::OtherProposer { deadline: latest } = author {
@@ -354,7 +360,7 @@ impl Executor {
         Ok(self.seal(earlier.slot, block, bodies, started)?)
     }
 
-    fn protect(&self, slot: Slot, bodies: &[Tx]) {
+    fn protect(&self, slot: Slot, bodies: &[VerifiedTx]) {
         if !bodies.is_empty()
             && let Err(error) = self.mempool.pool().protect(slot, bodies)
         {
@@ -362,7 +368,13 @@ impl Executor {
         }
     }
 
-    fn seal(&self, slot: Slot, block: BlockExecution, bodies: &[Tx], started: Instant) -> Result<BlockOutput, TransientError> {
+    fn seal(
+        &self,
+        slot: Slot,
+        block: BlockExecution,
+        bodies: &[VerifiedTx],
+        started: Instant,
+    ) -> Result<BlockOutput, TransientError> {
         if bodies.is_empty() {
             return Ok(block.seal()?);
         }

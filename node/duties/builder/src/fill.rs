@@ -4,6 +4,7 @@
 //! because data gas is free, time is not priced, and a failed transaction pays nothing. The last quarter of a block, called the
 //! *reserve*, is therefore offered first to transactions that cost about as much as a transfer. [`FillRound`] lists the steps.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -42,7 +43,7 @@ const QUICK_TIME_PERCENT: u8 = 2;
 const QUICK_MAX_BLOB_FIELDS: usize = 192;
 
 /// A callback that returns a transaction's body, or `None` if it has left the pool.
-type BodyLookup<'a> = &'a dyn Fn(TxHash) -> Option<Tx>;
+type BodyLookup<'a, Body> = &'a dyn Fn(TxHash) -> Option<Body>;
 
 /// One of the passes over the waiting transactions with which a block is filled. The passes run in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,9 +84,9 @@ struct TimeSpent {
     processor: Duration,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Filled {
-    pub(crate) included: Vec<Tx>,
+#[derive(Debug)]
+pub(crate) struct Filled<Body> {
+    pub(crate) included: Vec<Body>,
     /// The transactions that can never be included in a block, each with the reason.
     pub(crate) failed: Vec<(TxHash, String)>,
     /// True if a transaction was left out for lack of capacity or time.
@@ -93,12 +94,14 @@ pub(crate) struct Filled {
 }
 
 /// The state of filling one block with transactions from the pool, including the time used and wasted so far.
-pub(crate) struct Filler<'a> {
+///
+/// `Body` is the type in which the caller supplies transactions and gets the included ones back.
+pub(crate) struct Filler<'a, Body> {
     block: &'a mut BlockExecution,
     budget: &'a BlockBudget,
     suspects: &'a mut Suspects,
     started: Instant,
-    filled: Filled,
+    filled: Filled<Body>,
     /// True once a transaction has been offered to the block. At least one is always tried, even if no time is left.
     has_offered: bool,
     /// The time spent on transactions that were tried but not included. The passes that fill the block's reserve for small
@@ -118,30 +121,33 @@ struct Allowance {
     transactions: usize,
 }
 
-impl Filled {
+impl<Body> Filled<Body> {
     /// Checks whether the block is worth building. It must have the minimum number of transactions, or be full and not empty.
     pub(crate) const fn is_enough(&self, budget: &BlockBudget) -> bool {
         self.included.len() >= budget.min_transactions || self.is_full && !self.included.is_empty()
     }
 }
 
-impl<'a> Filler<'a> {
+impl<'a, Body: Borrow<Tx>> Filler<'a, Body> {
     pub(crate) fn new(block: &'a mut BlockExecution, budget: &'a BlockBudget, suspects: &'a mut Suspects) -> Self {
-        let (filled, wasted_by_payer) = (Filled::default(), BTreeMap::new());
         Self {
             block,
             budget,
             suspects,
             started: Instant::now(),
-            filled,
+            filled: Filled { included: Vec::new(), failed: Vec::new(), is_full: false },
             has_offered: false,
             wasted: Duration::ZERO,
-            wasted_by_payer,
+            wasted_by_payer: BTreeMap::new(),
         }
     }
 
     /// Fills the block from the `waiting` transactions, which must be sorted by priority, highest first.
-    pub(crate) fn fill(mut self, mut waiting: Vec<TxCandidate>, bodies: BodyLookup<'_>) -> Result<Filled, StateReadError> {
+    pub(crate) fn fill(
+        mut self,
+        mut waiting: Vec<TxCandidate>,
+        bodies: BodyLookup<'_, Body>,
+    ) -> Result<Filled<Body>, StateReadError> {
         self.block.limit_capacity(self.budget.limit);
         let (time, room, most) =
             (self.budget.time, self.budget.share.min(self.block.capacity()), self.budget.max_transactions.min(MAX_TRANSACTIONS));
@@ -180,7 +186,7 @@ impl<'a> Filler<'a> {
         round: FillRound,
         waiting: Vec<TxCandidate>,
         allowance: Allowance,
-        bodies: BodyLookup<'_>,
+        bodies: BodyLookup<'_, Body>,
     ) -> Result<Vec<TxCandidate>, StateReadError> {
         let (mut untried, mut still_waiting) = (waiting.into_iter(), Vec::new());
         while self.filled.included.len() < allowance.transactions
@@ -224,7 +230,7 @@ impl<'a> Filler<'a> {
         candidate: &TxCandidate,
         round: FillRound,
         allowance: Allowance,
-        bodies: BodyLookup<'_>,
+        bodies: BodyLookup<'_, Body>,
     ) -> Result<OfferOutcome, StateReadError> {
         let (room, time) = self.limits(round, allowance);
         if !self.block.may_fit(candidate.cost, room) {
@@ -232,7 +238,7 @@ impl<'a> Filler<'a> {
         }
         let Some(tx) = bodies(candidate.hash) else { return Ok(OfferOutcome::Decided) };
         let (begun, processor_before) = (Instant::now(), processor_time());
-        let offered = self.block.offer(&tx, room, time.map(|time| begun + time));
+        let offered = self.block.offer(tx.borrow(), room, time.map(|time| begun + time));
         let took = TimeSpent { elapsed: begun.elapsed(), processor: processor_time().saturating_sub(processor_before) };
         self.note_attempt(candidate, round, offered.as_ref().err(), took);
         match offered {

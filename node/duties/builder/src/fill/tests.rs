@@ -95,7 +95,12 @@ fn note_taken_back(tx: &Tx, took: TimeSpent, suspects: &mut Suspects) {
     let runtime = ExecutionRuntime::new(PublishedContracts::default(), AllowList::default());
     let mut block = BlockExecution::new(database.state().fork().unwrap(), CONDITIONS, runtime);
     let candidate = TxCandidate { hash: tx.hash, payer: tx.data.fee_payer, cost: MinimumCost::of(tx), received_ms: 0 };
-    Filler::new(&mut block, &roomy(), suspects).note_attempt(&candidate, FillRound::ByPriority, Some(&SkipReason::NoTime), took);
+    Filler::<Tx>::new(&mut block, &roomy(), suspects).note_attempt(
+        &candidate,
+        FillRound::ByPriority,
+        Some(&SkipReason::NoTime),
+        took,
+    );
 }
 
 #[test]
