@@ -178,7 +178,8 @@ impl FromIterator<(&'static str, String)> for SettingFlags {
 fn help_for_flagless_settings(table: SettingsTable) -> String {
     let rest = table.iter().filter(|setting| setting.flag.is_none() && !setting.is_test_only);
     let lines: String = rest.map(|setting| format!("  {:<42} {}\n", setting.env, setting.help())).collect();
-    format!("In the environment or the file (`section.name`):\n{lines}\nFor details, see docs/reference.md#settings.")
+    let details = "See docs/reference.md#settings for details, such as the defaults that NETWORK changes on a replica.";
+    format!("In the environment or the file (`section.name`):\n{lines}\n{details}")
 }
 
 impl Args for SettingFlags {
