@@ -1,9 +1,6 @@
 //! Derives the health of a cluster from one replica's status.
 
-use ollin_schema::view::{ClusterStatus, DutyState, FitnessName, MemberStatus, RoleName, WarningCode};
-
-/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
-pub(crate) const MEMBER_TIMEOUT_MS: u64 = 3_000;
+use ollin_schema::view::{ClusterStatus, FitnessName, WarningCode};
 
 /// The health of a cluster, with the reasons if it is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +14,7 @@ pub enum ClusterHealth {
 }
 
 impl ClusterHealth {
-    /// Derives the cluster's health from one replica's status. A leader's status states which members are reachable. In any other
-    /// replica's status, a member counts as unreachable if its last health report is too old.
+    /// Derives the cluster's health from one replica's status.
     pub fn from_status(status: &ClusterStatus) -> Self {
         // Skip these two warnings, because the checks below report the same conditions as the first reason.
         let warnings =
@@ -30,28 +26,11 @@ impl ClusterHealth {
         if status.phase == "sealed" && status.halted.is_none() {
             return Self::Degraded(and_warnings("the cluster is not created yet: `ollin cluster create`, once, on one replica"));
         }
-        if status.leader.is_none() && status.halted.is_none() {
-            return Self::NoQuorum(and_warnings("no leader is known"));
-        }
-        if status.replica.role == RoleName::Leader && status.replica.duty_state == DutyState::Standby {
-            return Self::NoQuorum(and_warnings(
-                "this replica is the leader but is not active: no quorum answers, or slots must be closed first",
-            ));
+        if let Some(loss) = status.quorum_loss() {
+            return Self::NoQuorum(and_warnings(&loss.to_string()));
         }
         let halted = status.halted.iter().map(|reason| format!("this replica is halted: {reason}"));
-        let is_old = |member: &MemberStatus| {
-            let report = status.leadership.replicas.iter().find(|replica| replica.id == member.id);
-            report.is_some_and(|report| report.age_ms.is_none_or(|age| age >= MEMBER_TIMEOUT_MS))
-        };
-        let silent = status.members.iter().filter(|member| !member.reachable.unwrap_or_else(|| !is_old(member)));
-        // A follower that does not start elections keeps reporting a leader that is long gone, so check whether that leader is
-        // reachable.
-        let (voters, lost) =
-            (status.members.iter().filter(|member| member.voter).count(), silent.clone().filter(|member| member.voter));
-        if status.halted.is_none() && lost.clone().any(|member| Some(member.id) == status.leader) && lost.count() * 2 >= voters {
-            return Self::NoQuorum(and_warnings("neither the leader nor enough other voters answer"));
-        }
-        let silent = silent.map(|member| {
+        let silent = status.silent_members().map(|member| {
             // While a replica is being healed, it is a member under two Raft ids, and the old id never answers again. Show which
             // id is meant.
             let is_double = status.members.iter().filter(|other| other.id == member.id).count() > 1;
@@ -96,7 +75,7 @@ impl ClusterHealth {
 #[cfg(test)]
 mod tests {
     use ollin_protocol::units::ReplicaId;
-    use ollin_schema::view::{ReplicaFitness, StatusWarning};
+    use ollin_schema::view::{DutyState, MEMBER_TIMEOUT_MS, MemberStatus, ReplicaFitness, RoleName, StatusWarning};
 
     use super::*;
 

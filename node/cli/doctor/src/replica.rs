@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, MemberStatus, ReplicaFitness, StatusWarning, WarningCode};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::diagnosis::Diagnosis;
@@ -32,9 +33,6 @@ const PREVENTS_DUTIES: [WarningCode; 10] = [
     WarningCode::SecretsRevoked,
     WarningCode::Certificate,
 ];
-/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable. `ollin status`
-/// uses the same value.
-const MEMBER_TIMEOUT_MS: u64 = 3_000;
 
 /// The response of `/cluster/status`. It is kept as untyped JSON, because the replica may run a different release than the
 /// doctor.
@@ -49,6 +47,33 @@ impl RawClusterStatus {
 
     pub(crate) fn p2p(&self) -> &Value {
         &self.0["p2p"]
+    }
+
+    /// Returns a status that holds only the fields which decide on the quorum. They are read one by one, so that a value that only
+    /// another release knows does not hide the rest.
+    fn quorum_fields(&self) -> ClusterStatus {
+        let report = |report: &Value| {
+            let (id, age_ms) = (ReplicaId::new(report["id"].as_u64()?), report["age_ms"].as_u64());
+            Some(ReplicaFitness { id, age_ms, class: None, reasons: Vec::new(), round_trip_us: None })
+        };
+        let members: Vec<MemberStatus> = self.field("/members");
+        // A leader cannot be checked without the members, and must then not be reported as ok.
+        let leader = if members.is_empty() { None } else { self.field("/leader") };
+        let mut status = ClusterStatus {
+            phase: self.field("/phase"),
+            halted: self.field("/halted"),
+            leader,
+            members,
+            ..ClusterStatus::default()
+        };
+        status.replica.role = self.field("/replica/role");
+        status.replica.duty_state = self.field("/replica/duty_state");
+        status.leadership.replicas = self.list("/leadership/replicas").iter().filter_map(report).collect();
+        status
+    }
+
+    fn field<T: DeserializeOwned + Default>(&self, pointer: &str) -> T {
+        self.0.pointer(pointer).and_then(|value| T::deserialize(value).ok()).unwrap_or_default()
     }
 
     fn list(&self, pointer: &str) -> &[Value] {
@@ -69,31 +94,35 @@ pub(crate) async fn fetch_status(address: SocketAddr, id: ReplicaId) -> Option<R
 /// Checks the replica's status for a leader, warnings, unreachable members, sync progress and version differences. `tips` holds
 /// the rollup's tips on L1, read before the status was fetched.
 pub(crate) fn examine(settings: &DoctorSettings, status: &RawClusterStatus, tips: Option<RollupStatus>) -> Vec<CheckResult> {
-    let mut lines = vec![check_leadership(status)];
+    let quorum = status.quorum_fields();
+    let mut lines = vec![check_leadership(&quorum)];
     let warnings = status.list("/warnings").iter().filter_map(|warning| StatusWarning::deserialize(warning).ok());
     // Skip the `no_peers` warning if p2p is configured, because the p2p check reports the same problem.
     let warnings = warnings.filter(|warning| settings.p2p.is_none() || warning.code != WarningCode::NoPeers);
     lines.extend(warnings.filter_map(warning));
     let advice = status.list("/official_nodes/advice").iter().filter_map(|advice| advice["message"].as_str());
     lines.extend(advice.map(|message| Diagnosis::SaferSetup.with_message(message)));
-    lines.extend(status.list("/members").iter().filter_map(|member| check_reachable(status, member)));
+    lines.extend(quorum.silent_members().map(silent_member));
     lines.extend(tips.and_then(|tips| check_sync(&status.0, &tips)));
     lines.push(versions(status));
     lines
 }
 
-fn check_leadership(whole @ RawClusterStatus(status): &RawClusterStatus) -> CheckResult {
-    let (own, leader) = (&status["replica"], &status["leader"]);
-    // A follower that does not start elections keeps reporting a leader that is gone, so check that the leader is reachable.
-    let is_led = whole.list("/members").iter().any(|member| member["id"] == *leader && check_reachable(whole, member).is_none());
-    if let Some(reason) = status["halted"].as_str() {
+fn check_leadership(status: &ClusterStatus) -> CheckResult {
+    if let Some(reason) = &status.halted {
         Diagnosis::Hindered.with_message(format!("halted: {reason}"))
-    } else if status["phase"] == "sealed" {
+    } else if status.phase == "sealed" {
         Diagnosis::NotCreated.with_message("it runs, and the cluster is not created")
-    } else if !is_led || (own["role"] == "leader" && own["duty_state"] == "standby") {
-        Diagnosis::NoQuorum.with_message("it knows no leader that a majority follows")
+    } else if let (Some(leader), None) = (status.leader, status.quorum_loss()) {
+        let is_silent = status.silent_members().any(|member| member.id == leader);
+        let state = if is_silent {
+            format!("leader {leader} does not answer, but enough voters do to elect another")
+        } else {
+            format!("replica {leader} leads")
+        };
+        CheckResult::ok("replica", format!("it runs, and {state}"))
     } else {
-        CheckResult::ok("replica", format!("it runs, and replica {leader} leads"))
+        Diagnosis::NoQuorum.with_message("it knows no leader that a majority follows")
     }
 }
 
@@ -102,14 +131,8 @@ fn warning(StatusWarning { code, message }: StatusWarning) -> Option<CheckResult
     (!COVERED_BY_OTHER_CHECKS.contains(&code)).then(|| diagnosis.with_message(format!("{code}: {message}")))
 }
 
-/// Returns a warning if `member` is unreachable. A leader's status states which members are reachable. In any other replica's
-/// status, a member counts as unreachable if its last health report is too old.
-fn check_reachable(status: &RawClusterStatus, member: &Value) -> Option<CheckResult> {
-    let report = status.list("/leadership/replicas").iter().find(|report| report["id"] == member["id"]);
-    let is_heard = report.is_none_or(|report| report["age_ms"].as_u64().is_some_and(|age| age < MEMBER_TIMEOUT_MS));
-    let is_reached = member["reachable"].as_bool().unwrap_or(is_heard);
-    (!is_reached)
-        .then(|| Diagnosis::MemberSilent.with_message(format!("replica {} does not answer in the cluster", member["id"])))
+fn silent_member(member: &MemberStatus) -> CheckResult {
+    Diagnosis::MemberSilent.with_message(format!("replica {} does not answer in the cluster", member.id))
 }
 
 fn check_sync(status: &Value, l1: &RollupStatus) -> Option<CheckResult> {
@@ -141,5 +164,44 @@ fn versions(status: &RawClusterStatus) -> CheckResult {
         Diagnosis::VersionsUntold.with_message(message)
     } else {
         CheckResult::ok("versions", message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ollin_schema::view::MEMBER_TIMEOUT_MS;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns the status of a follower of replica 1, in a release that has a fitness class which this release lacks.
+    fn status_with_silent(silent: &[u64]) -> Value {
+        let members = [1, 2, 3].map(|id| json!({"id": id, "raft_id": id, "voter": true, "witness": false}));
+        let age_ms = |id| if silent.contains(&id) { MEMBER_TIMEOUT_MS } else { 0 };
+        let reports = [1, 2, 3].map(|id| json!({"id": id, "class": "added_later", "age_ms": age_ms(id)}));
+        json!({"phase": "open", "leader": 1, "members": members, "leadership": {"replicas": reports}})
+    }
+
+    fn verdict(status: Value) -> String {
+        check_leadership(&RawClusterStatus(status).quorum_fields()).message
+    }
+
+    #[test]
+    fn a_silent_leader_means_no_quorum_only_if_half_of_the_voters_are_silent() {
+        assert_eq!(verdict(status_with_silent(&[3])), "it runs, and replica 1 leads");
+        assert_eq!(
+            verdict(status_with_silent(&[1])),
+            "it runs, and leader 1 does not answer, but enough voters do to elect another"
+        );
+        assert_eq!(verdict(status_with_silent(&[1, 3])), "it knows no leader that a majority follows");
+    }
+
+    #[test]
+    fn an_inactive_leader_and_unreadable_members_are_not_reported_as_ok() {
+        for (field, value) in [("replica", json!({"role": "leader", "duty_state": "standby"})), ("members", json!([1]))] {
+            let mut status = status_with_silent(&[]);
+            status[field] = value;
+            assert_eq!(verdict(status), "it knows no leader that a majority follows", "{field}");
+        }
     }
 }

@@ -11,6 +11,7 @@ mod leadership;
 mod node_description;
 mod official_nodes;
 mod p2p;
+mod quorum;
 mod transactions;
 mod votes;
 mod warning_code;
@@ -29,6 +30,7 @@ pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSecti
 pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddresses, VersionHeaders};
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};
+pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;

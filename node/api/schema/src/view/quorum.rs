@@ -1,0 +1,48 @@
+//! Decides from one replica's status whether the cluster has a quorum. `ollin status`, `ollin doctor`, `/ready` and the metrics
+//! all use this rule.
+
+use super::{ClusterStatus, DutyState, MemberStatus, RoleName};
+
+/// The time, in milliseconds, without a health report from a member after which the member counts as unreachable.
+pub const MEMBER_TIMEOUT_MS: u64 = 3_000;
+
+/// The reason why a cluster cannot sign anything, as far as one replica knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QuorumLoss {
+    #[error("no leader is known")]
+    NoLeader,
+    #[error("this replica is the leader but is not active: no quorum answers, or slots must be closed first")]
+    InactiveLeader,
+    #[error("neither the leader nor enough other voters answer")]
+    SilentVoters,
+}
+
+impl ClusterStatus {
+    /// Returns the members that do not answer. A leader's status states which members are reachable. In any other replica's
+    /// status, a member counts as silent if its last health report is too old.
+    pub fn silent_members(&self) -> impl Iterator<Item = &MemberStatus> {
+        self.members.iter().filter(|member| {
+            let report = self.leadership.replicas.iter().find(|report| report.id == member.id);
+            let is_heard = report.is_none_or(|report| report.age_ms.is_some_and(|age| age < MEMBER_TIMEOUT_MS));
+            !member.reachable.unwrap_or(is_heard)
+        })
+    }
+
+    /// Returns the reason why the cluster has no quorum, or `None` if the quorum is not known to be lost.
+    pub fn quorum_loss(&self) -> Option<QuorumLoss> {
+        // A halted replica no longer follows the cluster, so what it knows of the other replicas is outdated.
+        let is_following = self.halted.is_none();
+        if is_following && self.leader.is_none() {
+            return Some(QuorumLoss::NoLeader);
+        }
+        if self.replica.role == RoleName::Leader && self.replica.duty_state == DutyState::Standby {
+            return Some(QuorumLoss::InactiveLeader);
+        }
+        // A follower that does not start elections keeps reporting a leader that is long gone. A silent leader alone is no loss,
+        // because a majority of the voters can elect another.
+        let voters = self.members.iter().filter(|member| member.voter).count();
+        let silent: Vec<_> = self.silent_members().filter(|member| member.voter).collect();
+        let is_leader_silent = silent.iter().any(|member| Some(member.id) == self.leader);
+        (is_following && is_leader_silent && silent.len() * 2 >= voters).then_some(QuorumLoss::SilentVoters)
+    }
+}
