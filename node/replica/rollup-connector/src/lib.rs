@@ -4,17 +4,20 @@
 //! [`RollupConnector::reach`] makes the first attempt, and returns a [`ConnectedRollup`]. A process never changes its rollup, so
 //! [`RollupConnector::wait_until_restart_needed`] tells the caller when to restart.
 
+mod error;
 mod stored;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
 use ollin_config::{L1Config, NodeConfig, is_public_chain};
-use ollin_consensus::{SigningLog, Usage};
+use ollin_consensus::{SigningLog, Usage, format_error_chain};
 use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContracts};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 use tokio::sync::watch;
+
+pub use error::RollupConnectError;
+use error::reading;
 
 /// The time allowed for one attempt to connect to L1 at startup. It is limited so that an unreachable L1 does not keep this
 /// replica from voting, which the other replicas may need for a quorum.
@@ -77,7 +80,7 @@ impl RollupConnector {
     ///
     /// # Errors
     /// Returns the errors that waiting cannot fix, such as a wrong setting.
-    pub async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> anyhow::Result<Option<ConnectedRollup>> {
+    pub async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> Result<Option<ConnectedRollup>, RollupConnectError> {
         let Some(search) = Self::of(config) else { return Ok(None) };
         let reason = match search.try_to_reach(log).await? {
             Ok(connected) => return Ok(Some(connected)),
@@ -91,19 +94,19 @@ impl RollupConnector {
 
     /// Tries once to connect to L1. The inner error is a reason that may be temporary, such as an L1 node that has just started
     /// and is still syncing. The outer error is permanent.
-    async fn try_to_reach(&self, log: Option<&SigningLog>) -> anyhow::Result<Result<ConnectedRollup, String>> {
+    async fn try_to_reach(&self, log: Option<&SigningLog>) -> Result<Result<ConnectedRollup, String>, RollupConnectError> {
         let Ok(connected) = tokio::time::timeout(L1_CONNECT_TIMEOUT, self.connect(log)).await else {
             return Ok(Err(format!("no answer within {} s", L1_CONNECT_TIMEOUT.as_secs())));
         };
-        connected.map(Ok).or_else(|error| match error.downcast_ref::<L1Error>() {
-            Some(
-                reason @ (L1Error::Unreachable(_)
-                | L1Error::Rpc { .. }
-                | L1Error::Malformed { .. }
-                | L1Error::StillSyncing { .. }),
-            ) => Ok(Err(reason.to_string())),
-            Some(_) | None => Err(error),
-        })
+        match connected {
+            Err(RollupConnectError::L1 {
+                source:
+                    reason
+                    @ (L1Error::Unreachable(_) | L1Error::Rpc { .. } | L1Error::Malformed { .. } | L1Error::StillSyncing { .. }),
+                ..
+            }) => Ok(Err(reason.to_string())),
+            connected => connected.map(Ok),
+        }
     }
 
     /// Waits until the process must restart, which is the only way to change its rollup because it selects one only at startup.
@@ -139,7 +142,7 @@ impl RollupConnector {
         let (mut answers, mut said_at) = (0, Instant::now());
         loop {
             tokio::time::sleep(L1_RETRY_INTERVAL).await;
-            match self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format!("{error:#}"))) {
+            match self.try_to_reach(Some(log)).await.unwrap_or_else(|error| Err(format_error_chain(&error))) {
                 Ok(connected) if answers + 1 >= successes => return connected,
                 Ok(_) => answers += 1,
                 Err(reason) => {
@@ -153,27 +156,24 @@ impl RollupConnector {
         }
     }
 
-    async fn connect(&self, log: Option<&SigningLog>) -> anyhow::Result<ConnectedRollup> {
+    async fn connect(&self, log: Option<&SigningLog>) -> Result<ConnectedRollup, RollupConnectError> {
         let chain_id = self.config.chain_id;
         let native = log
             .into_iter()
             .flat_map(SigningLog::attesters)
             .find(|(_, state)| state.usage == Usage::Native && state.released.is_none());
         if let Some((attester, _)) = native.filter(|_| self.signs_only && !self.is_witness && is_public_chain(chain_id)) {
-            bail!(
-                "the log binds attester {attester} as native, and without --sequencer this replica would miss its duties on the \
-                 public chain {chain_id}: add --sequencer, check L1_CHAIN_ID, or make a new cluster in another DATA_DIRECTORY"
-            );
+            return Err(RollupConnectError::NativeAttester { attester, chain_id });
         }
         let basics = RollupBasics::connect_to(self.config.client(), log.and_then(bound), self.config.rollup_address)
             .await
-            .context("L1")?;
+            .map_err(reading("L1"))?;
         if !self.signs_only {
             basics.require_readable()?;
         }
         self.check_slot_duration(basics.schedule().slot_duration)?;
         let votes = if self.has_signer_port {
-            basics.vote_contracts().await.context("the contracts that count votes")?
+            basics.vote_contracts().await.map_err(reading("the contracts that count votes"))?
         } else {
             VoteContracts::default()
         };
@@ -189,33 +189,27 @@ impl RollupConnector {
         if self.signs_only && !basics.is_readable() {
             return Ok(ConnectedRollup { basics, l1: None, to_build: None, votes, source: RollupSource::L1 });
         }
-        let l1 = L1::from_basics(basics.clone()).await.context("L1")?;
+        let l1 = L1::from_basics(basics.clone()).await.map_err(reading("L1"))?;
         let to_build = if self.signs_only { None } else { Some(self.to_build(&l1).await?) };
         Ok(ConnectedRollup { basics, l1: Some(l1), to_build, votes, source: RollupSource::L1 })
     }
 
     /// Checks `ETHEREUM_SLOT_DURATION` against the chain, and against a rollup whose slots last `slot_s` seconds.
-    fn check_slot_duration(&self, slot_s: u64) -> anyhow::Result<()> {
+    fn check_slot_duration(&self, slot_s: u64) -> Result<(), RollupConnectError> {
         let (chain_id, l1_slot_s) = (self.config.chain_id, self.config.slot_duration_s);
         if !slot_s.is_multiple_of(l1_slot_s) {
-            bail!(
-                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and a slot of the rollup, {slot_s} s, is no multiple of that: expected the time \
-                 between L1 blocks (1 on the development L1, 12 on Ethereum)"
-            );
+            return Err(RollupConnectError::SlotDuration { l1_slot_s, slot_s });
         }
         if chain_id == MAINNET.0 && l1_slot_s != MAINNET.1 {
-            bail!(
-                "ETHEREUM_SLOT_DURATION is {l1_slot_s} s, and Ethereum's blocks come every {} s: remove the setting",
-                MAINNET.1
-            );
+            return Err(RollupConnectError::MainnetSlotDuration { l1_slot_s, expected_s: MAINNET.1 });
         }
         Ok(())
     }
 
-    async fn to_build(&self, l1: &L1) -> anyhow::Result<(Genesis, RelatedContracts)> {
+    async fn to_build(&self, l1: &L1) -> Result<(Genesis, RelatedContracts), RollupConnectError> {
         let genesis = genesis(l1, &self.config.genesis)?;
-        l1.check_compatibility(&genesis).context("the rollup on L1 is not one of version 4.1.2 as this replica knows it")?;
-        Ok((genesis, l1.related_contracts().await.context("the contracts around the rollup")?))
+        l1.check_compatibility(&genesis)?;
+        Ok((genesis, l1.related_contracts().await.map_err(reading("the contracts around the rollup"))?))
     }
 }
 
@@ -225,9 +219,9 @@ fn bound(log: &SigningLog) -> Option<RollupId> {
 
 /// Returns the genesis state that matches the rollup's genesis archive root on L1. If none matches, returns the configured
 /// genesis, which the compatibility check then rejects with a message that shows both roots.
-fn genesis(l1: &L1, configured: &GenesisSettings) -> anyhow::Result<Genesis> {
+fn genesis(l1: &L1, configured: &GenesisSettings) -> Result<Genesis, RollupConnectError> {
     let Some((genesis, deployed)) = Genesis::find_by_root(l1.constants().genesis_archive_root, configured) else {
-        return Genesis::new(configured).context("PREFUND_ADDRESSES");
+        return Ok(Genesis::new(configured)?);
     };
     if deployed != *configured {
         tracing::warn!(

@@ -6,13 +6,13 @@ use std::convert::Infallible;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use ollin_consensus::{RollupParameters, SigningLog};
 use ollin_l1::{L1, RollupBasics, VoteContracts};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
 use tokio::sync::watch;
 
+use crate::error::{RollupConnectError, reading};
 use crate::{ConnectedRollup, RollupConnector, RollupSource, bound};
 
 /// The interval at which the leader checks that the log holds the rollup's parameters. It is also the timeout for recording them.
@@ -21,7 +21,7 @@ const RECORD_INTERVAL: Duration = Duration::from_secs(1);
 impl RollupConnector {
     /// Returns the rollup as the log has recorded it. Returns `None` if this replica builds blocks, if the log has no record, or if
     /// the settings name another chain.
-    pub(crate) fn read_stored(&self, log: &SigningLog) -> anyhow::Result<Option<ConnectedRollup>> {
+    pub(crate) fn read_stored(&self, log: &SigningLog) -> Result<Option<ConnectedRollup>, RollupConnectError> {
         let rollup = bound(log).filter(|rollup| self.signs_only && rollup.chain_id == self.config.chain_id);
         let Some((rollup, stored)) = rollup.zip(log.rollup_parameters()) else { return Ok(None) };
         let schedule = Schedule {
@@ -31,7 +31,8 @@ impl RollupConnector {
             ethereum_slot_duration: self.config.slot_duration_s,
         };
         self.check_slot_duration(schedule.slot_duration)?;
-        let basics = RollupBasics::of_known_rollup(self.config.client(), rollup, schedule, stored.circuits).context("L1")?;
+        let basics =
+            RollupBasics::of_known_rollup(self.config.client(), rollup, schedule, stored.circuits).map_err(reading("L1"))?;
         let votes = VoteContracts { governance: stored.governance_proposer, slashing: stored.slashing_proposer };
         Ok(Some(ConnectedRollup { basics, l1: None, to_build: None, votes, source: RollupSource::Log }))
     }
