@@ -23,7 +23,9 @@ pub enum NotReportable {
     OtherSigner,
     /// The cluster's rules version predates evidence from gossip. Such evidence is not logged, because a replica of an earlier
     /// release could not decode the log entry.
-    #[error("the cluster runs version {0} of the rules, and evidence by gossip needs version 3: run `ollin cluster upgrade`")]
+    #[error(
+        "the cluster runs version {0} of the rules, and evidence by gossip needs version 3: run `ollin cluster upgrade --all`"
+    )]
     Rules(RulesVersion),
 }
 

@@ -235,7 +235,7 @@ pub enum AttemptRefusal {
     UnboundVote { duty: Duty },
     /// The attempt carries votes, which the rules version in force does not allow.
     #[error(
-        "version {version} of the rules is in force, and votes need version {}: run `ollin cluster upgrade`",
+        "version {version} of the rules is in force, and votes need version {}: run `ollin cluster upgrade --all`",
         RulesVersion::VOTES
     )]
     Rules { version: RulesVersion },

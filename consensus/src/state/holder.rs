@@ -115,7 +115,7 @@ pub enum HoldRefusal {
 pub enum DropInRefusal {
     /// The cluster's rules version is too old. Replicas of an earlier release could not apply the commands for official nodes.
     #[error(
-        "version {version} of the rules is in force, and official nodes need version {}: run `ollin cluster upgrade` first",
+        "version {version} of the rules is in force, and official nodes need version {}: run `ollin cluster upgrade --all` first",
         RulesVersion::DROP_IN
     )]
     Rules { version: RulesVersion },

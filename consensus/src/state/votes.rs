@@ -29,7 +29,7 @@ pub struct VotePolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum VotePolicyRefusal {
     #[error(
-        "version {version} of the rules is in force, and votes need version {}: run `ollin cluster upgrade` until it is reached",
+        "version {version} of the rules is in force, and votes need version {}: run `ollin cluster upgrade --all`",
         RulesVersion::VOTES
     )]
     Rules { version: RulesVersion },

@@ -75,7 +75,8 @@ pub enum ClusterCommand {
     /// Turn the last surviving replica into a new cluster after the quorum is permanently lost. Nothing more is signed in the
     /// slots that have already begun
     Recover(RecoverArgs),
-    /// Raise the cluster's rules version to the next one. Every member must run a release that supports that version
+    /// Raise the cluster's rules version to the next one, or with --all to the newest. Every member must run a release that
+    /// supports that version
     Upgrade(UpgradeArgs),
     #[command(flatten)]
     Members(MembersCommand),

@@ -1,4 +1,4 @@
-//! Implements the commands that change leadership or the rules version through a replica's admin port.
+//! Implements the commands that change leadership through a replica's admin port.
 //!
 //! Exit codes:
 //!
@@ -10,9 +10,9 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use ollin_console::outln;
-use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
+use ollin_schema::{LeadershipRequest, LeadershipRequestOutcome};
 
-use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs, UpgradeArgs};
+use crate::cli::{AdminAccess, DrainArgs, ProceedWithoutArgs, TransferArgs};
 use crate::http::post_admin_request;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 
@@ -44,24 +44,6 @@ async fn send_and_print(
         show(admin, &done)?;
         Ok(if missed(&done) { ExitCode::from(EXIT_REFUSED) } else { ExitCode::SUCCESS })
     });
-    exit(admin.json, shown)
-}
-
-pub(crate) async fn upgrade(arguments: &UpgradeArgs) -> ExitCode {
-    let admin = &arguments.admin;
-    let shown = post_admin_request::<RulesUpgraded>(admin, "/cluster/upgrade", &serde_json::Value::Null, "refused")
-        .await
-        .and_then(|upgraded| {
-            let RulesUpgraded { version, already } = upgraded;
-            if admin.json {
-                outln!("{}", serde_json::to_string_pretty(&upgraded).context("the answer as JSON")?);
-            } else if already {
-                outln!("version {version} of the rules is in force; no member knows a newer one");
-            } else {
-                outln!("version {version} of the rules is in force");
-            }
-            Ok(ExitCode::SUCCESS)
-        });
     exit(admin.json, shown)
 }
 

@@ -26,6 +26,7 @@ mod members;
 mod recover;
 pub mod refusal;
 mod status_text;
+mod upgrade;
 
 use std::process::ExitCode;
 
@@ -51,7 +52,7 @@ impl OperatorCommand {
             Self::Cluster(ClusterCommand::Transfer(arguments)) => leadership::transfer(arguments).await,
             Self::Cluster(ClusterCommand::Drain(arguments)) => leadership::drain(arguments).await,
             Self::Cluster(ClusterCommand::ProceedWithout(arguments)) => leadership::proceed_without(arguments).await,
-            Self::Cluster(ClusterCommand::Upgrade(arguments)) => leadership::upgrade(arguments).await,
+            Self::Cluster(ClusterCommand::Upgrade(arguments)) => upgrade::run(arguments).await,
             Self::Cluster(ClusterCommand::Recover(arguments)) => recover::run(arguments).await,
             Self::Cluster(ClusterCommand::Members(command)) => members::run(command).await,
         })

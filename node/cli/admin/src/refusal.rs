@@ -57,6 +57,11 @@ impl CliError {
         Self { message: format!("{}. {sentence}", self.message), ..self }
     }
 
+    /// Appends a sentence about what the command has already changed, and makes it exit as failed instead of refused.
+    pub(crate) fn after_change(self, sentence: &str) -> Self {
+        Self { exit: EXIT_FAILED, ..self.with_advice(sentence) }
+    }
+
     /// Prints the error and returns its exit code.
     pub fn report(&self, json: bool) -> ExitCode {
         let error = &Self { message: ollin_console::secret::hide_arguments(&self.message), ..self.clone() };

@@ -36,7 +36,7 @@ impl Votes {
         let mut warn = |code: WarningCode, message: String| warnings.push(StatusWarning { code, message });
         if phase == SetupPhase::Open && self.are_requested() && !self.are_allowed() {
             let (needed, version) = (RulesVersion::VOTES, self.log.rules());
-            let remedy = "run `ollin cluster upgrade` until it is reached";
+            let remedy = "run `ollin cluster upgrade --all`";
             warn(
                 WarningCode::RulesForVotes,
                 format!("votes need version {needed} of the rules, and version {version} is in force: {remedy}"),

@@ -72,8 +72,8 @@ fn advice(rules: Option<RulesVersion>, exposed_secrets: usize) -> Vec<StatusWarn
     let needed = RulesVersion::LOGINS_AND_TIME;
     let upgrade = rules.filter(|version| *version < needed).map(|version| {
         let message = format!(
-            "version {version} of the rules is in force. Until `ollin cluster upgrade` has reached version {needed}, a node can \
-             continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
+            "version {version} of the rules is in force. Until `ollin cluster upgrade --all` has reached version {needed}, a node \
+             can continue another node's slot by stating its id, and a replica that restarts while L1 is down does not sign"
         );
         (WarningCode::RulesForLogins, message)
     });

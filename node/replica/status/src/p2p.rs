@@ -72,7 +72,7 @@ impl P2pStatusView {
         if cluster.phase == SetupPhase::Open && cluster.rules < RulesVersion::GOSSIP {
             let message = format!(
                 "a second signer that is seen in gossip freezes its attester only from version {} of the rules on, and version {} is in \
-                 force: run `ollin cluster upgrade` until it is raised",
+                 force: run `ollin cluster upgrade --all`",
                 RulesVersion::GOSSIP,
                 cluster.rules
             );

@@ -141,10 +141,10 @@ warning_codes! {
     /// add your replicas to its list of peers.
     PeerRefused = "peer_refused",
     /// The signing log's rules are older than version 3, so an attester is not frozen when gossip reveals a second signer of its
-    /// key. Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 3 is in force.
+    /// key. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForP2p = "rules_for_p2p",
     /// The settings ask for [votes](votes.md), but the signing log's rules are older than version 4.
-    /// Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 4 is in force.
+    /// Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForVotes = "rules_for_votes",
     /// L1 has no contract at the address of the governance payload, so no signal is sent.
     /// [Set the right address](votes.md#signal-for-a-payload), or the zero address.
@@ -158,7 +158,7 @@ warning_codes! {
     PublisherBalance = "publisher_balance",
     /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. The signing log's rules
     /// are older than version 5, so a node can continue another node's slot by stating its id, and a replica that restarts while
-    /// L1 is down does not sign. Repeat [`ollin cluster upgrade`](operate.md#upgrade) until version 5 is in force.
+    /// L1 is down does not sign. Run [`ollin cluster upgrade --all`](operate.md#upgrade).
     RulesForLogins = "rules_for_logins",
     /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. A node's secret appears
     /// in its signer's URL, which the node logs. Replace the secret, and write its

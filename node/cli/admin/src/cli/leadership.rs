@@ -57,6 +57,9 @@ pub struct ProceedWithoutArgs {
 /// The arguments of `ollin cluster upgrade`.
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
+    /// Apply every newer version in turn, until the newest is in force
+    #[arg(long)]
+    pub(crate) all: bool,
     #[command(flatten)]
     pub(crate) admin: AdminAccess,
 }
