@@ -30,9 +30,7 @@ impl SigningLog {
     /// # Errors
     /// [`UpgradeError`]. After [`LogError::Unknown`] the version may have been raised. Retrying is safe.
     pub async fn upgrade(&self) -> Result<Upgraded, UpgradeError> {
-        if self.inner.shared.chain.read().last_position().is_none() {
-            self.initialize_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
-        }
+        self.initialize_for_upgrade().await.map_err(|error| UpgradeRefusal::NoMembers { reason: error.to_string() })?;
         match self.queue(|answer| ForwardedRequest::Upgrade { answer }, UpgradeRefusal::UnderWay).await {
             Err(LogError::NotLeader { .. }) => {}
             answer => return answer,
@@ -48,8 +46,14 @@ impl SigningLog {
     }
 
     /// Initializes the members of a cluster that is not created yet, and waits briefly for them to report their supported rules
-    /// versions. Replicas that have just started have not exchanged these reports yet.
-    async fn initialize_for_upgrade(&self) -> Result<(), CreateError> {
+    /// versions. Replicas that have just started have not exchanged these reports yet. Does nothing unless the log is empty.
+    ///
+    /// # Errors
+    /// [`CreateError`], for example if a replica of `cluster.json` cannot be reached.
+    pub async fn initialize_for_upgrade(&self) -> Result<(), CreateError> {
+        if self.inner.shared.chain.read().last_position().is_some() {
+            return Ok(());
+        }
         self.initialize_members(runtime::now() + COMMIT_TIMEOUT).await?;
         let started = runtime::now();
         let is_early = || matches!(plan(&self.upgrade_context()), Err(UpgradeRefusal::Unheard { .. } | UpgradeRefusal::UnderWay));

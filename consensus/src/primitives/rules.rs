@@ -22,7 +22,7 @@ pub use upgrade::{UpgradeRefusal, Upgraded};
 pub struct RulesVersion(u16);
 
 impl RulesVersion {
-    /// The version that every new cluster starts with.
+    /// The version of an empty log. Creating a cluster raises it.
     pub const FIRST: Self = Self(1);
     /// The rules version that lets official nodes sign through the log. It adds the cluster's family and the holder of each duty
     /// to the replicated state.

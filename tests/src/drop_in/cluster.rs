@@ -179,11 +179,10 @@ impl DropInCluster {
         self.replica(id).child().with_context(|| format!("replica {id} does not run"))?.signal(signal)
     }
 
-    /// Upgrades the rules version, creates the cluster with `attesters` as drop-in attesters, and waits for the ports to open.
+    /// Creates the cluster with `attesters` as drop-in attesters, and waits for the ports to open.
     /// Returns the cluster's floor.
     pub async fn create(&mut self, family: Family, attesters: &[DevAccount]) -> Result<u64> {
         let addresses = attesters.iter().map(|account| account.address.to_string()).collect::<Vec<_>>().join(",");
-        self.ollin(1, &["cluster", "upgrade"]).await?.ensure_success()?;
         let words =
             ["cluster", "create", "--json", "--drop-in", &addresses, "--family", &family.to_string(), "--accept", "unheard"];
         // Retry on the error code `witness`, which a newly started replica returns until it has had a response from L1.

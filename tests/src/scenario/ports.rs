@@ -5,6 +5,7 @@ mod calls;
 mod connections;
 mod error_classes;
 mod probe;
+mod rules;
 mod statements;
 mod tools;
 
@@ -19,25 +20,29 @@ use crate::child::run;
 use crate::clock::now_ms;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{
-    DropInCluster, NodeAccess, STEP_TIMEOUT, TestChain, TestDuty, TestDutyKind, attester, new_lock_token, statement,
-};
+use crate::drop_in::{DropInCluster, NodeAccess, STEP_TIMEOUT, TestChain, TestDuty, TestDutyKind, attester, new_lock_token};
 use crate::report::ScenarioOutcome;
 
 const PROTECTION_SETTINGS: [&str; 3] = ["OLLIN_PORTS_SECRET_FILE", "OLLIN_PORTS_CERTIFICATE", "OLLIN_PORTS_KEY"];
 
 pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("ports", &[]);
+    rules::check_late_replica(site, &mut outcome).await?;
     let keys = [0, 1, 2, 4].map(attester);
     let (mut earlier, mut later) =
         (DropInCluster::prepare(site, "4", &keys).await?, DropInCluster::prepare(site, "5", &keys).await?);
     unprotected_start(&earlier, &mut outcome).await?;
+    // Only one member supports the test-only rules version, so the cluster must begin at the version before it.
+    earlier.replica_mut(1).set_env("OLLIN_NEXT_RULES", "true");
     PROTECTION_SETTINGS.into_iter().for_each(|name| later.replica_mut(connections::UNSECURED_REPLICA).unset_env(name));
     tokio::try_join!(earlier.start(), later.start())?;
     before_creation(&earlier, &mut outcome).await?;
     // Attester 2 has a key but is not bound to the cluster. Attester 3 is bound but has no key.
     let bound = [0, 1, 3, 4].map(attester);
     let floors = tokio::try_join!(earlier.create(Family::V4, &bound), later.create(Family::V5, &bound))?;
+    for cluster in [&earlier, &later] {
+        rules::check_newest_version(cluster, &mut outcome).await;
+    }
 
     let mut probe = PortProbe::new(site, &later, Family::V5, &mut outcome)?;
     // A node that starts early enough makes its first request for the floor slot itself, so test that slot.
@@ -73,7 +78,8 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     }
     error_classes::draining(&mut PortProbe::new(site, &later, Family::V5, &mut outcome)?).await?;
     drop(later);
-    let (served, ()) = tokio::try_join!(connections::served_after_sigterm(&earlier), check_rules_version_1(site, &mut outcome))?;
+    let (served, ()) =
+        tokio::try_join!(connections::served_after_sigterm(&earlier), rules::check_first_version(site, &mut outcome))?;
     let fits = (Duration::from_secs(20)..Duration::from_secs(30)).contains(&served);
     outcome.check(format!("a replica that stops keeps a connection in use for two idle time-outs: {served:.1?}"), fits);
     for row in ManualSection::read("Errors")?.rows() {
@@ -114,11 +120,6 @@ async fn unprotected_start(cluster: &DropInCluster, outcome: &mut ScenarioOutcom
 }
 
 async fn before_creation(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let said = cluster.ollin(1, &["cluster", "create", "--drop-in", &attester(0).address.to_string()]).await?;
-    outcome.check(
-        format!("rules of version 1: {}", said.text.trim()),
-        said.code == Some(3) && said.text.contains("ollin cluster upgrade"),
-    );
     let fault =
         PgTestClient::open(&cluster.access("node-1", &[1, 2, 3])).await.err().map(|fault| fault.to_string()).unwrap_or_default();
     outcome.check(format!("a node that starts before `create`: {fault}"), fault.contains("Connection refused"));
@@ -153,23 +154,5 @@ async fn closed_while_signing(
         }
         probe.check_refused(&format!("{whose} signer's call in a closed slot"), &client.signature(&duty).await, &["-32000"]);
     }
-    Ok(())
-}
-
-/// Checks that the database port of a native cluster that is still on rules version 1 rejects statements, with an error that
-/// names `ollin cluster upgrade`.
-async fn check_rules_version_1(site: &TestChain, outcome: &mut ScenarioOutcome) -> Result<()> {
-    let mut cluster = DropInCluster::prepare(site, "native", &site.l1_info().validators).await?;
-    for replica in &mut cluster.replicas {
-        replica.set_arguments(&["start", "--node", "--archiver", "--sequencer", "--network", "local"]);
-        replica.set_env("BLOB_FILE_STORE_URLS", site.l1_info().blob_url.as_str());
-        replica.set_env("TEST_ACCOUNTS", "true");
-    }
-    cluster.start().await?;
-    cluster.ollin(1, &["cluster", "create"]).await?.ensure_success()?;
-    cluster.wait_until_serving().await?;
-    let mut probe = PortProbe::new(site, &cluster, Family::V4, outcome)?;
-    let answer = probe.node.query(statement::VERSION, &[]).await;
-    probe.check_refused("a statement under the rules of version 1", &answer, &["55000", "ollin cluster upgrade"]);
     Ok(())
 }

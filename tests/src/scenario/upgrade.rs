@@ -21,7 +21,9 @@ const SLOTS_TO_LAND: u32 = 4;
 pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("upgrade", &["programs", "exit", "answer"]);
     let leader = world.wait_until_settled(super::SETTLE_TIMEOUT).await?;
-    let before = raise_to_newest(world, &mut outcome, leader).await?;
+    let rules = status(world, leader).await?.rules;
+    let (before, (_, newest)) = (rules.version, rules.supported);
+    outcome.check(format!("a new cluster has version {before}, and the newest of this release is {newest}"), before == newest);
     let nothing = request_upgrade(world, &mut outcome, leader, "none exchanged").await?;
     outcome.check(
         "no member knows a newer version, and the answer says so",
@@ -51,21 +53,6 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
     Ok(outcome)
 }
 
-/// Raises the rules version to the newest that this release supports, and returns that version. Each `ollin cluster upgrade`
-/// raises it by one.
-async fn raise_to_newest(world: &World, outcome: &mut ScenarioOutcome, via: u64) -> Result<u16> {
-    let rules = status(world, via).await?.rules;
-    let (_, newest) = rules.supported;
-    let mut version = rules.version;
-    for _ in rules.version..newest {
-        let UpgradeResponse { exit, message_or_version: said, .. } = request_upgrade(world, outcome, via, "as created").await?;
-        ensure!(exit == 0, "the rules are not raised above version {version}: {said}");
-        version = said.parse()?;
-    }
-    outcome.check(format!("raised to version {version}, and the newest of this release is {newest}"), version == newest);
-    Ok(newest)
-}
-
 /// Restarts a replica with support for the next rules version, which simulates installing a newer release.
 async fn upgrade_replica(world: &mut World, id: u64) -> Result<()> {
     world.kill(id)?;
@@ -82,12 +69,12 @@ struct UpgradeResponse {
     message_or_version: String,
 }
 
-/// Runs `ollin cluster upgrade` and adds the result to the table. Retries after temporary refusals, such as when a restarted
-/// member has not contacted the leader yet.
+/// Runs `ollin cluster upgrade --all` and adds the result to the table. Retries after temporary refusals, such as when a
+/// restarted member has not contacted the leader yet.
 async fn request_upgrade(world: &World, outcome: &mut ScenarioOutcome, via: u64, programs: &str) -> Result<UpgradeResponse> {
     let passing = ["unheard", "not_leader", "unknown", "busy"];
     let look = || async {
-        let (exit, answer) = world.cluster_command(via, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
+        let (exit, answer) = world.cluster_command(via, &["upgrade", "--all"], COMMAND_TIMEOUT).await.ok()?;
         let code = answer.pointer("/error/code").and_then(Value::as_str).unwrap_or_default();
         (!passing.contains(&code)).then_some((exit, answer))
     };

@@ -13,18 +13,14 @@ use serde_json::{Value, json};
 
 use super::SETTLE_TIMEOUT;
 use super::hostile_checkpoints::OUR_KEYS;
-use super::members::COMMAND_TIMEOUT;
 use crate::chain::parse_quantity;
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
-use crate::wait::until;
 use crate::world::World;
 
 /// The number of slots to wait for something that our next proposer does. Each slot is ours with a probability of three in four.
 const SLOTS_TO_WAIT: u32 = 14;
-/// The rules version that allows votes.
-const VOTES_VERSION: u16 = 4;
 
 /// An event on L1, with the slot and the transaction that it belongs to.
 struct L1Event {
@@ -52,15 +48,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
         replica.start()?;
     }
     world.create_cluster().await?;
-    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
-    let early = set_config(world, leader, json!({"governanceProposerPayload": world.l1_info().inbox})).await;
-    let names_the_upgrade = early.is_err_and(|refusal| refusal.to_string().contains("ollin cluster upgrade"));
-    outcome.check("under the first rules, setConfig names the upgrade", names_the_upgrade);
-    let upgrade = || async {
-        let (_, answer) = world.cluster_command(leader, &["upgrade"], COMMAND_TIMEOUT).await.ok()?;
-        (answer["version"].as_u64() >= Some(VOTES_VERSION.into())).then_some(())
-    };
-    until("the rules version for votes", SETTLE_TIMEOUT, upgrade).await?;
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
 
     signals::run(world, &mut outcome).await?;
     slashing::run(world, &official, &mut outcome).await?;

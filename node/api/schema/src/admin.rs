@@ -170,6 +170,9 @@ pub struct ClusterCreated {
     /// The settings for running a companion beside an official node. Absent unless this replica has a database port with TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub companion: Option<CompanionSetup>,
+    /// The problems that did not prevent the creation, each with its remedy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The settings for `ollin companion`, and the URLs to configure in the official node beside it. `NAME` and `SECRET` are

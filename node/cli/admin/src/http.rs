@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use ollin_console::path::sought_in;
-use ollin_console::{out, outln, output, secret};
+use ollin_console::{errln, out, outln, output, secret};
 use ollin_schema::view::ClusterStatus;
 use ollin_schema::{ClusterCreated, CommandRefused, CompanionSetup, CreateRequest};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
@@ -97,6 +97,9 @@ async fn create_and_print(arguments: &CreateArgs) -> Result<(), CliError> {
     };
     let created: ClusterCreated =
         post_admin_request(&arguments.admin, "/cluster/create", &order, "no cluster was created").await?;
+    for warning in &created.warnings {
+        errln!("warning: {warning}");
+    }
     if arguments.admin.json {
         outln!("{}", serde_json::to_string_pretty(&created).context("the answer as JSON")?);
         return Ok(());

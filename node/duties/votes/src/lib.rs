@@ -88,7 +88,7 @@ impl Votes {
     }
 
     /// Checks whether the policy asks for votes beyond those on offences, by naming a payload or a validator to slash.
-    pub fn are_requested(&self) -> bool {
+    fn are_requested(&self) -> bool {
         self.governance_payload().is_some() || self.policy().slash_always.is_some_and(|validators| !validators.is_empty())
     }
 

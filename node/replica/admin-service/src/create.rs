@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use ollin_consensus::{Binding, ClusterView, CreateError, SetupPhase, SupportedRules, Usage, format_error_chain};
+use ollin_consensus::{Binding, ClusterView, CreateError, RulesVersion, SetupPhase, Usage, format_error_chain};
 use ollin_doppelganger::check::{DoppelgangerCheck, SigningHistory, UNHEARD};
 use ollin_drop_in::database_name;
 use ollin_guard::interchange::{ImportRisk, Interchange};
@@ -14,8 +14,8 @@ use ollin_schema::view::DutiesImported;
 use ollin_schema::{ClusterCreated, CommandRefused, CreateRequest, DropInRequest};
 
 use crate::context::AdminContext;
-use crate::node_settings;
 use crate::refusal::{UNREACHABLE, from_create_error, refused};
+use crate::{node_settings, rules};
 
 /// The time that cluster creation waits for replicas that are not reachable yet.
 const REACHABLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -50,12 +50,12 @@ impl AdminContext {
         }
     }
 
-    /// Creates the cluster: binds it to the chain, the rollup and the attesters, and writes its first floor.
+    /// Creates the cluster: raises its rules, binds it to the chain, the rollup and the attesters, and writes its first floor.
     async fn create(&self, order: &CreateRequest) -> Result<ClusterCreated, CommandRefused> {
         let (chain, view) = (self.chain()?, self.require_sealed()?);
         let binding = self.binding_to_create(view.binding, order)?;
         let family = match (binding.attesters.values().any(|usage| *usage == Usage::DropIn), order.family) {
-            (true, family) => Some(self.family(&DropInRequest { family, ..DropInRequest::default() })?),
+            (true, family) => Some(self.family_to_create(family)?),
             (false, Some(_)) => {
                 return Err(refused("family", "--family is given, and no attester is drop-in: add --drop-in".to_owned()));
             }
@@ -80,9 +80,18 @@ impl AdminContext {
         .run(chain.l1.get(), floor)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
-        self.raise_rules(family).await;
+        // An upgrade would do this too, but would report a replica that is still starting with a code that is not retried.
+        self.log.initialize_for_upgrade().await.map_err(|error| from_create_error(&error))?;
+        if let Err(refusal) = rules::raise_to_newest(&self.log).await
+            && family.is_some()
+            && self.log.rules() < RulesVersion::DROP_IN
+        {
+            return Err(refusal);
+        }
         self.declare(family).await?;
         self.log.create_cluster(binding, floor).await.map_err(|error| from_create_error(&error))?;
+        // Try again, because a member that was missing above may have started since.
+        let warnings = Vec::from_iter(self.raise_rules_or_warn().await);
         let view = self.log.view();
         // Report the floor that the log holds, because an import's stop line may have raised it above the requested floor.
         let floor = view.floor.unwrap_or(floor);
@@ -91,24 +100,19 @@ impl AdminContext {
         let ports = family.and(self.ports.as_ref());
         let database_url = ports.and_then(|ports| node_settings::database_url(ports, &view));
         let companion = ports.and_then(|ports| node_settings::companion(ports, &view));
-        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion })
+        Ok(ClusterCreated { cluster_id: view.cluster_id, floor, attesters, family, database, database_url, companion, warnings })
     }
 
-    /// Upgrades a new cluster to the newest rules version if it signs for official nodes, uses p2p, or is set to vote, because
-    /// each of these needs a later version than the first. A failure is logged, and the status then says what waits for it.
-    async fn raise_rules(&self, family: Option<Family>) {
-        let wants_votes = self.votes.as_ref().is_some_and(ollin_votes::Votes::are_requested);
-        let is_needed = family.is_some() || self.gossip.is_some() || wants_votes;
-        let mut version = self.log.rules();
-        while is_needed && version < SupportedRules::RELEASED.newest() {
-            match self.log.upgrade().await {
-                Ok(upgraded) if !upgraded.already => version = upgraded.version,
-                Ok(_) => return,
-                Err(error) => {
-                    return tracing::warn!(%error, "the rules version could not be raised: run `ollin cluster upgrade` later");
-                }
-            }
-        }
+    /// Raises the rules of a cluster that was just created, and returns a warning if that fails. A member that is down does not
+    /// prevent the creation, because an import may already have stopped the previous signers.
+    async fn raise_rules_or_warn(&self) -> Option<String> {
+        let reason = rules::raise_to_newest(&self.log).await.err()?.message;
+        let version = self.log.rules();
+        let warning = format!(
+            "the cluster is created, but only with rules version {version}: {reason}. Later, run `ollin cluster upgrade --all`"
+        );
+        tracing::warn!("{warning}");
+        Some(warning)
     }
 
     /// Returns the binding to create the cluster with. If an import or an interrupted creation has already bound attesters, it

@@ -2,7 +2,7 @@
 //! unsafe. For versions 5 and 6 the cluster signs a plain `eth_sign` request, but in 4.x the result would be a valid block
 //! signature.
 
-use ollin_consensus::DropInRefusal;
+use ollin_consensus::{DropInRefusal, RulesVersion};
 use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
 use ollin_protocol::official::Family;
 use ollin_schema::{CommandRefused, DropInRequest};
@@ -11,6 +11,16 @@ use crate::context::AdminContext;
 use crate::refusal::refused;
 
 impl AdminContext {
+    /// Returns the family for a cluster that is being created. The rules need not allow official nodes yet, because the creation
+    /// raises them. Writes nothing.
+    pub(crate) fn family_to_create(&self, named: Option<Family>) -> Result<Family, CommandRefused> {
+        if self.log.rules() >= RulesVersion::DROP_IN {
+            return self.family(&DropInRequest { family: named, ..DropInRequest::default() });
+        }
+        let l1 = &self.chain()?.rollup;
+        choose(l1.rollup().chain_id, l1.family(), named)
+    }
+
     /// Returns the family of official nodes that the signing log has recorded. If it has none yet, returns the family that should
     /// be recorded for this request. Writes nothing.
     pub(crate) fn family(&self, order: &DropInRequest) -> Result<Family, CommandRefused> {

@@ -12,17 +12,17 @@ mod family;
 mod members;
 mod node_settings;
 mod refusal;
+mod rules;
 mod votes;
 
-use ollin_consensus::{SigningLog, UpgradeRefusal, Upgraded};
+use ollin_consensus::SigningLog;
 use ollin_leader_policy::{LeaderChangeRequest, LeaderChangeResponse, LeaderPolicyHandle};
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome, RulesUpgraded};
+use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRequestOutcome};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 pub use context::AdminContext;
-use refusal::from_log_error;
 
 /// Serves admin commands until `shutdown`.
 pub async fn serve(
@@ -60,7 +60,7 @@ pub async fn serve(
             }
             Some(AdminCommand::Upgrade { reply }) => {
                 // The client may have disconnected. The log and the status still show the outcome.
-                let _ = reply.send(upgrade(log).await);
+                let _ = reply.send(rules::raise_by_one(log).await);
             }
             Some(AdminCommand::SetVotePolicy { change, reply }) => {
                 let _ = reply.send(sources.set_vote_policy(change).await);
@@ -76,14 +76,6 @@ pub async fn serve(
             None => return,
         }
     }
-}
-
-async fn upgrade(log: &SigningLog) -> Result<RulesUpgraded, CommandRefused> {
-    let Upgraded { version, already } = log.upgrade().await.map_err(|error| {
-        tracing::warn!(%error, "the rules version could not be raised");
-        from_log_error(&error, UpgradeRefusal::code, "the version may have been raised, ask again")
-    })?;
-    Ok(RulesUpgraded { version: version.get(), already })
 }
 
 fn proceed_without(log: &SigningLog, replica: ReplicaId) -> LeaderChangeResponse {

@@ -25,7 +25,7 @@ pub(super) async fn migrate_family_4(stage: &mut AdoptionFixture<'_>) -> Result<
     stage.sign_next_duty(&mut later, &attester(1), TestDutyKind::Attestation).await?;
     let import = format!("{native_import} --drop-in");
     stage.check_refused(&cluster, &import, "rules", "an import before `cluster upgrade`").await?;
-    ollin_ok(&cluster, "cluster upgrade").await?;
+    ollin_ok(&cluster, "cluster upgrade --all").await?;
     let at_work = stage.site.l1_info().validators[0].address;
     for (line, code, what) in [
         (native_import, "native", "an import without --drop-in"),

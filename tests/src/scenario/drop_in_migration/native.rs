@@ -32,8 +32,6 @@ pub(super) async fn take_over(stage: &mut AdoptionFixture<'_>) -> Result<DropInC
     let floor = ollin_ok(&own, "cluster create").await?["floor"].as_u64();
     stage.outcome.check("a released drop-in attester becomes native by its file, above its last slot", floor >= Some(last_slot));
     let add = format!("attester add {} --drop-in", guest.address);
-    stage.check_refused(&own, &add, "rules", "a drop-in attester under rules version 1").await?;
-    ollin_ok(&own, "cluster upgrade").await?;
     ollin_ok(&own, &add).await?;
     unaware.start().await?;
     unaware.create(Family::V4, std::slice::from_ref(validator)).await?;
