@@ -45,6 +45,7 @@ use crate::config::ConsensusConfig;
 use crate::leadership::Leadership;
 use crate::log::writer::CommandWriter;
 use crate::log_error::CommandError;
+#[cfg(any(test, feature = "simulation"))]
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::role::{LogIndex, Role, Term};
 use crate::primitives::rules::RulesVersion;

@@ -33,6 +33,14 @@ use ollin_admin::refusal;
 use ollin_config::NodeConfig;
 use ollin_console::{errln, out, output, secret};
 
+// Cargo merges features across the crates of one build, and `chaos` turns on the planted faults and the simulator. A release gets
+// them only if the feature `failpoints` asks for them, as it does for the benchmarks.
+const _: () = assert!(
+    cfg!(any(debug_assertions, feature = "failpoints")) || !ollin_planted::IS_COMPILED_IN,
+    "this release build would contain test hooks: run `cargo build --release` without --workspace, or add `--features \
+     ollin/failpoints` for a test build"
+);
+
 fn main() -> ExitCode {
     // Install one crypto provider for all TLS in the process. An error only means that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();

@@ -319,6 +319,9 @@ faults! {
     EquivocationByArchive = "equivocation-by-archive",
 }
 
+/// True if this build can plant faults. Every test feature of the signing log turns that on.
+pub const IS_COMPILED_IN: bool = cfg!(feature = "planted");
+
 /// Returns false, because no fault can be planted without the `planted` feature.
 #[cfg(not(feature = "planted"))]
 pub const fn planted(_fault: Fault) -> bool {
