@@ -29,7 +29,7 @@ impl DrillArguments {
     pub(crate) fn run(self, command: &str) -> anyhow::Result<ExitCode> {
         let own = std::env::current_exe()?;
         let program = own.parent().context("this program has no directory")?.join(PROGRAM);
-        ensure!(program.is_file(), "{} was not built: cargo build --features ollin/failpoints", program.display());
+        ensure!(program.is_file(), "{} was not built: cargo build --workspace --features ollin/failpoints", program.display());
         let fault = Command::new(&program).arg(command).args(self.words).exec();
         Err(fault).with_context(|| format!("starting {}", program.display()))
     }

@@ -70,7 +70,7 @@ pub async fn compare_all(
 }
 
 /// Compares the replicas' and the official node's responses to requests that were recorded from a wallet, ignoring the responses'
-/// `l1` fields. The requests cover old checkpoints, which reorgs in earlier scenarios may have moved to other L1 blocks.
+/// `l1` fields. The requests cover old checkpoints, which a reorg may have moved to other L1 blocks.
 ///
 /// # Errors
 /// When a node does not answer.

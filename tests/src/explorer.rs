@@ -46,7 +46,7 @@ pub async fn compare_block_queries(
         let receipt: Value = node.call("node_getTxReceipt", json!([first["txHash"]])).await?;
         questions.block(number, &block, &receipt["blockHash"], tip);
         questions.ask("getL2ToL1Messages", json!([epoch_of(&block)]));
-        // Skip the first epoch, because a reorg in an earlier scenario may have moved a checkpoint to another L1 block after a
+        // Skip the first epoch, because an earlier reorg may have moved a checkpoint to another L1 block after a
         // replica read it.
         if epoch_of(&block) > first_epoch {
             questions.ask("getCheckpointsDataForEpoch", json!([epoch_of(&block)]));

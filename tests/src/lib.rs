@@ -14,8 +14,8 @@
 //! The harness never reads the signing log, and never just waits for time to pass. Every wait is for a condition and has a
 //! deadline (see [`wait::until`]).
 //!
-//! The `ollin` binary must be in the same directory as the harness's binary, built with the cargo feature `failpoints`. Child
-//! processes are killed when the harness exits.
+//! The test target `system` presents the scenarios and drills to cargo and nextest. It needs the `ollin` binary of a build with the
+//! cargo feature `failpoints`. Child processes are killed when the harness exits.
 
 pub mod agreement;
 pub mod backup;

@@ -54,7 +54,7 @@ pub struct ScenarioOutcome {
     pub checks: Vec<Check>,
     /// Optional checks, which can be expected to pass only on an idle machine.
     goals: Vec<Check>,
-    /// The measurements for the final summary table, as pairs of label and value.
+    /// The measurements, as pairs of label and value.
     pub figures: Vec<(String, String)>,
     /// The table of detailed observations, such as one row for each slot, that is printed with the scenario's result.
     pub table: TextTable,
@@ -80,25 +80,20 @@ impl ScenarioOutcome {
         self.checks.append(&mut self.goals);
     }
 
-    /// Records a measurement for the final summary table.
+    /// Records a measurement.
     pub fn figure(&mut self, what: impl Into<String>, value: impl Into<String>) {
         self.figures.push((what.into(), value.into()));
     }
 
-    /// Returns the numbers of passed and failed checks.
-    pub fn counts(&self) -> (usize, usize) {
-        let passed = self.checks.iter().filter(|check| check.passed).count();
-        (passed, self.checks.len() - passed)
-    }
-
     /// Returns true if there was at least one check and all checks passed.
     pub fn passed(&self) -> bool {
-        !self.checks.is_empty() && self.counts().1 == 0
+        !self.checks.is_empty() && self.checks.iter().all(|check| check.passed)
     }
 }
 
 impl std::fmt::Display for ScenarioOutcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        writeln!(f, "{}", self.name)?;
         if !self.table.rows.is_empty() {
             write!(f, "{}", self.table)?;
         }
@@ -115,31 +110,6 @@ impl std::fmt::Display for ScenarioOutcome {
     }
 }
 
-/// Prints the final summary of all measurements and failed checks, with the totals alone on the last line. Returns true if at
-/// least one scenario ran and all passed.
-pub fn print_summary(outcomes: &[ScenarioOutcome]) -> bool {
-    let mut table = TextTable::new(&["scenario", "result", "figure", "value"]);
-    for outcome in outcomes {
-        let result = if outcome.passed() { "passed" } else { "FAILED" };
-        let mut first = [outcome.name.clone(), result.to_owned()];
-        for (what, value) in &outcome.figures {
-            table.row([std::mem::take(&mut first[0]), std::mem::take(&mut first[1]), what.clone(), value.clone()]);
-        }
-        if outcome.figures.is_empty() {
-            table.row(first);
-        }
-    }
-    println!("\nclosing table\n{table}");
-    for outcome in outcomes {
-        for check in outcome.checks.iter().filter(|check| !check.passed) {
-            println!("FAILED {}: {}", outcome.name, check.what);
-        }
-    }
-    let (passed, failed) = outcomes.iter().map(ScenarioOutcome::counts).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-    println!("\n{passed} passed, {failed} failed");
-    !outcomes.is_empty() && outcomes.iter().all(ScenarioOutcome::passed)
-}
-
 /// Returns the median of `numbers`. For an even count, this is the lower of the two middle values.
 pub fn median(numbers: &[u64]) -> Option<u64> {
     let mut sorted = numbers.to_vec();
@@ -154,7 +124,6 @@ mod tests {
     #[test]
     fn a_scenario_without_any_checks_does_not_pass() {
         assert!(!ScenarioOutcome::new("empty", &[]).passed());
-        assert!(!print_summary(&[]));
     }
 
     #[test]
@@ -163,7 +132,6 @@ mod tests {
         outcome.check("slot 4 landed", true);
         assert!(outcome.passed());
         outcome.check("slot 5 landed", false);
-        assert_eq!(outcome.counts(), (1, 1));
         assert!(!outcome.passed());
         assert!(outcome.to_string().contains("FAILED slot 5 landed"));
     }

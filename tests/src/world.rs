@@ -655,15 +655,32 @@ impl World {
     }
 }
 
-/// Returns the path of the program `name` from this build, which is in the same directory as the harness's binary.
+/// Returns the path of the program `name` from this build. `tests/run` names a directory with copies of the programs in
+/// `OLLIN_TEST_PROGRAMS`. Without that variable, the program is taken from cargo's output directory.
 ///
 /// # Errors
 /// When the program has not been built.
 pub fn program(name: &str) -> Result<PathBuf> {
     let own = std::env::current_exe()?;
-    let path = own.parent().context("the harness has no directory")?.join(name);
-    ensure!(path.is_file(), "{} was not built: cargo build --features ollin/failpoints", path.display());
+    // Cargo puts test binaries into `deps`, one level below the programs.
+    let built = own.ancestors().skip(1).find(|directory| !directory.ends_with("deps")).context("the harness has no directory")?;
+    let path = path_from_environment("OLLIN_TEST_PROGRAMS").unwrap_or_else(|| built.to_owned()).join(name);
+    ensure!(path.is_file(), "{} was not built: run cargo build --workspace --features ollin/failpoints", path.display());
     Ok(path)
+}
+
+/// Returns the directory for everything that tests download, build or leave for inspection.
+///
+/// # Errors
+/// When the environment names no such directory.
+pub fn cache_directory() -> Result<PathBuf> {
+    let in_home = || Some(path_from_environment("HOME")?.join(".cache/ollin"));
+    let directory = path_from_environment("OLLIN_CACHE").or_else(in_home).context("neither OLLIN_CACHE nor HOME is set")?;
+    Ok(std::path::absolute(directory)?)
+}
+
+fn path_from_environment(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 /// Returns the last JSON object in `output` that starts at the beginning of a line.

@@ -10,6 +10,7 @@ use ollin_chaos::TestShard;
 use ollin_tests::companion_drill;
 use ollin_tests::drill::{DrillName, DrillReport, DrillRequest, DrillSize, PROFILE, load_reports, print_summary, run_drills};
 use ollin_tests::network::which;
+use ollin_tests::world::cache_directory;
 
 /// The environment variable that marks a process as already running in its own network and mount namespaces.
 const IN_NAMESPACE_VARIABLE: &str = "OLLIN_DRILL_APART";
@@ -125,7 +126,7 @@ async fn companion(plan: &companion_drill::CompanionDrillPlan, common: &CommonDr
     println!("seed {seed}; logs are in {}, and are kept if the drill fails", place.display());
     let outcome = companion_drill::run_drill(plan, seed, &place).await?;
     print!("{outcome}");
-    if !ollin_tests::report::print_summary(&[outcome]) {
+    if !outcome.passed() {
         return Ok(ExitCode::FAILURE);
     }
     std::fs::remove_dir_all(&place)?;
@@ -138,10 +139,10 @@ fn verdict(reports: &[DrillReport]) -> ExitCode {
 
 impl CommonDrillArgs {
     fn run_directory(&self) -> Result<PathBuf> {
-        let named = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let cache =
-            || named("OLLIN_CACHE").or_else(|| Some(named("HOME")?.join(".cache/ollin"))).map(|cache| cache.join("drills"));
-        let directory = self.directory.clone().or_else(cache).context("neither --directory, OLLIN_CACHE nor HOME is set")?;
+        let directory = match &self.directory {
+            Some(directory) => directory.clone(),
+            None => cache_directory()?.join("drills"),
+        };
         Ok(std::path::absolute(directory.join(std::process::id().to_string()))?)
     }
 }

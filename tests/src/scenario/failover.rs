@@ -20,8 +20,12 @@ const NEXT_GRANT_MS: u64 = 350;
 pub(super) async fn run_scenario(world: &mut World, seed: u64, times: usize) -> Result<ScenarioOutcome> {
     let mut order: Vec<Failpoint> = Failpoint::SLOT_POINTS.iter().flat_map(|point| std::iter::repeat_n(*point, times)).collect();
     order.shuffle(&mut StdRng::seed_from_u64(seed));
+    kill_at_each(world, order).await
+}
+
+/// Kills the leader at each failpoint in `order`, in slots that have transactions.
+pub(super) async fn kill_at_each(world: &mut World, order: Vec<Failpoint>) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("failover", &LeaderKillReport::HEADINGS);
-    outcome.figure("seed", seed.to_string());
     let (mut strikes, mut accepted) = (Vec::new(), Vec::new());
     for point in order {
         let send = async |world: &World| {

@@ -8,14 +8,27 @@ use ollin_protocol::header::GasFees;
 use ollin_protocol::tx::{L2ToL1Message, Padded, PrivateLog, Tx};
 use serde_json::json;
 
-use super::validators;
+use super::{SETTLE_TIMEOUT, ScenarioOptions, failover, reorg, validators};
+use crate::failpoint::Failpoint;
 use crate::official::OfficialNodeProcess;
 use crate::report::ScenarioOutcome;
 use crate::world::World;
 use crate::{agreement, explorer, traffic};
 
-/// Runs the scenario. The official node follows `live` new slots, each of which has transactions.
-pub(super) async fn run_scenario(world: &mut World, live: u64) -> Result<ScenarioOutcome> {
+/// Runs the scenario on a chain that has gone through failovers and an L1 reorg.
+pub(super) async fn run_after_faults(world: &mut World, options: ScenarioOptions) -> Result<ScenarioOutcome> {
+    let points = options.form.pick(vec![Failpoint::BlockSigned], Failpoint::SLOT_POINTS.to_vec());
+    let kills = failover::kill_at_each(world, points).await?;
+    world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let reorg = reorg::run_scenario(world).await?;
+    print!("{kills}{reorg}");
+    let mut outcome = compare_with_official_node(world, options.form.pick(1, 10)).await?;
+    outcome.checks.extend(kills.checks.into_iter().chain(reorg.checks));
+    Ok(outcome)
+}
+
+/// Starts the official node, lets it follow `live` new slots with transactions, and compares its answers with the replicas'.
+async fn compare_with_official_node(world: &mut World, live: u64) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("follower", &[]);
     let start = agreement::height(world).await?;
     let from_l1 =

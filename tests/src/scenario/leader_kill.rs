@@ -171,8 +171,10 @@ impl LeaderKillReport {
     /// Adds this kill to the result table of `outcome`, and checks that the slot was not lost.
     pub(super) fn report(&self, outcome: &mut ScenarioOutcome) {
         outcome.table.row(self.row());
-        outcome
-            .check(format!("killed at {}: slot {} {}", self.point, self.slot, self.verdict), self.verdict != SlotVerdict::Lost);
+        outcome.check(
+            format!("killed at {}: slot {} {}", self.point, self.slot, self.verdict),
+            matches!(self.verdict, SlotVerdict::Landed(_) | SlotVerdict::Excused),
+        );
     }
 }
 

@@ -44,7 +44,7 @@ async fn pause_at(world: &mut World, point: Failpoint, outcome: &mut ScenarioOut
     world.replica(stopped)?.failpoints().clear()?;
     let wake = Wake { replica: ReplicaId::new(stopped), woke_at_ms, until_ms: Some(now_ms()) };
     let fresh = no_news_after_wake(&world.outlets()?, wake);
-    // Record the resume, so that the oracles also check it after every later scenario.
+    // Record the resume, so that the oracles also check it at the end of the scenario.
     world.record_wake(wake);
     outcome.table.row([
         point.to_string(),

@@ -87,7 +87,7 @@ async fn check_swapped_stores(world: &mut World, outcome: &mut ScenarioOutcome, 
     }
     swap_data_directories(world, two)?;
     let refused = refuse_each_other(world, two).await;
-    // Swap the directories back even if the check failed, because later scenarios use this cluster.
+    // Swap the directories back even if the check failed, because the scenario continues with this cluster.
     for id in two {
         world.kill(id)?;
     }

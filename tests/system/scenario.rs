@@ -1,0 +1,29 @@
+//! Makes a test of each scenario.
+
+use anyhow::{Result, ensure};
+use ollin_tests::scenario::{SCENARIOS, Scenario, ScenarioOptions};
+use ollin_tests::world::cache_directory;
+
+use crate::SystemTest;
+
+pub(crate) fn tests(options: ScenarioOptions) -> impl Iterator<Item = SystemTest> {
+    SCENARIOS.iter().map(move |scenario| {
+        let needs = if scenario.needs_official_node { "the development L1 and the official node" } else { "the development L1" };
+        SystemTest::new(&format!("scenario::{}", scenario.name), scenario.shows, needs, move || run(scenario, options))
+    })
+}
+
+async fn run(scenario: &Scenario, options: ScenarioOptions) -> Result<()> {
+    let parent = cache_directory()?.join("scenarios");
+    let directory = parent.join(format!("{}-{:08x}", scenario.name, rand::random::<u32>()));
+    println!("seed {}; logs and data are in {}, and are kept if the scenario fails", options.seed, directory.display());
+    let outcome = scenario.run(options, &directory).await?;
+    print!("{outcome}");
+    let failed: Vec<&str> = outcome.checks.iter().filter(|check| !check.passed).map(|check| check.what.as_str()).collect();
+    ensure!(outcome.passed(), "{} of {} checks failed:\n{}", failed.len(), outcome.checks.len(), failed.join("\n"));
+    // A killed process's children may still be writing here. `tests/run` removes what is left after a day.
+    if let Err(fault) = std::fs::remove_dir_all(&directory) {
+        println!("removing {}: {fault}", directory.display());
+    }
+    Ok(())
+}
