@@ -1,10 +1,13 @@
 //! The scenarios that upgrade a running cluster from an earlier release to the current build, one replica at a time.
 
-use std::path::PathBuf;
+mod leader_change;
+
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ollin_schema::view::ProtectionName;
 
+use self::leader_change::LeaderChange;
 use super::SETTLE_TIMEOUT;
 use super::failover::check_no_slot_lost;
 use super::members::{COMMAND_TIMEOUT, status};
@@ -21,6 +24,10 @@ pub(super) fn first_release() -> Result<PathBuf> {
 
 pub(super) fn second_release() -> Result<PathBuf> {
     earlier_program("OLLIN_SECOND_RELEASE", "de9c2c3")
+}
+
+fn third_release() -> Result<PathBuf> {
+    earlier_program("OLLIN_THIRD_RELEASE", "528c11ac")
 }
 
 fn earlier_program(variable: &str, commit: &str) -> Result<PathBuf> {
@@ -65,12 +72,7 @@ pub(super) async fn run_scenario(world: &mut World) -> Result<ScenarioOutcome> {
 /// Upgrades a cluster of the second release. Each replica has the default timers of its own release, which differ.
 pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
     let mut outcome = ScenarioOutcome::new("rolling-second", &["exchanged", "leader", "slot on L1, rehearsed by a follower"]);
-    for id in 1..=3 {
-        world.replica_mut(id)?.set_program(second_release()?);
-        world.replica_mut(id)?.use_default_timers();
-        world.replica_mut(id)?.start()?;
-    }
-    world.create_cluster().await?;
+    create_cluster(world, &second_release()?).await?;
     upgrade_rules(world, 2).await?;
     let first_slot = world.wait_for_first_checkpoint().await?.slot();
     for exchanged in [1, 2] {
@@ -103,6 +105,66 @@ pub(super) async fn run_second(world: &mut World) -> Result<ScenarioOutcome> {
     let closed = status(world, leader).await?.closed;
     outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
     Ok(outcome)
+}
+
+/// Upgrades a cluster of the third release. Leadership moves between the releases in both directions, by transfers and by
+/// elections, first while the third release has the majority and then while the current build has it.
+pub(super) async fn run_third(world: &mut World) -> Result<ScenarioOutcome> {
+    let columns = ["majority", "direction", "change", "attempts", "successor's slot on L1"];
+    let mut outcome = ScenarioOutcome::new("rolling-third", &columns);
+    create_cluster(world, &third_release()?).await?;
+    // The rules stay at version 2, so that `upgrade --all` has several versions to apply at the end.
+    upgrade_rules(world, 2).await?;
+    let first_slot = world.wait_for_first_checkpoint().await?.slot();
+    // Replica 3 has the third release, and replica 1 the current build. The release of replica 2 has the majority.
+    let changes =
+        [("old to new", LeaderChange { from: 3, to: 1, voter: 2 }), ("new to old", LeaderChange { from: 1, to: 3, voter: 2 })];
+    for (upgraded, majority) in [(1, "old"), (2, "new")] {
+        upgrade_replica(world, upgraded).await?;
+        for (direction, change) in changes {
+            let attempts = change.by_transfer(world).await?.to_string();
+            outcome.table.row([majority, direction, "transfer", &attempts, ""].map(str::to_owned));
+        }
+        for (direction, change) in changes {
+            let attempts = change.by_election(world).await?.to_string();
+            let slot = protected_slot(world, change.to).await?.to_string();
+            outcome.table.row([majority, direction, "election", &attempts, &slot].map(str::to_owned));
+        }
+    }
+    upgrade_replica(world, 3).await?;
+    upgrade_to_newest_rules(world).await?;
+    let leader = world.wait_until_settled(SETTLE_TIMEOUT).await?;
+    let last_slot = protected_slot(world, leader).await?;
+    for id in 1..=3 {
+        let rules = status(world, id).await?.rules;
+        let (version, (_, newest)) = (rules.version, rules.supported);
+        outcome.check(format!("replica {id} has the newest rules: version {version} of {newest}"), version == newest);
+    }
+    check_no_slot_lost(world, first_slot, last_slot, &[], &mut outcome).await?;
+    let closed = status(world, leader).await?.closed;
+    outcome.check(format!("no slot was closed on the way: {closed:?}"), closed.is_none());
+    Ok(outcome)
+}
+
+/// Starts all replicas with `program` and its default timers, and creates the cluster.
+async fn create_cluster(world: &mut World, program: &Path) -> Result<()> {
+    for id in 1..=3 {
+        let replica = world.replica_mut(id)?;
+        replica.set_program(program.to_owned());
+        replica.use_default_timers();
+        replica.start()?;
+    }
+    world.create_cluster().await
+}
+
+/// Runs `ollin cluster upgrade --all`. The command is retried, because it is refused until the leader knows every member's
+/// release.
+async fn upgrade_to_newest_rules(world: &World) -> Result<()> {
+    let raise = || async {
+        let (exit, _) = world.cluster_command(1, &["upgrade", "--all"], COMMAND_TIMEOUT).await.ok()?;
+        (exit == 0).then_some(())
+    };
+    Ok(until("`ollin cluster upgrade --all` to succeed", SETTLE_TIMEOUT, raise).await?)
 }
 
 /// Raises the rules to `version`. The command is retried, because it is refused until the leader knows every member's release.
