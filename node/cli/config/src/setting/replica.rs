@@ -210,7 +210,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "proofs.real",
         "PROVER_REAL_PROOFS",
-        "Verifies the [proof](transactions.md#proofs) of every transaction, and tells wallets to make proofs. On a [public \
+        "Verifies the [proof](transactions.md#proofs) of every transaction, and tells wallets to make proofs; on a [public \
          chain](networks.md#dangers-on-a-public-chain), the default is `true`.",
     )
     .switch()
@@ -400,7 +400,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "publisher.transaction_fee_cap_ether",
         "OLLIN_L1_TX_FEE_CAP",
-        "The cap on the fee of one L1 transaction, in ether. Set it to your L1 clients' `--rpc.txfeecap`. A value of 0 means no \
+        "The cap on the fee of one L1 transaction, in ether, which should equal your L1 clients' `--rpc.txfeecap`. A value of 0 means no \
          cap.",
     )
     .default("1"),
@@ -418,7 +418,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "cluster.witness",
         "OLLIN_WITNESS",
-        "Runs this replica as a witness, which votes but holds no keys. The value must agree with `cluster.json`.",
+        "Runs this replica as a witness, which votes but holds no keys, and which `cluster.json` must list as one.",
     )
     .switch()
     .default("false"),
@@ -459,7 +459,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "cluster.anchor_directory",
         "OLLIN_ANCHOR_DIRECTORY",
-        "The folder for the anchor, the file that proves that the disk was not rolled back. It must be in memory, and must \
+        "The memory-backed folder for the anchor, the file that proves that the disk was not rolled back. It must \
          outlive the process.",
     )
     .when_unset("below `/dev/shm`"),
@@ -532,7 +532,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "p2p.private_key",
         "PEER_ID_PRIVATE_KEY",
-        "The peer key, as `08021220` followed by 64 hexadecimal digits. It overrides the key file.",
+        "This replica's own peer key, as `08021220` followed by 64 hexadecimal digits. It overrides the key file.",
     )
     .hidden(),
     text("p2p.private_key_path", "PEER_ID_PRIVATE_KEY_PATH", "The file that holds the peer key. It is created if it is missing.")
@@ -580,7 +580,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text(
         "p2p.preferred_peers",
         "P2P_PREFERRED_PEERS",
-        "Trusted peers that also receive every message directly. They must list this replica as preferred too.",
+        "Trusted peers that also receive every message directly, and that must list this replica as preferred too.",
     )
     .list()
     .flag("p2p.preferredPeers"),
