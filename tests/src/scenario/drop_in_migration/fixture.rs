@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use alloy::primitives::Address;
+use alloy::primitives::{Address, U64};
 use anyhow::{Result, ensure};
 use ollin_dev_l1::DevAccount;
 use ollin_protocol::official::Family;
@@ -17,6 +17,7 @@ use crate::postgres::PostgresServer;
 use crate::replica::ReplicaProcess;
 use crate::report::ScenarioOutcome;
 use crate::rpc::Rpc;
+use crate::wait::until;
 
 pub(super) const SEPOLIA: u64 = 11_155_111;
 /// The delay before a failed signing request or operator command is retried.
@@ -40,7 +41,16 @@ impl<'a> AdoptionFixture<'a> {
 
     pub(super) async fn switch_to_sepolia(&mut self) -> Result<()> {
         self.rollup.chain_id = SEPOLIA;
-        self.l1.call::<Value>("anvil_setChainId", json!([SEPOLIA])).await.map(drop)
+        // On a busy machine, anvil has been seen to lose the new chain id. It must therefore still hold after the next block.
+        let number = async |method| self.l1.call::<U64>(method, json!([])).await.ok();
+        let switch = || async {
+            self.l1.call::<Value>("anvil_setChainId", json!([SEPOLIA])).await.ok()?;
+            let head = number("eth_blockNumber").await?;
+            let next_block = || async { number("eth_blockNumber").await.filter(|next| *next > head) };
+            until("the next L1 block", STEP_TIMEOUT, next_block).await.ok()?;
+            (number("eth_chainId").await? == U64::from(SEPOLIA)).then_some(())
+        };
+        Ok(until("Sepolia's chain id", STEP_TIMEOUT, switch).await?)
     }
 
     /// Prepares three replicas that are configured for testnet, without starting them.
