@@ -21,7 +21,8 @@ use ollin_protocol::signature::{eip191, recover};
 use ollin_protocol::tx::Tx;
 use serde_json::Value;
 
-fn main() {
+#[test]
+fn gossip_messages_and_peer_requests_are_encoded_as_by_the_official_node() {
     let mut vectors = Fixture::open("gossip.json");
     vectors.each("versions", version);
     vectors.each("messages", message);

@@ -30,7 +30,8 @@ use ollin_protocol::vote::{
 };
 use serde_json::Value;
 
-fn main() {
+#[test]
+fn l1_encodings_and_hashes_match_the_official_vectors() {
     let mut vectors = Fixture::open("l1.json");
     headers(&mut vectors);
     attestations(&mut vectors);

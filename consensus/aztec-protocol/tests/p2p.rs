@@ -17,7 +17,8 @@ use ollin_protocol::units::{BlockIndex, CheckpointNumber, L1BlockNumber, Signing
 use ollin_protocol::vote::{GovernanceSignal, SlashingVote};
 use serde_json::Value;
 
-fn main() {
+#[test]
+fn the_signing_root_of_every_duty_matches_the_official_signatures() {
     let mut vectors = Fixture::open("p2p.json");
     vectors.each("keys", |entry| {
         let secret = secp256k1::SecretKey::from_slice(&bytes(&entry["privateKey"])).unwrap();

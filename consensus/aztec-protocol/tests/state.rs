@@ -27,7 +27,8 @@ use ollin_protocol::tree::{
 use ollin_protocol::units::BlockNumber;
 use serde_json::Value;
 
-fn main() {
+#[test]
+fn state_hashes_headers_and_tx_effects_match_the_official_vectors() {
     let mut vectors = Fixture::open("state.json");
     constants(&mut vectors);
     hashes(&mut vectors);

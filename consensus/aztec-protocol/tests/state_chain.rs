@@ -19,7 +19,8 @@ use ollin_protocol::units::{BlockNumber, CheckpointNumber};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-fn main() {
+#[test]
+fn rebuilt_checkpoints_equal_those_that_the_official_node_built() {
     let mut vectors = Fixture::open("state-chain.json");
     let chains = vectors.at("chains");
     for chain in list(&chains) {

@@ -21,7 +21,8 @@ use ollin_protocol::tx::{
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-fn main() {
+#[test]
+fn transactions_and_contracts_are_decoded_and_hashed_as_by_the_official_node() {
     let mut vectors = Fixture::open("tx.json");
     vectors.each("transactions", transaction);
     vectors.each("gasFees", gas_fee);

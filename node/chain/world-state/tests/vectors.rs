@@ -23,7 +23,8 @@ use serde_json::Value;
 /// configured accounts.
 const BANANA_FPC: &str = "0x099602ed42e355e5338ade3a9e314b3d15b6030b058a0c17c385f4a0f2d2b71a";
 
-fn main() {
+#[test]
+fn the_world_state_reaches_the_same_roots_as_the_official_node() {
     let mut vectors = Fixture::open("state.json");
     vectors.each("genesis", |entry| {
         let genesis = Genesis::new(&genesis_settings(&frs(&entry["fundedAddresses"]))).unwrap();
