@@ -129,6 +129,8 @@ fn fuzzed_multicall3_results_decode_in_memory_proportional_to_the_input() {
         shared[64 + 32 * entry..96 + 32 * entry].copy_from_slice(&last);
     }
     let seeds = [vec![result(4)].abi_encode(), many, shared];
+    // The first revert that is decoded builds the table of known errors, which must not count as the memory of an input.
+    require_inner_success(&seeds[0], 0).unwrap_err();
     Fuzz::new("bundle-results").seeds(seeds).max_input_bytes(32 << 10).base_memory_bytes(64 << 10).bytes_per_byte(16).run(
         |bytes| {
             for position in [0, 1, 200] {
