@@ -1,6 +1,10 @@
 //! The causes that come from the replicas' clients, and from the reader of their log.
 
-use anyhow::Result;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
 use ollin_protocol::official::Family;
 
 use super::{OPEN_FILES, SharedCauseScenario};
@@ -11,9 +15,11 @@ use crate::idle_clients::IdleClients;
 use crate::log_collector::LogCollector;
 use crate::rpc::Rpc;
 use crate::scenario::alert_metrics::check_companion_metrics;
+use crate::scenario::metrics::series;
 use crate::wait::until;
 
 const IDLE_CLIENTS_PER_PORT: usize = 220;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of log lines that a replica is made to write between two looks at its count of dropped lines.
 const LINES_PER_ROUND: usize = 500;
 
@@ -22,11 +28,13 @@ impl SharedCauseScenario<'_> {
         let addresses: Vec<_> = (1..=3).flat_map(|id| self.cluster.addresses(id)).collect();
         let _idle = IdleClients::connect(&addresses, IDLE_CLIENTS_PER_PORT).await?;
         for id in 1..=3 {
-            let is_live = Rpc::new(self.cluster.replica(id).public().url())?.text("/status").await.is_ok();
-            let (open, limit) = (self.metric(id, "process_open_fds").await, self.metric(id, "process_max_fds").await);
+            let public = self.cluster.replica(id).public();
+            probe(public, "/status").with_context(|| format!("probing replica {id} among idle clients"))?;
+            let metrics = probe(public, "/metrics").with_context(|| format!("scraping replica {id} among idle clients"))?;
+            let value = |name| series(&metrics, name).map(|(_, value)| value).next();
+            let (open, limit) = (value("process_open_fds"), value("process_max_fds"));
             let has_room = limit == Some(OPEN_FILES[1].into()) && open.is_some_and(|open| open < 0.75 * f64::from(OPEN_FILES[1]));
-            self.outcome
-                .check(format!("replica {id} answers a probe, with {open:?} of {limit:?} files open"), is_live && has_room);
+            self.outcome.check(format!("replica {id} answers a probe, with {open:?} of {limit:?} files open"), has_room);
         }
         self.cluster.restart(3).await?;
         self.check_all_sign("while idle clients fill all their ports, and after one of them has restarted").await
@@ -82,4 +90,19 @@ impl SharedCauseScenario<'_> {
         }
         self.check_all_sign("after two leaders have handled those claims").await
     }
+}
+
+/// Requests `path` on a new connection, and returns the response.
+///
+/// The call blocks the harness's only thread on purpose. As a task, it would wait behind thousands of idle clients between
+/// connecting and sending, and the replica would rightly close its connection as one more idle client.
+fn probe(server: &Rpc, path: &str) -> Result<String> {
+    let address = server.url().trim_start_matches("http://");
+    let mut stream = TcpStream::connect_timeout(&address.parse()?, PROBE_TIMEOUT)?;
+    stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    ensure!(response.starts_with("HTTP/1.1 200"), "{path} answered: {response}");
+    Ok(response)
 }
