@@ -317,6 +317,22 @@ faults! {
     AttestedUnexecuted = "attested-unexecuted",
     /// two gossiped messages with the same archive root count as duplicates, even if their signing roots differ
     EquivocationByArchive = "equivocation-by-archive",
+    /// an attestation on a rollup of version 5 or 6 freezes its attester, although only an endpoint's block time gives its slot
+    UnprovenSlotFreezes = "unproven-slot-freezes",
+    /// keys are admitted automatically although the operator has not allowed it
+    AdmittedWithoutSetting = "admitted-without-setting",
+    /// a key is admitted automatically without a floor
+    AdmittedWithoutFloor = "admitted-without-floor",
+    /// the claim of an official node on standby is refused, instead of delayed
+    StandbyRefused = "standby-refused",
+    /// an SQL statement is accepted for the parts that are recognized, although it has further parts
+    StatementPartlyUnderstood = "statement-partly-understood",
+    /// an official node's L1 transaction is signed whatever its target and value
+    PublisherTargetUnchecked = "publisher-target-unchecked",
+    /// an official node's L1 transaction is signed with an attester's key
+    AttesterSendsTransaction = "attester-sends-transaction",
+    /// an official node's L1 transactions are signed beyond the account's daily limit
+    DailyLimitIgnored = "daily-limit-ignored",
 }
 
 /// True if this build can plant faults. Every test feature of the signing log turns that on.
