@@ -21,6 +21,7 @@ pub(crate) fn read(
     let listen = reader.required("ports.listen_address", parse::ip);
     let [database_port, signer_port] = [DATABASE, SIGNER].map(|key| reader.optional(key, parse::port));
     let [secret_file, certificate, key] = FILES.map(|key| reader.optional(key, parse::path));
+    let schema_file = reader.optional("ports.schema_file", parse::path);
     let mut taken: Vec<_> =
         rpc.iter().flat_map(|rpc| [("rpc.port", rpc.public.port()), ("rpc.admin_port", rpc.admin.port())]).collect();
     for (setting, port) in [(DATABASE, database_port), (SIGNER, signer_port)] {
@@ -38,5 +39,5 @@ pub(crate) fn read(
         taken.push((setting, port));
     }
     database_port.or(signer_port)?;
-    Some(PortsConfig { listen: listen?, database_port, signer_port, secret_file, certificate, key })
+    Some(PortsConfig { listen: listen?, database_port, signer_port, secret_file, schema_file, certificate, key })
 }

@@ -12,6 +12,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::TlsAcceptor;
 
+use crate::database::{NodeSchemas, SchemaFile, SchemaFileError};
 use crate::listener::AccessControl;
 use crate::secrets::{Secrets, SecretsError};
 
@@ -31,6 +32,9 @@ pub struct PortsConfig {
     pub signer_port: Option<u16>,
     /// The file with the nodes' secrets (`OLLIN_PORTS_SECRET_FILE`). If `None`, any client may log in.
     pub secret_file: Option<PathBuf>,
+    /// The file with the nodes' schema versions (`OLLIN_PORTS_SCHEMA_FILE`). If `None`, it is the file `schemas` beside the
+    /// secrets file, which need not exist.
+    pub schema_file: Option<PathBuf>,
     /// The PEM file with the certificate chain (`OLLIN_PORTS_CERTIFICATE`). If set, both ports require TLS.
     pub certificate: Option<PathBuf>,
     /// The PEM file with the certificate's private key (`OLLIN_PORTS_KEY`).
@@ -54,6 +58,8 @@ pub enum PortsError {
     Pair(#[from] rustls::Error),
     #[error("{SECRET_FILE} is {}{}, which cannot be used", path.display(), sought_in(path))]
     Secrets { path: PathBuf, source: SecretsError },
+    #[error(transparent)]
+    Schemas(#[from] SchemaFileError),
     /// The address is already in use, or does not belong to this host.
     #[error("cannot listen on {address}: stop the process that listens there, or change {setting}")]
     Listen { setting: &'static str, address: SocketAddr, source: io::Error },
@@ -64,9 +70,10 @@ impl PortsConfig {
     ///
     /// # Errors
     /// Returns a [`PortsError`] if a required setting is missing or a file cannot be used. A secrets file that names no node is
-    /// an error too, although a replica starts with it.
+    /// an error too, as is an invalid schema file, although a replica starts with either.
     pub fn check(&self) -> Result<(), PortsError> {
         let is_revoked = self.access()?.secrets.is_some_and(|secrets| secrets.is_empty());
+        self.schemas().refresh(None)?;
         let revoking = self.secret_file.clone().filter(|_| is_revoked);
         revoking.map_or(Ok(()), |path| Err(PortsError::Secrets { path, source: SecretsError::Empty }))
     }
@@ -76,6 +83,14 @@ impl PortsConfig {
         let secrets =
             |path: &Path| Secrets::open(path, usize::MAX).map_err(|source| PortsError::Secrets { path: path.to_owned(), source });
         Ok(AccessControl { tls: self.tls()?, secrets: self.secret_file.as_deref().map(secrets).transpose()? })
+    }
+
+    pub(crate) fn schemas(&self) -> NodeSchemas {
+        NodeSchemas::new(match (&self.schema_file, &self.secret_file) {
+            (Some(named), _) => SchemaFile::Named(named.clone()),
+            (None, Some(secrets)) => SchemaFile::Default(secrets.with_file_name("schemas")),
+            (None, None) => SchemaFile::None,
+        })
     }
 
     fn require_protection(&self) -> Result<(), PortsError> {

@@ -1,6 +1,9 @@
 //! Implements the database port, which speaks the PostgreSQL protocol. It accepts the SQL statements of official nodes, and a few
 //! harmless statements that people and tools send.
 
+mod cache;
+mod classifier;
+mod column;
 mod error;
 mod execute;
 #[cfg(test)]
@@ -9,7 +12,9 @@ mod harmless;
 mod login;
 mod parameters;
 mod row;
+mod schemas;
 mod session;
+mod state;
 mod statement;
 mod wire;
 
@@ -23,11 +28,15 @@ use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
 use crate::secrets::Login;
 use crate::signing_service::SigningService;
+pub use column::is_known_column;
 pub(crate) use error::{ASK_ELSEWHERE, NOT_A_REPLICA, SqlError, TOO_MANY_CONNECTIONS, WRONG_PASSWORD};
 use harmless::LoginNames;
 use login::LoggedIn;
 pub use login::database_name;
+pub(crate) use schemas::{NodeSchemas, SchemaFile};
+pub use schemas::{SchemaFileError, family_of_schema};
 use session::{Session, SessionAction};
+pub(crate) use state::DatabaseState;
 use statement::Statement;
 pub(crate) use wire::{CloseReason, MAX_FRAME_BYTES, PgConnection};
 
@@ -42,10 +51,15 @@ pub(crate) struct DatabaseClient {
 }
 
 /// Serves one connection to a replica's database port until the client closes it.
-pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl>, service: Arc<SigningService>) {
+pub(crate) async fn serve(
+    arrival: AcceptedConnection,
+    access: Arc<AccessControl>,
+    service: Arc<SigningService>,
+    state: Arc<DatabaseState>,
+) {
     let name = database_name(service.parts.log.cluster_id());
     let Some((mut wire, client)) = admit(arrival, &access, &name, &service.activity).await else { return };
-    if let Err(ended) = answer_statements(&mut wire, &client, &access, &service).await {
+    if let Err(ended) = answer_statements(&mut wire, &client, &access, &service, &state).await {
         close(wire, client.peer, ended, &service.activity).await;
     }
 }
@@ -103,8 +117,9 @@ async fn answer_statements(
     client: &DatabaseClient,
     access: &AccessControl,
     service: &SigningService,
+    state: &DatabaseState,
 ) -> Result<(), CloseReason> {
-    let mut session = Session::new(client.kind, client.names.clone());
+    let mut session = Session::new(&state.statements, client.kind, client.names.clone());
     loop {
         match client.kind {
             ClientKind::Direct => service.last_use.touch(),
@@ -112,18 +127,18 @@ async fn answer_statements(
             ClientKind::Companion => {}
         }
         let message = wire.receive().await?;
-        let outcome = match session.step(message, service.log.require_family(), &mut wire.outbox) {
+        let outcome = match session.step(message, service.log.require_family(), &mut wire.outbox).await {
             Ok(SessionAction::Read) => continue,
             Ok(SessionAction::End) => return Ok(()),
             Ok(SessionAction::Execute(portal)) => {
                 client.require_listed(access)?;
-                if client.kind == ClientKind::Companion && matches!(portal.statement, Statement::Harmless(_)) {
+                if client.kind == ClientKind::Companion && matches!(*portal.statement, Statement::Harmless(_)) {
                     // A companion probes with `SELECT 1` every second. A failed probe does not affect any duty, so it is not
                     // counted as a refusal.
-                    session.conclude(execute::probe(service, &portal).await, &mut wire.outbox);
+                    session.conclude(execute::probe(service, &state.schemas, &portal).await, &mut wire.outbox);
                     continue;
                 }
-                execute::execute(service, &portal, client.login.as_ref().map(Login::holder_name)).await
+                execute::execute(service, &state.schemas, &portal, client.login.as_ref().map(Login::holder_name)).await
             }
             Err(error) => Err(error),
         };

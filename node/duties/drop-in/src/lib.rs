@@ -6,7 +6,7 @@
 //! A node signs one duty in these steps:
 //!
 //! 1. [`Ports`] accepts the node's connection. The ports are open only while this replica can serve.
-//! 2. `database` checks the node's secret and recognises its `INSERT`, which names the duty and the message hash.
+//! 2. `database` checks the node's secret and parses its `INSERT`, which names the duty and the message hash.
 //! 3. The signing service (`SigningService`) claims the duty in the signing log. If the claim is granted, the node gets a row
 //!    with `is_new` set, which permits it to sign.
 //! 4. The node signs with its own key, or calls the signer port. There, `signer` parses the call, and the signing service checks
@@ -20,6 +20,7 @@
 //! Invariants:
 //!
 //! - A node is permitted to sign, and a key is used for a duty, only with an [`ollin_consensus::Grant`].
+//! - A statement that permits signing is accepted only if every part of it is understood.
 //! - No SQL statement removes slashing protection.
 //! - A replica waits less than four seconds in total for one request.
 //! - A running replica never closes a node's idle connection at the database port, because that crashes a 4.x node.
@@ -43,7 +44,7 @@ mod stated_ids;
 pub use activity::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary};
 pub use companion::{Companion, CompanionConfig, CompanionError, InvalidReplicaHost, RenderMetrics, ReplicaHost};
 pub use config::{PortsConfig, PortsError};
-pub use database::database_name;
+pub use database::{SchemaFileError, database_name, family_of_schema, is_known_column};
 pub use drain::DRAIN_TIMEOUT;
 pub use ports::Ports;
 pub use secrets::signer_token;

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::activity::PortActivity;
 use crate::config::{PortsConfig, PortsError};
+use crate::database::DatabaseState;
 use crate::drain;
 use crate::listener::{AccessControl, PortListener};
 use crate::signing_service::{PortsContext, SigningService};
@@ -21,6 +22,7 @@ pub struct Ports {
     database: PortListener,
     signer: PortListener,
     access: Arc<AccessControl>,
+    database_state: Arc<DatabaseState>,
     activity: PortActivity,
     connections: JoinSet<()>,
 }
@@ -41,7 +43,8 @@ impl Ports {
             tried.push(TcpListener::bind(address).map_err(|source| PortsError::Listen { setting, address, source })?);
         }
         let [database, signer] = addresses.map(PortListener::new);
-        Ok(Self { database, signer, access, activity: PortActivity::default(), connections: JoinSet::new() })
+        let database_state = Arc::new(DatabaseState::open(config.schemas()));
+        Ok(Self { database, signer, access, database_state, activity: PortActivity::default(), connections: JoinSet::new() })
     }
 
     /// Returns a handle to the record of requests and refusals at these ports.
@@ -60,7 +63,9 @@ impl Ports {
         let serving = async {
             // The recorder stops once `service` is dropped at the end of this block.
             let service = Arc::new(service);
+            let reloading = Arc::clone(&self.database_state).refresh_forever(&service);
             tokio::select! {
+                never = reloading => match never {},
                 () = self.serve_and_drain(&service, &stop) => {}
                 never = service.keep_probing() => match never {},
             }
@@ -94,8 +99,9 @@ impl Ports {
 
     async fn accept(&mut self, service: &Arc<SigningService>) {
         let (access, service) = (Arc::clone(&self.access), Arc::clone(service));
+        let state = Arc::clone(&self.database_state);
         tokio::select! {
-            arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, service)),
+            arrival = self.database.accept() => self.connections.spawn(database::serve(arrival, access, service, state)),
             arrival = self.signer.accept() => self.connections.spawn(signer::serve(arrival, access, service)),
         };
     }

@@ -11,7 +11,7 @@ use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, St
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
-const PERSISTENT_REFUSALS: [&str; 11] = [
+const PERSISTENT_REFUSALS: [&str; 12] = [
     "unbound",
     "native",
     "released",
@@ -23,6 +23,7 @@ const PERSISTENT_REFUSALS: [&str; 11] = [
     "other_rollup",
     "other_database",
     "secret_file",
+    "schema_file",
 ];
 /// The time for which the status keeps warning after an official node's duty was last refused for a reason that only an operator
 /// can fix, in milliseconds.

@@ -70,13 +70,13 @@ pub(super) async fn check_final_refusal(probe: &mut PortProbe<'_>, what: &str, d
 async fn unknown(probe: &mut PortProbe<'_>) -> Result<()> {
     let (family, mut connection) = (probe.node.family, PgTestClient::open(&probe.access).await?);
     let (other, migrations) = if family == Family::V4 { (Family::V5, 1) } else { (Family::V4, 2) };
-    let schema_3 = statement::insert(Family::V5)
-        .replacen("started_at )", "started_at, expires_at )", 1)
+    let unknown_column = statement::insert(Family::V5)
+        .replacen("started_at )", "started_at, owner_token )", 1)
         .replace("TIMESTAMP)", "TIMESTAMP, $11)");
     for (what, text, count) in [
-        ("a statement of nobody", "DELETE FROM validator_duties", 0),
+        ("a statement of nobody", "TRUNCATE validator_duties", 0),
         ("the other family's insert", statement::insert(other), 10),
-        ("the insert of a schema 3", &schema_3, 11),
+        ("an insert with an unknown column", &unknown_column, 11),
     ] {
         let answer = connection.query(text, &vec!["0".to_owned(); count]).await;
         probe.check_refused(what, &answer, &["0A000", &format!("{text:.79}"), "ollin duties list"]);

@@ -496,6 +496,13 @@ pub(crate) static SETTINGS: SettingsTable = &[
     )
     .when_unset("any log-in is accepted"),
     text(
+        "ports.schema_file",
+        "OLLIN_PORTS_SCHEMA_FILE",
+        "A file with a line `NAME VERSION` for each official node that needs a later database schema than 2. The name `*` stands \
+         for all other nodes. The file is read again when it changes.",
+    )
+    .when_unset("`schemas` beside the secrets file, if it exists"),
+    text(
         "ports.certificate",
         "OLLIN_PORTS_CERTIFICATE",
         "The TLS certificate of the database port and the signer port, `ports-cert.pem`.",

@@ -6,6 +6,7 @@ use ollin_protocol::official::Family;
 use pgwire::messages::PgWireBackendMessage;
 use pgwire::messages::response::ErrorResponse;
 
+use super::classifier::StatementFault;
 use crate::client_kind::ClientKind;
 use crate::listener::MAX_CONNECTIONS;
 use crate::signing_service::{ReplicaUnavailable, is_unavailability};
@@ -20,8 +21,11 @@ pub(crate) const NOT_A_REPLICA: &str = "08004";
 /// An error with which the database port rejects a statement or a connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SqlError {
-    #[error("Ollin answers the statements of official nodes of {family}, and this is not one of them: {beginning}")]
-    UnknownNodeStatement { family: Family, beginning: String },
+    #[error(
+        "Ollin answers the statements of official nodes of {family}, and this is not one of them: {beginning} ({fault}). \
+         Check the node's release with `ollin node check`"
+    )]
+    UnknownNodeStatement { family: Family, beginning: String, fault: StatementFault },
     #[error("Ollin is no SQL database, and answers little beyond the statements of official nodes; not this one: {beginning}")]
     UnsupportedStatement { beginning: String },
     #[error("results are sent as text, not in the binary format")]

@@ -10,6 +10,7 @@ use super::error::SqlError;
 use super::harmless::HarmlessStatement;
 use super::parameters::ParameterReader;
 use super::row;
+use super::schemas::NodeSchemas;
 use super::session::{Portal, StatementResult};
 use super::statement::Statement;
 use crate::signing_service::{ReplicaUnavailable, SigningService};
@@ -20,29 +21,31 @@ const MAX_LISTED_DUTIES: usize = 20_000;
 const NOTHING_DELETED: StatementResult = StatementResult::Done("DELETE 0");
 
 /// Executes a companion's health probe, which succeeds only while this replica would accept an `INSERT`.
-pub(super) async fn probe(service: &SigningService, portal: &Portal) -> Result<StatementResult, SqlError> {
+pub(super) async fn probe(service: &SigningService, schemas: &NodeSchemas, portal: &Portal) -> Result<StatementResult, SqlError> {
     service.availability()?;
-    execute(service, portal, None).await
+    execute(service, schemas, portal, None).await
 }
 
 /// Executes a statement for the client that has logged in as `login`.
 pub(super) async fn execute(
     service: &SigningService,
+    schemas: &NodeSchemas,
     portal: &Portal,
     login: Option<LoginName>,
 ) -> Result<StatementResult, SqlError> {
-    let (family, mut parameters) = (portal.family, ParameterReader::new(&portal.values));
+    let (family, parameters) = (portal.family, ParameterReader::new(portal.statement.parameters(), &portal.values));
+    let schema = || schemas.of(login.as_ref().map(ToString::to_string).as_deref(), family);
     service.can_finish()?;
-    Ok(match &portal.statement {
-        Statement::Insert => {
-            let mut asked = parameters.insert(family)?;
+    Ok(match &*portal.statement {
+        Statement::Insert { returned, .. } => {
+            let mut asked = parameters.insert()?;
             asked.insert.login = login;
             require_rollup(service, asked.rollup)?;
             service.admit_insert(&asked.insert.token)?;
             let inserted = service.insert(&asked.insert).await?;
-            StatementResult::Rows(vec![row::inserted(&asked, &inserted, service.now_ms())])
+            StatementResult::Rows(vec![row::inserted(returned, &asked, &inserted, service.now_ms())])
         }
-        Statement::Update => {
+        Statement::Update(_) => {
             let (signature, held) = (parameters.signature()?, parameters.held()?);
             let is_taken = held.rollup == service.chain()?.rollup && service.update(held.duty, signature).await?;
             if !is_taken {
@@ -56,28 +59,25 @@ pub(super) async fn execute(
             }
             StatementResult::Done(if is_taken { "UPDATE 1" } else { "UPDATE 0" })
         }
-        Statement::GiveBack => {
+        Statement::GiveBack(_) => {
             let held = parameters.held()?;
             let is_free = held.rollup == service.chain()?.rollup && service.give_back(held.duty, held.token, login).await?;
             if is_free { StatementResult::Done("DELETE 1") } else { NOTHING_DELETED }
         }
-        Statement::DeleteOtherRollups => require_rollup(service, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
-        Statement::DeleteStuck => {
+        Statement::DeleteOtherRollups(_) => require_rollup(service, parameters.rollup()?).map(|()| NOTHING_DELETED)?,
+        Statement::DeleteStuck(_) => {
             // A node sends this cleanup statement every two slots even without duties, so it serves as a heartbeat.
             service.record_request(&parameters.node()?);
             NOTHING_DELETED
         }
-        Statement::DeleteOld => NOTHING_DELETED,
-        Statement::SchemaVersion => column(&[&family.schema_version().to_string()]),
-        Statement::Migrations => column(match family {
-            Family::V4 => &["1_initial-schema"],
-            Family::V5 => &["1_initial-schema", "2_add-checkpoint-number"],
-        }),
+        Statement::DeleteOld(_) => NOTHING_DELETED,
+        Statement::SchemaVersion => column(&[schema().version]),
+        Statement::Migrations => column(&schema().migrations),
         Statement::Begin => return Err(SqlError::ReadOnly),
         Statement::LatestDuties => StatementResult::Rows(row::latest(&service.log.latest(MAX_LISTED_DUTIES))),
         Statement::DutiesByNode => StatementResult::Rows(row::by_node(&service.log.latest(MAX_LISTED_DUTIES), service.now_ms())),
         Statement::Constant(_, value) => column(&[value]),
-        Statement::Harmless(harmless) => match **harmless {
+        Statement::Harmless(harmless) => match *harmless {
             HarmlessStatement::Empty => StatementResult::Empty,
             HarmlessStatement::Command(tag) => StatementResult::Done(tag),
             HarmlessStatement::Values(_) | HarmlessStatement::Tables => {
@@ -92,6 +92,6 @@ fn require_rollup(service: &SigningService, found: Address) -> Result<(), SqlErr
     if found == bound { Ok(()) } else { Err(SqlError::OtherRollup { found, bound }) }
 }
 
-fn column(values: &[&str]) -> StatementResult {
-    StatementResult::Rows(values.iter().map(|value| vec![Some((*value).to_owned())]).collect())
+fn column(values: &[impl ToString]) -> StatementResult {
+    StatementResult::Rows(values.iter().map(|value| vec![Some(value.to_string())]).collect())
 }

@@ -1,5 +1,7 @@
 //! Fuzz tests for the database port's frames, logins, statements and parameters.
 
+use std::sync::LazyLock;
+
 use alloy_primitives::{Address, B256};
 use bytes::{Bytes, BytesMut};
 use ollin_fuzz::Fuzz;
@@ -8,11 +10,14 @@ use pgwire::messages::extendedquery::{Bind, Close, Describe, Execute, Parse, Syn
 use pgwire::messages::simplequery::Query;
 use pgwire::messages::startup::{PasswordMessageFamily, SASLInitialResponse, SASLResponse, Startup};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
+use tokio::runtime::{Builder, Runtime};
 
+use super::cache::StatementCache;
+use super::classifier::{classify, samples};
 use super::harmless::{HarmlessStatement, LoginNames, looks_like_node_statement};
 use super::parameters::ParameterReader;
 use super::session::{Session, SessionAction, StatementResult};
-use super::statement::{Statement, texts};
+use super::statement::Statement;
 use super::wire::{ConnectionPhase, decode};
 use super::{login, row};
 use crate::client_kind::ClientKind;
@@ -31,10 +36,11 @@ fn encoded(messages: impl IntoIterator<Item = Frontend>) -> Vec<u8> {
 
 /// Returns, for each SQL statement that an official node uses, the encoded PostgreSQL messages that send it.
 pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
-    texts(Family::V5).iter().map(|(statement, text)| {
+    samples::all().map(|text| {
+        let count = classify(&text).unwrap().parameters().count();
         encoded([
-            Frontend::Parse(Parse::new(None, text.clone(), vec![])),
-            Frontend::Bind(Bind::new(None, None, vec![0], vec![Some("1".into()); statement.parameters(Family::V5)], vec![])),
+            Frontend::Parse(Parse::new(None, text, vec![])),
+            Frontend::Bind(Bind::new(None, None, vec![0], vec![Some("1".into()); count], vec![])),
             Frontend::Describe(Describe::new(b'P', None)),
             Frontend::Execute(Execute::new(None, 0)),
             Frontend::Close(Close::new(b'S', None)),
@@ -46,11 +52,13 @@ pub(crate) fn statement_frames() -> impl Iterator<Item = Vec<u8>> {
 
 /// Returns the bytes that a replica would send in response to `frames`, with one dummy row for each statement.
 pub(crate) fn answers_of_a_replica(frames: &[u8]) -> BytesMut {
+    static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Builder::new_current_thread().build().unwrap());
+    static STATEMENTS: LazyLock<StatementCache> = LazyLock::new(StatementCache::new);
     let (mut inbox, mut answers) = (BytesMut::from(frames), BytesMut::new());
-    let mut session = Session::new(ClientKind::Direct, LoginNames::default());
+    let mut session = Session::new(&STATEMENTS, ClientKind::Direct, LoginNames::default());
     while let Ok(Some(message)) = decode(&mut inbox, ConnectionPhase::Statements) {
         let (is_sync, mut out) = (matches!(message, Frontend::Sync(_)), Vec::new());
-        match session.step(message, Ok(Family::V5), &mut out) {
+        match RUNTIME.block_on(session.step(message, Ok(Family::V5), &mut out)) {
             Ok(SessionAction::Read | SessionAction::End) => {}
             Ok(SessionAction::Execute(_)) => session.conclude(Ok(StatementResult::Rows(vec![vec![None]])), &mut out),
             Err(error) => session.conclude(Err(error), &mut out),
@@ -104,15 +112,6 @@ fn a_fuzzed_scram_login_never_succeeds_without_the_secret() {
 }
 
 #[test]
-fn no_fuzzed_sql_matches_both_the_v4_and_the_v5_insert_statement() {
-    let seeds = [Family::V4, Family::V5].into_iter().flat_map(texts).map(|(_, text)| text.clone().into_bytes());
-    Fuzz::new("database-statement").seeds(seeds).dictionary(&[";", "\n", "--"]).run(|bytes| {
-        let meanings = [Family::V4, Family::V5].map(|family| Statement::of(&String::from_utf8_lossy(bytes), family));
-        assert_ne!(meanings, [Some(Statement::Insert), Some(Statement::Insert)]);
-    });
-}
-
-#[test]
 fn fuzzed_harmless_statements_return_bounded_columns_and_complete_rows() {
     let seeds = ["/* a */ SELECT 1 AS b, now(); -- c", "SHOW TimeZone", "SET a = 1"].map(|text| text.as_bytes().to_vec());
     Fuzz::new("database-harmless").seeds(seeds).dictionary(&["--", "/*", "*/", ",", " as ", "true", "é"]).run(|bytes| {
@@ -132,12 +131,14 @@ fn the_row_returned_by_an_insert_has_the_requested_rollup_duty_and_token() {
     let (address, hash) = (Address::repeat_byte(0xab), B256::repeat_byte(1));
     let seeds = ["0|BLOCK_PROPOSAL", "-1|ATTESTATION"]
         .map(|kind| format!("{address}|{address}|7|8|{kind}|{hash}|node|token").into_bytes());
+    let Ok(Statement::Insert { parameters, returned }) = classify(&samples::claim(1)) else { panic!("not a claim") };
+    let give_back = classify(samples::GIVE_BACK).unwrap();
     Fuzz::new("database-parameters").seeds(seeds).dictionary(&["|", "-", "9223372036854775808", "SLASHING_VOTE"]).run(|bytes| {
         let values: Vec<_> = bytes.split(|byte| *byte == b'|').take(9).map(|value| Some(Bytes::copy_from_slice(value))).collect();
-        let Ok(asked) = ParameterReader::new(&values).insert(Family::V4) else { return };
-        let row = row::inserted(&asked, &InsertOutcome::Granted, 0);
-        assert_eq!(row.len(), Statement::Insert.columns(Family::V4).len());
-        let held = ParameterReader::new(&[0, 1, 2, 5, 4, 10].map(|column| row[column].clone().map(Bytes::from))).held().unwrap();
+        let Ok(asked) = ParameterReader::new(&parameters, &values).insert() else { return };
+        let row = row::inserted(&returned, &asked, &InsertOutcome::Granted, 0);
+        let values = [0, 1, 2, 5, 4, 10].map(|column| row[column].clone().map(Bytes::from));
+        let held = ParameterReader::new(give_back.parameters(), &values).held().unwrap();
         assert_eq!((held.rollup, held.duty, held.token), (asked.rollup, asked.insert.duty, asked.insert.token));
     });
 }

@@ -157,7 +157,9 @@ fn lists_tables(select: &str) -> bool {
 /// Normalises an SQL text. It collapses white space, lower-cases everything outside string literals, and removes comments,
 /// `pg_catalog.` and trailing semicolons.
 fn normalized(text: &str) -> String {
-    let (mut kept, mut rest, mut is_in_string) = (String::new(), text, false);
+    // A carriage return also ends a comment, and the statement after it must not pass for an empty one.
+    let text = text.replace('\r', "\n");
+    let (mut kept, mut rest, mut is_in_string) = (String::new(), text.as_str(), false);
     while let Some(character) = rest.chars().next() {
         let comment = [("--", "\n"), ("/*", "*/")].into_iter().find_map(|(start, end)| Some((rest.strip_prefix(start)?, end)));
         if let Some((inside, end)) = comment.filter(|_| !is_in_string) {
@@ -215,8 +217,9 @@ mod tests {
             "SET a = 1; DELETE FROM validator_duties",
             "SELECT",
             "BEGIN",
+            "-- signed\rUPDATE validator_duties SET slot = 1",
         ];
-        assert_eq!(texts.map(answer), [None, None, None, None, None]);
+        assert_eq!(texts.map(answer), [None, None, None, None, None, None]);
     }
 
     #[test]

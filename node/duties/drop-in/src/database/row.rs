@@ -6,19 +6,22 @@ use std::collections::BTreeMap;
 use ollin_consensus::{Duty, DutyKind, DutyRecord};
 use time::OffsetDateTime;
 
+use super::column::DutyColumn;
 use super::parameters::{InsertParameters, duty_type};
 use crate::signing_service::{InsertOutcome, InsertRequest};
 
 const HOUR_MS: u64 = 3_600_000;
+/// The value of `expires_at` in every row. No node may conclude that another node's claim has expired.
+const NEVER_EXPIRES: &str = "9999-01-01 00:00:00";
 
 /// One result row, with each value as text. `None` is SQL's NULL.
 pub(super) type ResultRow = Vec<Option<String>>;
 
-/// Builds the result row for an official node's `INSERT`.
+/// Builds the result row for an official node's `INSERT`, with the given columns.
 ///
 /// A duty that the node must never sign is reported with the status `signed` rather than as an error. An error for one attester
 /// would make the node discard the attestations of all its other attesters too.
-pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_ms: u64) -> ResultRow {
+pub(super) fn inserted(columns: &[DutyColumn], asked: &InsertParameters, inserted: &InsertOutcome, now_ms: u64) -> ResultRow {
     let InsertRequest { duty, hash, node, token, .. } = &asked.insert;
     let (status, record) = match inserted {
         InsertOutcome::Granted => ("signing", None),
@@ -38,13 +41,25 @@ pub(super) fn inserted(asked: &InsertParameters, inserted: &InsertOutcome, now_m
     let signature = if let InsertOutcome::Signed(record) = inserted { record.signature.map(|one| one.to_string()) } else { None };
     let index = if let DutyKind::BlockProposal { index } = duty.kind { index.to_string() } else { "-1".to_owned() };
     let started = timestamp(holder.map_or(now_ms, |holder| holder.since_ms));
-    let completed = started.clone().filter(|_| status == "signed");
-
-    let mut row = Vec::from([format!("{:#x}", asked.rollup), format!("{:#x}", duty.attester), duty.slot.to_string()].map(Some));
-    row.extend(asked.numbers.iter().map(|number| Some(number.to_string())));
-    row.extend([index, duty_type(duty.kind).to_owned(), status.to_owned(), hash.to_string()].map(Some));
-    row.extend([signature, Some(node), Some(token), started, completed, None, Some(is_new.to_owned())]);
-    row
+    let value = |column: &DutyColumn| match column {
+        DutyColumn::Rollup => Some(format!("{:#x}", asked.rollup)),
+        DutyColumn::Attester => Some(format!("{:#x}", duty.attester)),
+        DutyColumn::Slot => Some(duty.slot.to_string()),
+        DutyColumn::DutyType => Some(duty_type(duty.kind).to_owned()),
+        DutyColumn::BlockIndex => Some(index.clone()),
+        DutyColumn::BlockNumber | DutyColumn::CheckpointNumber => asked.numbers.get(column).map(u64::to_string),
+        DutyColumn::Status => Some(status.to_owned()),
+        DutyColumn::MessageHash => Some(hash.to_string()),
+        DutyColumn::Signature => signature.clone(),
+        DutyColumn::NodeId => Some(node.clone()),
+        DutyColumn::LockToken => Some(token.clone()),
+        DutyColumn::StartedAt => started.clone(),
+        DutyColumn::CompletedAt => started.clone().filter(|_| status == "signed"),
+        DutyColumn::ErrorMessage => None,
+        DutyColumn::ExpiresAt => Some(NEVER_EXPIRES.to_owned()),
+        DutyColumn::IsNew => Some(is_new.to_owned()),
+    };
+    columns.iter().map(value).collect()
 }
 
 /// Returns one row for each of the ten duties that official nodes claimed most recently, newest first.

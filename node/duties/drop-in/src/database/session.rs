@@ -1,6 +1,7 @@
 //! Implements PostgreSQL's simple and extended query protocols as a state machine without IO.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use ollin_consensus::DropInRefusal;
@@ -13,6 +14,8 @@ use pgwire::messages::extendedquery::{
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
+use super::cache::StatementCache;
+use super::classifier::StatementFault;
 use super::error::SqlError;
 use super::harmless::{HarmlessStatement, LoginNames, looks_like_node_statement};
 use super::row::ResultRow;
@@ -26,10 +29,11 @@ const MAX_STATEMENT_NAME_BYTES: usize = 63;
 const NO_PORTAL: SqlError = SqlError::Protocol("nothing is bound to that portal");
 
 /// The protocol state of one database connection, including its prepared statements and its portal.
-pub(super) struct Session {
+pub(super) struct Session<'a> {
+    statements: &'a StatementCache,
     client: ClientKind,
     names: LoginNames,
-    prepared: BTreeMap<Option<String>, Statement>,
+    prepared: BTreeMap<Option<String>, Arc<Statement>>,
     /// The portal (a statement with its parameter values) from the latest `Bind` message, and the portal's name. It can be
     /// executed only once.
     portal: Option<(Option<String>, Portal)>,
@@ -39,7 +43,7 @@ pub(super) struct Session {
 /// A statement with its parameter values, ready to execute. PostgreSQL calls this a portal.
 pub(super) struct Portal {
     pub(super) family: Family,
-    pub(super) statement: Statement,
+    pub(super) statement: Arc<Statement>,
     pub(super) values: Vec<Option<Bytes>>,
 }
 
@@ -69,16 +73,16 @@ enum QueryMode {
     Failed,
 }
 
-impl Session {
-    pub(super) const fn new(client: ClientKind, names: LoginNames) -> Self {
-        Self { client, names, prepared: BTreeMap::new(), portal: None, mode: QueryMode::Ready }
+impl<'a> Session<'a> {
+    pub(super) const fn new(statements: &'a StatementCache, client: ClientKind, names: LoginNames) -> Self {
+        Self { statements, client, names, prepared: BTreeMap::new(), portal: None, mode: QueryMode::Ready }
     }
 
     pub(super) fn is_between_requests(&self) -> bool {
         self.mode == QueryMode::Ready
     }
 
-    pub(super) fn step(
+    pub(super) async fn step(
         &mut self,
         message: Frontend,
         family: Result<Family, DropInRefusal>,
@@ -93,13 +97,13 @@ impl Session {
             (Frontend::Flush(_), _) | (_, QueryMode::Failed) => {}
             (Frontend::Query(query), _) => {
                 self.mode = QueryMode::Simple;
-                let portal = Portal::new(family?, self.recognise(&query.query, family?)?, Vec::new())?;
-                out.extend(description(&portal.statement, portal.family));
+                let portal = Portal::new(family?, self.recognise(&query.query, family?).await?, Vec::new())?;
+                out.extend(description(&portal.statement));
                 return Ok(SessionAction::Execute(portal));
             }
-            (Frontend::Parse(parse), _) => out.push(self.parse(parse, family?)?),
+            (Frontend::Parse(parse), _) => out.push(self.parse(parse, family?).await?),
             (Frontend::Bind(bind), _) => out.push(self.bind(bind, family?)?),
-            (Frontend::Describe(describe), _) => self.describe(&describe, family?, out)?,
+            (Frontend::Describe(describe), _) => self.describe(&describe, out)?,
             (Frontend::Execute(execute), _) => {
                 return self
                     .portal
@@ -144,7 +148,7 @@ impl Session {
         out.push(Backend::ReadyForQuery(ReadyForQuery::new(TransactionStatus::Idle)));
     }
 
-    fn parse(&mut self, parse: Parse, family: Family) -> Result<Backend, SqlError> {
+    async fn parse(&mut self, parse: Parse, family: Family) -> Result<Backend, SqlError> {
         // Remove the old statement first, so that it does not stay prepared under this name if the new text is rejected.
         self.prepared.remove(&parse.name);
         if self.prepared.len() >= MAX_PREPARED_STATEMENTS
@@ -152,50 +156,54 @@ impl Session {
         {
             return Err(SqlError::Protocol("too many prepared statements, or too long a name"));
         }
-        self.prepared.insert(parse.name, self.recognise(&parse.query, family)?);
+        self.prepared.insert(parse.name, self.recognise(&parse.query, family).await?);
         Ok(Backend::ParseComplete(ParseComplete::new()))
     }
 
     fn bind(&mut self, bind: Bind, family: Family) -> Result<Backend, SqlError> {
         let statement = self.statement(&bind.statement_name)?;
         let is_binary = |formats: &[i16]| formats.iter().any(|format| *format != 0);
-        if statement.parameters(family) > 0
+        if statement.parameters().count() > 0
             && (is_binary(&bind.parameter_format_codes) || is_binary(&bind.result_column_format_codes))
         {
             return Err(SqlError::Parameter { column: "parameters and results", rule: "the text format, not the binary one" });
         }
-        if is_binary(&bind.result_column_format_codes) && !statement.columns(family).is_empty() {
+        if is_binary(&bind.result_column_format_codes) && !statement.columns().is_empty() {
             return Err(SqlError::BinaryResults);
         }
-        self.portal = Some((bind.portal_name, Portal::new(family, statement.clone(), bind.parameters)?));
+        self.portal = Some((bind.portal_name, Portal::new(family, Arc::clone(statement), bind.parameters)?));
         Ok(Backend::BindComplete(BindComplete::new()))
     }
 
-    fn describe(&self, describe: &Describe, family: Family, out: &mut Vec<Backend>) -> Result<(), SqlError> {
+    fn describe(&self, describe: &Describe, out: &mut Vec<Backend>) -> Result<(), SqlError> {
         let statement = if describe.target_type == TARGET_TYPE_BYTE_STATEMENT {
             let statement = self.statement(&describe.name)?;
             out.push(Backend::ParameterDescription(ParameterDescription::new(vec![
                 Type::TEXT.oid();
-                statement.parameters(family)
+                statement.parameters().count()
             ])));
             statement
         } else {
             &self.portal.as_ref().filter(|(name, _)| *name == describe.name).ok_or(NO_PORTAL)?.1.statement
         };
-        out.push(description(statement, family).unwrap_or(Backend::NoData(NoData::new())));
+        out.push(description(statement).unwrap_or(Backend::NoData(NoData::new())));
         Ok(())
     }
 
-    fn statement(&self, name: &Option<String>) -> Result<&Statement, SqlError> {
+    fn statement(&self, name: &Option<String>) -> Result<&Arc<Statement>, SqlError> {
         self.prepared.get(name).ok_or(SqlError::Protocol("no statement of that name is prepared"))
     }
 
-    fn recognise(&self, text: &str, family: Family) -> Result<Statement, SqlError> {
-        let harmless = || HarmlessStatement::of(text, &self.names).map(|harmless| Statement::Harmless(harmless.into()));
-        Statement::of(text, family).or_else(harmless).ok_or_else(|| {
+    async fn recognise(&self, text: &str, family: Family) -> Result<Arc<Statement>, SqlError> {
+        let fault = match self.statements.classify(text).await {
+            Ok(statement) if statement.family().is_none_or(|sender| sender == family) => return Ok(statement),
+            Ok(_) => StatementFault::OtherFamily,
+            Err(fault) => fault,
+        };
+        HarmlessStatement::of(text, &self.names).map(|harmless| Arc::new(Statement::Harmless(harmless))).ok_or_else(|| {
             let beginning = excerpt(text);
             if looks_like_node_statement(text) {
-                SqlError::UnknownNodeStatement { family, beginning }
+                SqlError::UnknownNodeStatement { family, beginning, fault }
             } else {
                 SqlError::UnsupportedStatement { beginning }
             }
@@ -204,15 +212,15 @@ impl Session {
 }
 
 impl Portal {
-    fn new(family: Family, statement: Statement, values: Vec<Option<Bytes>>) -> Result<Self, SqlError> {
-        let (found, expected) = (values.len(), statement.parameters(family));
+    fn new(family: Family, statement: Arc<Statement>, values: Vec<Option<Bytes>>) -> Result<Self, SqlError> {
+        let (found, expected) = (values.len(), statement.parameters().count());
         if found == expected { Ok(Self { family, statement, values }) } else { Err(SqlError::Count { found, expected }) }
     }
 }
 
-fn description(statement: &Statement, family: Family) -> Option<Backend> {
+fn description(statement: &Statement) -> Option<Backend> {
     let field = |(name, kind): (&str, Type)| FieldDescription::new(name.to_owned(), 0, 0, kind.oid(), -1, -1, 0);
-    let fields: Vec<_> = statement.columns(family).into_iter().map(field).collect();
+    let fields: Vec<_> = statement.columns().into_iter().map(field).collect();
     (!fields.is_empty()).then(|| Backend::RowDescription(RowDescription::new(fields)))
 }
 
@@ -222,5 +230,5 @@ fn data_row(row: &ResultRow) -> Backend {
         bytes.put_i32(value.as_ref().map_or(-1, |text| text.len().try_into().expect("a value has some hundred bytes")));
         bytes.put_slice(value.as_deref().unwrap_or_default().as_bytes());
     }
-    Backend::DataRow(DataRow::new(bytes, row.len().try_into().expect("a row has up to 16 values")))
+    Backend::DataRow(DataRow::new(bytes, row.len().try_into().expect("a row has up to 17 values")))
 }

@@ -1,0 +1,60 @@
+use ollin_fuzz::Fuzz;
+
+use super::*;
+
+#[test]
+fn each_node_gets_its_own_schema_version_and_keeps_it_while_the_file_is_invalid_or_half_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("schemas");
+    let schemas = NodeSchemas::new(SchemaFile::Default(path.clone()));
+    schemas.refresh(None).expect("the default file need not exist");
+    for (text, is_valid, versions) in [
+        ("", true, [2, 2, 2]),
+        ("\u{feff}# upgraded\r\nnode-1\t3 # today\r\n", true, [3, 2, 2]),
+        ("node-1", false, [3, 2, 2]),
+        ("", true, [3, 2, 2]),
+        ("", true, [2, 2, 2]),
+        ("* 4\nnode-2 2", true, [4, 2, 4]),
+    ] {
+        fs::write(&path, text).unwrap();
+        assert_eq!(schemas.refresh(Some(Family::V5)).is_ok(), is_valid, "{text}");
+        assert_eq!([Some("node-1"), Some("node-2"), None].map(|login| schemas.of(login, Family::V5).version), versions, "{text}");
+    }
+    assert_eq!(schemas.of(Some("node-1"), Family::V4).version, 1);
+    assert!(schemas.refresh(Some(Family::V4)).unwrap_err().to_string().contains("nodes of 4.x"));
+}
+
+#[test]
+fn migrations_in_a_line_follow_those_of_schema_2() {
+    let migrations = &parse("a 3 3_add-expiry").unwrap()["a"].migrations;
+    assert_eq!(migrations, &["1_initial-schema", "2_add-checkpoint-number", "3_add-expiry"]);
+}
+
+#[test]
+fn a_schema_file_error_gives_the_line_and_rule_but_does_not_quote_the_file() {
+    for (text, expected) in [
+        ("a=3", "line 1: expected `NAME VERSION`"),
+        ("a 3 b 3", "line 1: expected `NAME VERSION`"),
+        ("a: 3", "line 1: expected a name"),
+        ("\na 1", "line 2: expected the version"),
+        ("a 3.0", "line 1: expected the version"),
+        ("a 2147483648", "line 1: expected the version"),
+        ("a 0123456789abcdef0123456789abcdef", "line 1: expected the version"),
+        ("a 3\na 4", "line 2: its name"),
+    ] {
+        let said = parse(text).unwrap_err().to_string();
+        assert!(said.contains(expected) && !said.contains("abcdef"), "{said}");
+    }
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("long"), "#".repeat(1 << 16)).unwrap();
+    for name in ["missing", "long", "."] {
+        assert!(NodeSchemas::new(SchemaFile::Named(directory.path().join(name))).refresh(None).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn a_fuzzed_schema_file_never_yields_a_version_below_2() {
+    Fuzz::new("port-schemas").seeds([b"a 3 3_b\n# c\n* 2\n".to_vec()]).run(|bytes| {
+        assert!(parse(&String::from_utf8_lossy(bytes)).into_iter().flatten().all(|(_, schema)| schema.version >= 2));
+    });
+}
