@@ -518,6 +518,10 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::UpdateMadeUp), rule: "R4", place: "node/duties/drop-in/src/companion/database_port.rs", catchers: &[
         Test(DropIn, "companion::tests::the_companion_returns_an_error_but_keeps_the_connection_if_all_replicas_fail", "an answer was made up"),
     ] },
+    Exhibit { fault: Switch(Fault::StatementPartlyUnderstood), rule: "R34", place: "node/duties/drop-in/src/database/classifier/reading.rs", catchers: &[
+        Test(DropIn, "database::classifier::model::an_accepted_claim_binds_exactly_the_duties_that_postgresql_would_let_its_sender_sign", "the node signs other duties than Ollin binds"),
+        Test(DropIn, "database::classifier::tests::an_update_with_another_effect_or_condition_is_refused_with_the_reason", "a changed statement was accepted"),
+    ] },
     Exhibit { fault: Switch(Fault::LateAnswerReused), rule: "S1", place: "node/duties/drop-in/src/companion/replica.rs", catchers: &[
         Test(DropIn, "companion::tests::a_late_response_is_never_returned_for_the_next_request", "the answer to another request"),
     ] },
