@@ -11,6 +11,7 @@ pub(crate) mod fuzz;
 mod harmless;
 mod login;
 mod parameters;
+mod release;
 mod row;
 mod schemas;
 mod session;
@@ -33,6 +34,7 @@ pub(crate) use error::{ASK_ELSEWHERE, NOT_A_REPLICA, SqlError, TOO_MANY_CONNECTI
 use harmless::LoginNames;
 use login::LoggedIn;
 pub use login::database_name;
+pub use release::{CheckedStatement, ReleaseCheck, StatementMeaning};
 pub(crate) use schemas::{NodeSchemas, SchemaFile};
 pub use schemas::{SchemaFileError, family_of_schema};
 use session::{Session, SessionAction};

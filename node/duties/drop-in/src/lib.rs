@@ -44,7 +44,9 @@ mod stated_ids;
 pub use activity::{NodeLastSeen, PortActivity, PortActivitySnapshot, RefusalSummary};
 pub use companion::{Companion, CompanionConfig, CompanionError, InvalidReplicaHost, RenderMetrics, ReplicaHost};
 pub use config::{PortsConfig, PortsError};
-pub use database::{SchemaFileError, database_name, family_of_schema, is_known_column};
+pub use database::{
+    CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
+};
 pub use drain::DRAIN_TIMEOUT;
 pub use ports::Ports;
 pub use secrets::signer_token;
