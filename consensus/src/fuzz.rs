@@ -26,6 +26,7 @@ use crate::primitives::incarnation::tests::incarnation;
 use crate::primitives::rules::RulesVersion;
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, RollCallResponse};
+use crate::state::all_rollups::tests::{FASTER, LATER, SECOND_ROLLUP};
 use crate::state::attempt::{AttemptContent, AttemptRequest, Fees, NonceOutcome, ProposerCalls};
 use crate::state::audit::AuditRecord;
 use crate::state::audit::file::{AuditCheck, Header, record_line};
@@ -33,6 +34,7 @@ use crate::state::command::{Command, CommandEnvelope, ProposalId};
 use crate::state::drop_in::tests::{hold, word};
 use crate::state::entry::{EntryBody, EntryError, LogEntry, StoredMembership};
 use crate::state::holder::HoldRequest;
+use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::VotePolicy;
 use crate::state::{EntryApplyError, ReplicatedState};
 use crate::store::StoreIdentity;
@@ -110,6 +112,10 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Upgrade { version: RulesVersion::LOGINS_AND_TIME },
         Command::HoldWithLogin(HoldRequest { duty: held, ..hold(21, 1, "b") }, word("node-1")),
         Command::RecordRollup(crate::state::rollup::tests::PARAMETERS),
+        Command::Upgrade { version: RulesVersion::ROLLUPS },
+        Command::AddRollup { rollup: SECOND_ROLLUP, parameters: FASTER, floor: Slot::new(20) },
+        RollupCommand::Hold(hold(90, 2, "c"), Some(word("node-1"))).on(LATER),
+        Command::DrainNode { node: word("node-1"), drained: true },
     ]
 }
 

@@ -28,7 +28,8 @@
 //!    no duty without one.
 //!
 //! An official node's claim enters through [`DropIn::hold`] at any full replica and is relayed to the leader. The replica that
-//! received it applies the entry and then makes the grant as in step 7.
+//! received it applies the entry and then makes the grant as in step 7. A cluster for official nodes of versions 5 and 6 may serve
+//! several rollups, each with its own guard (see [`RollupLog`]).
 //!
 //! # Invariants
 //!
@@ -39,6 +40,7 @@
 //!   Only the first signature recorded for a duty is ever used (see [`UnrecordedSignature`]).
 //! - Applying an entry (`ReplicatedState::apply`) is a pure function of the log. It depends on no clock, randomness,
 //!   configuration or map order.
+//! - A closing or a change to an attester covers all rollups in one entry, and every horizon comes from the same time.
 //! - Every entry extends a hash chain. Replicas compare the chain in every message, and a replica whose log has diverged halts.
 //! - Bytes from the disk or the network change nothing if they are damaged, foreign, oversized or of an unknown version.
 //!
@@ -74,7 +76,8 @@ pub use log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 pub use log::signature::{SignerError, UnrecordedSignature};
 pub use log::{
     AccountedSignature, AttemptError, BoundDuty, ClaimError, ClaimRejection, ClaimRequest, CreateError, DropIn, DutyRecord,
-    HoldError, InvalidClaim, NotReadyReason, OpenError, ProceedError, SendRefusal, SigningLog, SigningLogParts, Unaccounted,
+    HoldError, InvalidClaim, NextL1Block, NotReadyReason, OpenError, ProceedError, RollupLog, SendRefusal, SigningLog,
+    SigningLogParts, Unaccounted, UnknownAttester,
 };
 pub use log_error::{CommandError, LogError, MemberError, UpgradeError};
 pub use membership::{MemberChanged, MemberKind, MemberRefusal, MemberRequest};
@@ -94,16 +97,20 @@ pub use recovery::{
     Anchor, AnchorRecord, DurableState, MemberBootHistories, MemberBootHistory, RecoveryStatus, StartRefusal,
     default_anchor_directory,
 };
+pub use state::add_rollup::{MAX_ROLLUPS, RollupRefusal};
 pub use state::attempt::{
     AttemptContent, AttemptRefusal, AttemptRequest, Fees, MinedAt, MinedNonce, NonceOutcome, ProposerCalls, PublisherState,
     RecordedAttempt,
 };
+pub use state::drain::{DrainRefusal, MAX_DRAINED_NODES};
 pub use state::entry::EntryError;
 pub use state::holder::{
     BoundedText, BoundedTextError, DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderToken, LoginName, NodeId,
 };
 pub use state::one_builder::BuilderRefusal;
 pub use state::rollup::RollupParameters;
+pub use state::rollup_command::RollupCommand;
+pub use state::rollup_state::RollupView;
 pub use state::slot_quota::QuotaRefusal;
 pub use state::votes::{MAX_LISTED_VALIDATORS, VotePolicy, VotePolicyRefusal};
 pub use store::directory::{DirectoryError, require_unused};

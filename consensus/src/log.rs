@@ -3,6 +3,7 @@
 mod accounted;
 mod admit;
 mod attempts;
+mod attester_batch;
 mod claim;
 mod close;
 mod create;
@@ -18,10 +19,12 @@ mod open;
 mod rejoin;
 mod relay;
 mod role_loop;
+mod rollup_log;
 pub(crate) mod signature;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
+mod unknown_attester;
 mod upgrade;
 mod vote_policy;
 pub(crate) mod writer;
@@ -48,12 +51,13 @@ use crate::log_error::CommandError;
 #[cfg(any(test, feature = "simulation"))]
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::role::{LogIndex, Role, Term};
-use crate::primitives::rules::RulesVersion;
 use crate::raft::Raft;
 use crate::recovery::RecoveryStatus;
 use crate::runtime::{self, JoinHandle};
 use crate::state::audit::{AuditHead, AuditPage};
+use crate::state::command::Command;
 use crate::state::rollup::RollupParameters;
+use crate::state::rollup_state::RollupKey;
 use crate::state::submission;
 use crate::store::{ApplyProgress, SharedState, StateMachine};
 use crate::transport::admission::Enlistment;
@@ -61,19 +65,26 @@ use crate::transport::{ForwardedRequest, ServiceLink, TransportClient, Transport
 use crate::view::{ClusterView, MemberView};
 
 use horizon::ClaimHorizon;
+use unknown_attester::UnknownAttesterQueue;
 
 pub use accounted::{AccountedSignature, Unaccounted};
 pub use claim::ClaimRequest;
 pub use drop_in::{DropIn, DutyRecord, HoldError, NotReadyReason};
 pub use error::{AttemptError, ClaimError, ClaimRejection, CreateError, InvalidClaim, OpenError, ProceedError, SendRefusal};
+pub use horizon::NextL1Block;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use open::OpenedFiles;
 pub use open::SigningLogParts;
+pub use rollup_log::RollupLog;
+pub use unknown_attester::UnknownAttester;
 
 /// The maximum time to wait for the store to close at shutdown.
 const STORE_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A handle to one replica of the signing log. It is cheap to clone, and all clones refer to the same replica.
+///
+/// Its duties and slots are those of the cluster's first rollup. [`Self::on_rollup`] gives access to the other rollups. A change
+/// to an attester covers all rollups (safety rule R31).
 #[derive(Clone)]
 pub struct SigningLog {
     inner: Arc<Inner>,
@@ -91,6 +102,7 @@ struct Inner {
     role: channel::Receiver<Role>,
     writer: Arc<CommandWriter>,
     horizon: Arc<ClaimHorizon>,
+    unknown_attesters: UnknownAttesterQueue,
     enlistment: Enlistment,
     /// The queue of membership changes and other requests that only the leader executes. One task handles them, one at a time.
     leader_requests: mpsc::Sender<ForwardedRequest>,
@@ -115,22 +127,23 @@ impl SigningLog {
         &self.inner.leadership
     }
 
-    /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). `latest` is the slot of the next L1
+    /// Sets the horizon, the latest slot for which claims are accepted (safety rule R7). The horizon is the slot of the next L1
     /// block, and may be lower than the previous value. Until the first call, every claim fails with
     /// [`ClaimRejection::TooEarly`].
     ///
     /// Call this on every clock tick on every replica, leader or not, but only while the local clock agrees with L1. A leader
     /// that must close slots needs the horizon to know which slots have begun, and so waits for this call.
-    pub fn set_slot_horizon(&self, latest: Slot) {
-        self.inner.horizon.set(latest, crate::runtime::now());
-        self.inner.shared.recovery.demands().record_begun_slot(latest);
+    pub fn set_slot_horizon(&self, next_block: impl Into<NextL1Block>) {
+        let next_block = next_block.into();
+        self.inner.horizon.set(next_block, crate::runtime::now());
+        self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
     }
 
     /// Sets the horizon like [`Self::set_slot_horizon`], from a time that may lag behind the true time. Claims are accepted, but no
     /// slots are closed, because a closing by such a time could miss slots that have begun.
-    pub fn set_slot_horizon_for_claims_only(&self, latest: Slot) {
-        self.inner.horizon.set_for_claims_only(latest);
-        self.inner.shared.recovery.demands().record_begun_slot(latest);
+    pub fn set_slot_horizon_for_claims_only(&self, next_block: NextL1Block) {
+        self.inner.horizon.set_for_claims_only(next_block);
+        self.inner.shared.recovery.demands().record_begun_slot(next_block.slot);
     }
 
     /// Returns the lowest horizon under which every duty in this replica's applied state could have been claimed. A clock that
@@ -160,7 +173,7 @@ impl SigningLog {
 
     /// Returns the rollup's parameters, if a leader has recorded them.
     pub fn rollup_parameters(&self) -> Option<RollupParameters> {
-        self.inner.state.read().rollup()
+        self.inner.state.read().rollup(RollupKey::First).parameters
     }
 
     /// Records the rollup's parameters, unless the log holds them already. Does nothing before rules version 5, because a replica
@@ -169,25 +182,22 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`]. Retrying is safe.
     pub async fn record_rollup_parameters(&self, parameters: RollupParameters, deadline: Instant) -> Result<(), CommandError> {
-        if self.rules() < RulesVersion::LOGINS_AND_TIME || self.rollup_parameters() == Some(parameters) {
-            return Ok(());
-        }
-        self.inner.writer.submit(submission::rollup(parameters), deadline).await
+        self.first_rollup().record_parameters(parameters, deadline).await
     }
 
     /// Returns the interface through which official nodes use the signing log.
     pub fn drop_in(&self) -> DropIn {
-        DropIn { log: self.clone() }
+        self.first_rollup().drop_in()
     }
 
     /// Returns the root and payload that `duty` is bound to in this replica's applied state.
     pub fn bound(&self, duty: &Duty) -> Option<BoundDuty> {
-        self.inner.state.read().guard().bound(duty).as_ref().map(BoundDuty::from)
+        self.first_rollup().bound(duty)
     }
 
     /// Returns the duties of `slot` that are bound in this replica's applied state.
     pub fn duties_in_slot(&self, slot: Slot) -> Vec<Duty> {
-        self.inner.state.read().guard().bound_in_slot(slot).map(|(duty, _)| *duty).collect()
+        self.first_rollup().duties_in_slot(slot)
     }
 
     /// Adds a native attester, for which Ollin itself builds the payloads. None of its duties can be bound at or below `floor`.
@@ -195,8 +205,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`]. The guard rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CommandError> {
-        let usage = Usage::Native;
-        self.command(GuardCommand::AddAttester { attester, usage, floor }, deadline).await
+        self.add_one(attester, Usage::Native, floor, deadline).await
     }
 
     /// Releases an attester irrevocably after `last_slot`. The next user of its key may sign in later slots.
@@ -214,7 +223,7 @@ impl SigningLog {
     /// # Errors
     /// [`ExportRefusal`].
     pub fn export(&self, only: Option<&BTreeSet<Address>>) -> Result<Interchange, ExportRefusal> {
-        Interchange::of(self.inner.state.read().guard(), only)
+        self.first_rollup().export(only)
     }
 
     /// Returns the last closed slot, if any. Nothing is granted at or below it, because the cluster may have lost claims for
@@ -225,19 +234,22 @@ impl SigningLog {
 
     /// Returns every attester that was ever bound, with its current state.
     pub fn attesters(&self) -> Vec<(Address, AttesterState)> {
-        let state = self.inner.state.read();
-        state.guard().attesters().map(|(address, attester_entry)| (*address, *attester_entry)).collect()
+        self.first_rollup().attesters()
+    }
+
+    /// Returns the state of an attester, or `None` if it was never bound.
+    pub fn attester(&self, address: &Address) -> Option<AttesterState> {
+        self.first_rollup().attester(address)
     }
 
     /// Returns every duty that is bound in this replica's applied state, with its root.
     pub fn duties(&self) -> Vec<(Duty, SigningRoot)> {
-        let state = self.inner.state.read();
-        state.guard().duties().map(|(duty, root)| (*duty, *root)).collect()
+        self.first_rollup().duties()
     }
 
-    /// Returns the number of duties that are bound in this replica's applied state.
+    /// Returns the number of duties that are bound in this replica's applied state, on all rollups together.
     pub fn live_duties(&self) -> usize {
-        self.inner.state.read().guard().live_duties()
+        self.inner.state.read().live_duties()
     }
 
     /// Returns the head of the audit trail in this replica's applied state, which is the number of records and the hash that
@@ -264,7 +276,7 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`].
     pub async fn raise_watermark(&self, slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(GuardCommand::RaiseWatermark { slot }, deadline).await
+        self.first_rollup().raise_watermark(slot, deadline).await
     }
 
     /// Raises the floor to `slot`, so that no new duty can be bound at or below it.
@@ -281,11 +293,11 @@ impl SigningLog {
     /// # Errors
     /// [`CommandError`].
     pub async fn drop_payloads(&self, slot: Slot, deadline: Instant) -> Result<(), CommandError> {
-        self.command(GuardCommand::DropPayloads { slot }, deadline).await
+        self.first_rollup().drop_payloads(slot, deadline).await
     }
 
     async fn command(&self, command: GuardCommand, deadline: Instant) -> Result<(), CommandError> {
-        Ok(self.inner.writer.submit(submission::guard(command), deadline).await??)
+        Ok(self.inner.writer.submit(submission::guard(Command::Guard(command)), deadline).await??)
     }
 
     /// Subscribes to this replica's role. An `Active` replica may work on duties, but it still needs a grant for every signature.

@@ -3,15 +3,17 @@
 pub(crate) mod discard;
 pub(crate) mod survivor;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
+use ollin_guard::Guard;
 use ollin_guard::interchange::{ExportRefusal, Interchange};
 use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::primitives::chain::Position;
 use crate::primitives::incarnation::RaftId;
+use crate::state::rollup_state::{RollupState, RollupView};
 use crate::state::{EntryApplyError, ReplicatedState};
 use crate::store::directory::{DirectoryError, ReadLock};
 use crate::store::{Database, RocksDisk, StoreError};
@@ -24,8 +26,8 @@ pub struct OfflineLog {
     raft_id: RaftId,
     /// The state after applying the entries that this replica knew to be committed.
     state: ReplicatedState,
-    /// The highest slot with a bound duty, also counting entries that may never have been committed.
-    highest_slot: Option<Slot>,
+    /// The highest slot with a bound duty on each rollup, also counting entries that may never have been committed.
+    highest_slots: BTreeMap<Address, Slot>,
     uncommitted: u64,
 }
 
@@ -73,9 +75,9 @@ impl OfflineLog {
                 tail.get_or_insert_with(|| state.clone()).apply(&entry, Some(known))?;
             }
         }
-        let of_tail = tail.and_then(|tail| tail.guard().highest_slot());
-        let highest_slot = of_tail.max(state.guard().highest_slot());
-        Ok(Self { cluster: identity.cluster, replica: identity.name, raft_id: identity.id, state, highest_slot, uncommitted })
+        let rollups = tail.as_ref().unwrap_or(&state).rollups();
+        let highest_slots = rollups.filter_map(|rollup| rollup.address().zip(rollup.guard.highest_slot())).collect();
+        Ok(Self { cluster: identity.cluster, replica: identity.name, raft_id: identity.id, state, highest_slots, uncommitted })
     }
 
     /// Returns the id of the cluster that the store belongs to, as 32 hex digits.
@@ -109,8 +111,23 @@ impl OfflineLog {
     /// # Errors
     /// [`ExportRefusal`].
     pub fn export(&self, only: Option<&BTreeSet<Address>>) -> Result<Interchange, ExportRefusal> {
-        let mut interchange = Interchange::of(self.state.guard(), only)?;
-        if let Some(slot) = self.highest_slot {
+        self.export_guard(self.state.guard(), only)
+    }
+
+    /// Exports the duties of `rollup` as [`Self::export`] does for the first rollup. Returns `None` if the committed entries do
+    /// not have that rollup.
+    pub fn export_rollup(&self, rollup: Address, only: Option<&BTreeSet<Address>>) -> Option<Result<Interchange, ExportRefusal>> {
+        self.state.guard_of(rollup).map(|guard| self.export_guard(guard, only))
+    }
+
+    /// Returns the rollups in the committed entries, in the order in which the cluster began to serve them.
+    pub fn rollups(&self) -> Vec<RollupView> {
+        self.state.rollups().filter_map(RollupState::view).collect()
+    }
+
+    fn export_guard(&self, guard: &Guard, only: Option<&BTreeSet<Address>>) -> Result<Interchange, ExportRefusal> {
+        let mut interchange = Interchange::of(guard, only)?;
+        if let Some(&slot) = self.highest_slots.get(&interchange.rollup()) {
             interchange.raise_stop_lines(slot);
         }
         Ok(interchange)

@@ -1,9 +1,12 @@
-//! The replicated state machine. It holds the guard, the recorded signatures, the holders, the attempt ledger, the vote
-//! policy, the members with their Raft ids, and the last applied log position.
+//! The replicated state machine. For each rollup it holds the guard, the recorded signatures and the holders. It also holds the
+//! attempt ledger, the vote policy, the drained nodes, the members with their Raft ids, and the last applied log position.
 
+pub(crate) mod add_rollup;
+pub(crate) mod all_rollups;
 pub mod attempt;
 pub mod audit;
 pub mod command;
+pub(crate) mod drain;
 pub(crate) mod drop_in;
 pub(crate) mod entry;
 pub(crate) mod holder;
@@ -12,32 +15,35 @@ pub(crate) mod lineage;
 pub(crate) mod one_builder;
 pub(crate) mod relayed;
 pub(crate) mod rollup;
+pub(crate) mod rollup_command;
+pub(crate) mod rollup_state;
 mod signature_register;
 pub(crate) mod slot_quota;
+mod snapshot;
 pub(crate) mod submission;
 pub(crate) mod votes;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use ollin_guard::{Guard, GuardCommand, GuardReply, SetupPhase, SnapshotError, Usage};
+use ollin_guard::{Guard, GuardCommand, GuardReply, SetupPhase, Usage};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
-use serde::{Deserialize, Serialize};
 
 use crate::membership::RaftIdRegistry;
 use crate::primitives::chain::{EntryHash, Position};
-use crate::primitives::checksummed::{self, ChecksummedError};
 use crate::primitives::incarnation::Incarnation;
 use crate::primitives::rules::{RulesVersion, SupportedRules};
 use crate::state::attempt::AttemptLedger;
 use crate::state::audit::AuditTrail;
 use crate::state::command::{Command, CommandBytesError, CommandEnvelope, ProposalId, StateMachineReply};
 use crate::state::entry::{EntryBody, LogEntry, StoredMembership};
+use crate::state::holder::NodeId;
 use crate::state::lineage::Lineage;
-use crate::state::rollup::RollupParameters;
+use crate::state::rollup_state::{RollupKey, RollupState};
 use crate::state::votes::VotePolicy;
-use holder_register::HolderRegister;
 use signature_register::SignatureRegister;
+
+pub use snapshot::StateBytesError;
 
 /// The number of satisfied demands to close slots that the state remembers. If a replica repeats a demand that has been
 /// forgotten, the only cost is one more closing.
@@ -49,17 +55,18 @@ pub struct ReplicatedState {
     rules: RulesVersion,
     applied: Option<Position>,
     membership: StoredMembership,
-    guard: Guard,
-    signatures: SignatureRegister,
+    /// The rollup that the cluster was created for. Its slots are the cluster's unit of time (safety rule R31).
+    first: RollupState,
+    /// The rollups that were added to the open cluster, oldest first.
+    later: Vec<RollupState>,
     attempts: AttemptLedger,
     audit: AuditTrail,
     roster: RaftIdRegistry,
     settled: VecDeque<Incarnation>,
     lineage: Lineage,
     family: Option<Family>,
-    holders: HolderRegister,
     vote_policy: VotePolicy,
-    rollup: Option<RollupParameters>,
+    drained: BTreeSet<NodeId>,
 }
 
 /// The state machine's reply to a command, with the id by which the process that proposed the command recognizes the reply.
@@ -89,70 +96,6 @@ pub enum EntryApplyError {
         #[source]
         source: CommandBytesError,
     },
-}
-
-/// An error from decoding or validating a snapshot of the replicated state.
-#[derive(Debug, thiserror::Error)]
-pub enum StateBytesError {
-    /// The bytes are damaged, have another format version, or do not encode a state.
-    #[error(transparent)]
-    Seal(#[from] ChecksummedError),
-    /// The guard's part of the snapshot is invalid.
-    #[error("the guard's state was refused")]
-    Guard(#[from] SnapshotError),
-    /// The audit records do not hash to the stored head of the audit trail.
-    #[error("the audit records do not form a valid hash chain")]
-    Audit,
-    /// A signature is recorded for a duty that is not bound.
-    #[error("a signature is recorded for a duty that is not bound")]
-    Signatures,
-    /// A holder's record names a message hash that its duty is not bound to, or the same message hash is recorded for two duties.
-    #[error("a holder is recorded for a root that is not bound")]
-    Holders,
-    /// No sequence of commands could have produced the attempt ledger.
-    #[error("the attempts break a rule of the ledger")]
-    Attempts,
-    /// No sequence of reservations and membership changes could have produced the registry of Raft ids.
-    #[error("the Raft ids contradict the members")]
-    Roster,
-    /// The snapshot uses a rules version that this binary does not support.
-    #[error("a state under version {version} of the rules, this program supports {supported}: start one that supports it")]
-    Rules { version: RulesVersion, supported: SupportedRules },
-    /// The snapshot's list of retired clusters is impossible. For example, it names a retirement after the last applied entry.
-    #[error("the retired clusters are newer than the state")]
-    Lineage,
-    /// The membership was set by an entry that is newer than the last applied entry.
-    #[error("the members are newer than the state")]
-    Membership,
-    /// The bytes are not the canonical encoding of the state, or a list exceeds its size limit.
-    #[error("not in canonical form")]
-    NotCanonical,
-}
-
-impl StateBytesError {
-    /// Checks whether the snapshot was refused because it needs another release, rather than because it is damaged.
-    pub(crate) fn is_of_other_version(&self) -> bool {
-        matches!(self, Self::Seal(ChecksummedError::Version { .. }) | Self::Rules { .. })
-    }
-}
-
-/// The serialized form of the replicated state, without the checksum header. From rules version 2 on, a snapshot appends the
-/// family of official nodes and the duties' holders to this struct. From version 4 on, it also appends the vote policy, and
-/// from version 5 on the holders' logins and the rollup's parameters. Under earlier versions it omits these parts, so that
-/// earlier releases can still read it.
-#[derive(Serialize, Deserialize)]
-struct SerializedState {
-    /// The rules version. It comes first so that a binary that does not support it can stop before decoding the rest.
-    rules: RulesVersion,
-    applied: Option<Position>,
-    membership: StoredMembership,
-    guard: Vec<u8>,
-    signatures: SignatureRegister,
-    attempts: AttemptLedger,
-    audit: AuditTrail,
-    roster: RaftIdRegistry,
-    settled: VecDeque<Incarnation>,
-    lineage: Lineage,
 }
 
 impl ReplicatedState {
@@ -213,15 +156,13 @@ impl ReplicatedState {
     fn execute(&mut self, command: &Command, index: u64) -> StateMachineReply {
         match command {
             Command::Guard(command) => {
-                let reply = self.audit.apply(&mut self.guard, command, index);
+                let reply = self.apply_to_all_rollups(command, index);
                 #[cfg(any(test, feature = "next-rules"))]
                 self.raise_floor_after_claim(command, index);
-                self.signatures.forget(self.guard.watermark());
-                self.holders.forget(self.guard.watermark());
                 StateMachineReply::Guard(reply)
             }
             Command::Attempt(request) => {
-                let bundle_root = request.bundle_duty().and_then(|duty| self.guard.bound(&duty)).map(|bound| bound.root);
+                let bundle_root = request.bundle_duty().and_then(|duty| self.first.guard.bound(&duty)).map(|bound| bound.root);
                 StateMachineReply::Attempt(self.check_votes(request).and_then(|()| self.attempts.record(request, bundle_root)))
             }
             Command::SetVotePolicy(change) => StateMachineReply::VotePolicy(self.set_vote_policy(change)),
@@ -230,11 +171,11 @@ impl ReplicatedState {
             Command::Enlist { id, token } => StateMachineReply::Enlisted(self.roster.enlist(*id, *token)),
             Command::Close { slot, settles } => {
                 // There is nothing to close before the log is open, because nothing was granted yet.
-                let open = self.guard.phase() == SetupPhase::Open;
+                let open = self.first.guard.phase() == SetupPhase::Open;
                 // The look-ahead depends on the family, so it is added here and not by the proposer. A new leader may propose
                 // `Close` before it has applied the entry that declares the family.
                 let close = GuardCommand::Close { slot: self.with_lookahead(*slot, Usage::Native) };
-                let reply = if open { self.audit.apply(&mut self.guard, &close, index) } else { GuardReply::Done };
+                let reply = if open { self.apply_to_all_rollups(&close, index) } else { GuardReply::Done };
                 self.settled.extend(settles.iter().copied());
                 self.settled.drain(..self.settled.len().saturating_sub(MAX_SETTLED_DEMANDS));
                 StateMachineReply::Guard(reply)
@@ -246,29 +187,34 @@ impl ReplicatedState {
                 StateMachineReply::Upgraded(self.rules)
             }
             Command::RecordSignature { duty, root, signature } => {
-                self.signatures.record(&self.guard, duty, root, signature);
+                self.first.record_signature(duty, root, signature);
                 StateMachineReply::Guard(GuardReply::Done)
             }
             Command::Family(family) => StateMachineReply::Family(self.declare(*family)),
-            Command::Hold(hold) => StateMachineReply::Held(self.hold(hold, index)),
+            Command::Hold(hold) => StateMachineReply::Held(self.hold(RollupKey::First, hold, index)),
             Command::HoldWithLogin(hold, _) if self.rules < RulesVersion::LOGINS_AND_TIME => {
-                StateMachineReply::Held(self.hold(hold, index))
+                StateMachineReply::Held(self.hold(RollupKey::First, hold, index))
             }
             Command::HoldWithLogin(hold, login) => {
-                StateMachineReply::Held(self.hold(&hold.clone().with_login(login.clone()), index))
+                StateMachineReply::Held(self.hold(RollupKey::First, &hold.clone().with_login(login.clone()), index))
             }
             Command::RecordRollup(parameters) => {
-                self.record_rollup(parameters);
+                self.record_parameters(RollupKey::First, parameters);
                 StateMachineReply::Guard(GuardReply::Done)
             }
             Command::GiveBack { duty, token } => {
-                self.holders.give_back(duty, token);
+                self.first.holders.give_back(duty, token);
                 StateMachineReply::Guard(GuardReply::Done)
             }
             Command::Update { duty, root, signature } => {
-                self.update(duty, root, signature);
+                self.first.update(duty, root, signature);
                 StateMachineReply::Guard(GuardReply::Done)
             }
+            Command::AddRollup { rollup, parameters, floor } => {
+                StateMachineReply::RollupAdded(self.add_rollup(*rollup, parameters, *floor, index))
+            }
+            Command::OnRollup { rollup, command } => self.execute_on_rollup(*rollup, command, index),
+            Command::DrainNode { node, drained } => StateMachineReply::Drained(self.drain_node(node, *drained)),
             Command::Recover { retired, replica, token } => {
                 self.lineage.retire(*retired, index);
                 let id = self.roster.reserve(*replica, index);
@@ -287,10 +233,10 @@ impl ReplicatedState {
         if self.rules < RulesVersion::NEXT || !matches!(command, GuardCommand::Claim(_)) {
             return;
         }
-        let Some(slot) = self.guard.highest_slot().and_then(|highest| highest.get().checked_sub(BEHIND)) else { return };
+        let Some(slot) = self.first.guard.highest_slot().and_then(|highest| highest.get().checked_sub(BEHIND)) else { return };
         let slot = ollin_protocol::units::Slot::new(slot);
-        if self.guard.floor() < Some(slot) {
-            self.audit.apply(&mut self.guard, &GuardCommand::RaiseFloor { slot }, index);
+        if self.first.guard.floor() < Some(slot) {
+            self.audit.apply(&mut self.first.guard, &GuardCommand::RaiseFloor { slot }, index);
         }
     }
 
@@ -298,14 +244,14 @@ impl ReplicatedState {
         self.rules
     }
 
-    /// Returns the guard, which binds each duty to at most one signing root.
+    /// Returns the first rollup's guard, which binds each duty to at most one signing root.
     pub fn guard(&self) -> &Guard {
-        &self.guard
+        &self.first.guard
     }
 
-    /// Returns the first recorded signature of each bound duty (safety rule R18).
+    /// Returns the first recorded signature of each bound duty of the first rollup (safety rule R18).
     pub(crate) fn signatures(&self) -> &SignatureRegister {
-        &self.signatures
+        &self.first.signatures
     }
 
     pub fn attempts(&self) -> &AttemptLedger {
@@ -336,110 +282,6 @@ impl ReplicatedState {
 
     pub(crate) fn roster(&self) -> &RaftIdRegistry {
         &self.roster
-    }
-
-    /// Encodes the state with a version and a checksum. Equal states give equal bytes.
-    pub fn encode(&self) -> Vec<u8> {
-        let record = SerializedState {
-            rules: self.rules,
-            applied: self.applied,
-            membership: self.membership.clone(),
-            guard: self.guard.encode(),
-            signatures: self.signatures.clone(),
-            attempts: self.attempts.clone(),
-            audit: self.audit.clone(),
-            roster: self.roster.clone(),
-            settled: self.settled.clone(),
-            lineage: self.lineage.clone(),
-        };
-        if self.rules < RulesVersion::DROP_IN {
-            checksummed::encode(&record)
-        } else if self.rules < RulesVersion::VOTES {
-            checksummed::encode(&(record, self.family, &self.holders))
-        } else if self.rules < RulesVersion::LOGINS_AND_TIME {
-            checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy))
-        } else {
-            checksummed::encode(&(record, self.family, &self.holders, &self.vote_policy, self.holders.logins(), self.rollup))
-        }
-    }
-
-    /// Reads the rules version of an encoded state, even if this binary does not support that version.
-    ///
-    /// # Errors
-    /// [`ChecksummedError`] if the bytes are damaged or do not encode a state.
-    pub(crate) fn rules_of(bytes: &[u8]) -> Result<RulesVersion, ChecksummedError> {
-        checksummed::decode_first_field(bytes)
-    }
-
-    /// Decodes and validates the output of [`ReplicatedState::encode`].
-    ///
-    /// # Errors
-    /// [`StateBytesError`] if the bytes are damaged, have an unsupported version, or hold a state that no sequence of commands
-    /// could produce.
-    pub fn decode(bytes: &[u8]) -> Result<Self, StateBytesError> {
-        let version = Self::rules_of(bytes)?;
-        if !SupportedRules::BUILD.includes(version) {
-            return Err(StateBytesError::Rules { version, supported: SupportedRules::BUILD });
-        }
-        let (record, family, holders, vote_policy, rollup): (SerializedState, _, _, _, _) = if version < RulesVersion::DROP_IN {
-            (checksummed::decode(bytes)?, None, HolderRegister::default(), VotePolicy::default(), None)
-        } else if version < RulesVersion::VOTES {
-            let (record, family, holders) = checksummed::decode(bytes)?;
-            (record, family, holders, VotePolicy::default(), None)
-        } else if version < RulesVersion::LOGINS_AND_TIME {
-            let (record, family, holders, vote_policy) = checksummed::decode(bytes)?;
-            (record, family, holders, vote_policy, None)
-        } else {
-            let (record, family, mut holders, vote_policy, logins, rollup) = checksummed::decode(bytes)?;
-            HolderRegister::restore_logins(&mut holders, logins);
-            (record, family, holders, vote_policy, rollup)
-        };
-        if !record.attempts.is_consistent() {
-            return Err(StateBytesError::Attempts);
-        }
-        if !record.audit.is_consistent() {
-            return Err(StateBytesError::Audit);
-        }
-        if !record.roster.is_consistent(&record.membership.membership) {
-            return Err(StateBytesError::Roster);
-        }
-        if !record.lineage.is_consistent(record.applied.map(|applied| applied.index)) {
-            return Err(StateBytesError::Lineage);
-        }
-        let guard = Guard::decode(&record.guard)?;
-        if !record.signatures.is_consistent(&guard) {
-            return Err(StateBytesError::Signatures);
-        }
-        if !holders.is_consistent(&guard, family) {
-            return Err(StateBytesError::Holders);
-        }
-        let SerializedState { rules, applied, membership, signatures, attempts, audit, roster, settled, lineage, guard: _ } =
-            record;
-        if membership.set_by > applied.map(|applied| (applied.term, applied.index)) {
-            return Err(StateBytesError::Membership);
-        }
-        let state = Self {
-            rules,
-            applied,
-            membership,
-            guard,
-            signatures,
-            attempts,
-            audit,
-            roster,
-            settled,
-            lineage,
-            family,
-            holders,
-            vote_policy,
-            rollup,
-        };
-        // Equal states must have equal bytes on every replica. Compare with a fresh encoding, because postcard accepts repeated
-        // keys and overlong numbers.
-        if state.settled.len() > MAX_SETTLED_DEMANDS || state.vote_policy.check_size().is_err() || state.encode() != bytes {
-            return Err(StateBytesError::NotCanonical);
-        }
-        Ok(state)
     }
 }
 

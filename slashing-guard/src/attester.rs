@@ -51,6 +51,13 @@ pub enum Sighting {
     Gossip,
 }
 
+impl ForeignSignature {
+    /// Returns the same evidence for the guard of another rollup, where its time falls into `slot`.
+    pub const fn in_slot(self, slot: Slot) -> Self {
+        Self { duty: Duty { slot, ..self.duty }, ..self }
+    }
+}
+
 impl std::fmt::Display for Sighting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {

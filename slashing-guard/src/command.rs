@@ -1,10 +1,12 @@
 //! The commands that the signing log applies to the guard, and the guard's replies.
 
+use std::collections::BTreeSet;
+
 use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::{Binding, CommandRejection, Duty, Sighting, Usage, Verdict};
+use crate::{Binding, CommandRejection, Duty, ForeignSignature, Sighting, Usage, Verdict};
 
 /// A command in the signing log that the guard applies to its state.
 ///
@@ -87,6 +89,14 @@ pub enum GuardCommand {
         /// The operator's explanation for the audit trail, 1 to [`crate::limit::MAX_REASON_BYTES`] bytes long.
         reason: String,
     },
+    /// A command that adds several attesters as `AddAttester` does, either all or none. Released attesters do not count toward
+    /// [`crate::limit::MAX_ATTESTERS`] here. This command and the following commands need rules version 6.
+    AddAttesters { attesters: BTreeSet<Address>, usage: Usage, floor: Slot },
+    /// A command that releases several attesters as `ReleaseAttester` does, either all or none.
+    ReleaseAttesters { attesters: BTreeSet<Address>, last_slot: Slot },
+    /// A command that freezes an attester for evidence that the guard of another rollup has accepted. The evidence is not checked
+    /// again, and its slot must be converted into this rollup's slots (safety rule R31).
+    Freeze(ForeignSignature),
 }
 
 /// A request to bind one or more duties to a signing root.

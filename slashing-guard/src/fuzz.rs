@@ -62,6 +62,8 @@ fn history() -> Vec<GuardCommand> {
             reason: "the other cluster is gone".to_owned(),
         },
         GuardCommand::Close { slot: slot(80) },
+        GuardCommand::AddAttesters { attesters: [1, 2].map(Address::repeat_byte).into(), usage: Usage::DropIn, floor: slot(85) },
+        GuardCommand::ReleaseAttesters { attesters: [1, 2].map(Address::repeat_byte).into(), last_slot: slot(90) },
     ]
 }
 

@@ -1,10 +1,14 @@
 //! The [`Guard`] type, with `apply` as the only method that changes it, and its read-only queries.
 
+mod batch;
 mod claim;
 mod entry;
+mod later_rollup;
 mod line;
 mod roster;
 mod state;
+
+use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use ollin_units::{SigningRoot, Slot};
@@ -50,6 +54,9 @@ impl Guard {
             GuardCommand::Unfreeze { attester, floor, last_seen, reason } => {
                 self.state.unfreeze(*attester, *floor, *last_seen, reason)
             }
+            GuardCommand::AddAttesters { attesters, usage, floor } => self.state.add_attesters(attesters, *usage, *floor),
+            GuardCommand::ReleaseAttesters { attesters, last_slot } => self.state.release_attesters(attesters, *last_slot),
+            GuardCommand::Freeze(evidence) => self.state.freeze_unchecked(*evidence),
         };
         match outcome {
             Ok(()) => GuardReply::Done,
@@ -74,6 +81,11 @@ impl Guard {
         self.state.register.bound_in_slot(slot)
     }
 
+    /// Returns the number of bound duties in `slot`.
+    pub fn count_in_slot(&self, slot: Slot) -> usize {
+        self.state.register.count_in_slot(slot)
+    }
+
     /// Returns all bound duties with their roots, sorted by duty.
     pub fn duties(&self) -> impl Iterator<Item = (&Duty, &SigningRoot)> {
         self.state.register.records()
@@ -92,6 +104,11 @@ impl Guard {
     /// Returns the chain, the rollup and the attesters that have not been released, or `None` before `Bind`.
     pub fn binding(&self) -> Option<Binding> {
         self.state.binding()
+    }
+
+    /// Returns the chain id and the rollup, or `None` before `Bind`. Unlike [`Self::binding`], this copies no attesters.
+    pub fn chain_and_rollup(&self) -> Option<(u64, Address)> {
+        self.state.chain.map(|chain| (chain.chain_id, chain.rollup))
     }
 
     /// Returns every attester that was ever added, including released attesters, each with its state.
@@ -123,6 +140,11 @@ impl Guard {
     /// Returns the highest slot that has a bound duty.
     pub fn highest_slot(&self) -> Option<Slot> {
         self.state.register.highest_slot()
+    }
+
+    /// Returns the highest slot in which one of `attesters` has a bound duty.
+    pub fn highest_slot_of(&self, attesters: &BTreeSet<Address>) -> Option<Slot> {
+        self.state.register.latest_duty_of(attesters).map(|duty| duty.slot)
     }
 
     /// Returns the number of bound duties that are still stored, which are those above the watermark.

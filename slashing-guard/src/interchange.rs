@@ -68,10 +68,13 @@ impl Interchange {
         };
         let duties: BTreeMap<Duty, SigningRoot> =
             guard.duties().filter(|(duty, _)| wanted(&duty.attester) && !lost(duty)).map(|(duty, root)| (*duty, *root)).collect();
+        // Duties are sorted by slot, so each attester's last insertion is its highest slot.
+        let mut highest = BTreeMap::new();
+        highest.extend(guard.duties().map(|(duty, _)| (duty.attester, duty.slot)));
         let attesters = known
             .into_iter()
             .filter(|(attester, _)| wanted(attester))
-            .map(|(attester, state)| (*attester, attester_entry(guard, attester, state)))
+            .map(|(attester, state)| (*attester, attester_entry(guard, state, highest.get(attester).copied())))
             .collect();
         Ok(Self { chain_id: binding.chain_id, rollup: binding.rollup, attesters, duties })
     }
@@ -191,15 +194,9 @@ impl Interchange {
 /// Computes an attester's status for an export.
 ///
 /// The stop line of a released attester is its last slot. For any other attester it is the higher of the floor and the attester's
-/// latest bound slot. In both cases it is raised to cover slots in which the key signed outside this cluster.
-fn attester_entry(guard: &Guard, attester: &Address, state: &AttesterState) -> ExportedAttester {
-    let own = match state.released {
-        Some(last_slot) => Some(last_slot),
-        None => {
-            let highest = guard.duties().filter(|(duty, _)| duty.attester == *attester).map(|(duty, _)| duty.slot).max();
-            guard.floor().max(state.floor).max(highest)
-        }
-    };
+/// `highest` bound slot. In both cases it is raised to cover slots in which the key signed outside this cluster.
+fn attester_entry(guard: &Guard, state: &AttesterState, highest: Option<Slot>) -> ExportedAttester {
+    let own = state.released.or(guard.floor().max(state.floor).max(highest));
     let elsewhere = state.frozen.map(|evidence| evidence.duty.slot).max(state.thawed);
     let frozen = state.frozen.map(|evidence| (evidence.duty, evidence.root));
     let (usage, released) = (Some(state.usage), state.released.is_some());

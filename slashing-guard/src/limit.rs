@@ -12,8 +12,11 @@ pub const KEEP_SLOTS: u64 = 64;
 /// the slot before.
 pub const KEEP_PAYLOAD_SLOTS: u64 = 2;
 
-/// The maximum number of attesters in a cluster, including released attesters.
+/// The maximum number of unreleased attesters in a cluster. `GuardCommand::AddAttester` counts released attesters too.
 pub const MAX_ATTESTERS: usize = 4_096;
+
+/// The maximum number of attesters in a cluster, including released attesters.
+pub const MAX_KNOWN_ATTESTERS: usize = 65_536;
 
 /// The maximum number of claims that one `GuardCommand::Claim` may batch. A command with more is rejected as a whole.
 pub const MAX_CLAIMS: usize = 64;

@@ -52,6 +52,10 @@ impl Register {
             .map(|(duty, root)| (duty, self.with_payload(duty, root)))
     }
 
+    pub(crate) fn count_in_slot(&self, slot: Slot) -> usize {
+        self.records.range(Duty::first_of(slot)..).take_while(|(duty, _)| duty.slot == slot).count()
+    }
+
     /// Binds `duty` to `root`, and returns true if the duty was unbound before. The caller must ensure that it is not bound to a
     /// different root.
     pub(crate) fn bind(&mut self, duty: &Duty, root: &SigningRoot, payload: &[u8]) -> bool {
@@ -89,6 +93,10 @@ impl Register {
 
     pub(crate) fn highest_slot_of(&self, attester: &Address) -> Option<Slot> {
         self.duties().rev().find(|duty| duty.attester == *attester).map(|duty| duty.slot)
+    }
+
+    pub(crate) fn latest_duty_of(&self, attesters: &BTreeSet<Address>) -> Option<&Duty> {
+        self.duties().rev().find(|duty| attesters.contains(&duty.attester))
     }
 
     pub(crate) fn records(&self) -> impl Iterator<Item = (&Duty, &SigningRoot)> {

@@ -16,7 +16,7 @@ pub enum CommandRejection {
     /// The `Bind` command lists no attester.
     #[error("a binding needs at least one attester")]
     NoAttesters,
-    /// The cluster would have more than [`crate::limit::MAX_ATTESTERS`] attesters, including released attesters.
+    /// The cluster would have more than [`crate::limit::MAX_ATTESTERS`] attesters.
     #[error("{count} attesters, expected at most {limit}")]
     TooManyAttesters { count: usize, limit: usize },
     /// The cluster does not sign for this attester.
@@ -129,4 +129,7 @@ pub enum CommandRejection {
         /// The slot that the operator gave in the `Unfreeze` command (`last_seen`) as that of the latest foreign signature.
         answered: Slot,
     },
+    /// The cluster would have more than [`crate::limit::MAX_KNOWN_ATTESTERS`] attesters, including released attesters.
+    #[error("{count} attesters including the released ones, expected at most {limit}: add further keys to another cluster")]
+    TooManyKnownAttesters { count: usize, limit: usize },
 }

@@ -69,7 +69,8 @@ fn command(text: &str) -> Option<Vec<u8>> {
         ["upgrade", "3"] => Command::Upgrade { version: RulesVersion::GOSSIP },
         ["upgrade", "4"] => Command::Upgrade { version: RulesVersion::VOTES },
         ["upgrade", "5"] => Command::Upgrade { version: RulesVersion::LOGINS_AND_TIME },
-        ["upgrade", "6"] => Command::Upgrade { version: RulesVersion::LOGINS_AND_TIME.next() },
+        ["upgrade", "6"] => Command::Upgrade { version: RulesVersion::ROLLUPS },
+        ["upgrade", "7"] => Command::Upgrade { version: RulesVersion::ROLLUPS.next() },
         ["bind", attesters @ ..] => {
             let attesters = attesters.iter().map(|name| named(&ATTESTERS, name)).collect::<Option<Vec<_>>>()?;
             Command::Guard(GuardCommand::Bind(Binding::native(1, Address::ZERO, attesters)))

@@ -36,4 +36,6 @@ pub use member::{Member, MemberKind, is_address};
 pub use service::{Audience, Service, ServiceRequest, Services};
 pub use tls::{Fingerprint, TlsError, TlsIdentity, read_certificates, server_name};
 pub use tls_wire::TlsWire;
-pub use wire::{Handler, Lane, MAX_ENVELOPE_BYTES, ServeFuture, Wire, WireError, WireRequest, WireRoute, transfer_timeout};
+pub use wire::{
+    Handler, Lane, MAX_ENVELOPE_BYTES, MAX_SNAPSHOT_BYTES, ServeFuture, Wire, WireError, WireRequest, WireRoute, transfer_timeout,
+};

@@ -15,7 +15,7 @@ use crate::tls::Fingerprint;
 /// growing at 4 MiB and whose last entry may be a little over 4 MiB.
 pub(crate) const MAX_FRAME_BYTES: usize = 16 << 20;
 /// The maximum size in bytes of a frame that carries a snapshot.
-pub(crate) const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
+pub const MAX_SNAPSHOT_BYTES: usize = 256 << 20;
 /// The maximum size in bytes of an envelope that carries a service's request. The response has the higher limit of
 /// `MAX_FRAME_BYTES`.
 pub const MAX_ENVELOPE_BYTES: usize = 1 << 20;

@@ -333,6 +333,14 @@ faults! {
     AttesterSendsTransaction = "attester-sends-transaction",
     /// an official node's L1 transactions are signed beyond the account's daily limit
     DailyLimitIgnored = "daily-limit-ignored",
+    /// a closing covers only the cluster's first rollup
+    ClosesFirstRollupOnly = "closes-first-rollup-only",
+    /// a slot of the first rollup is converted into the other rollup's slot in which it starts, instead of ends
+    ConvertedBySlotStart = "converted-by-slot-start",
+    /// an attester is released only on the cluster's first rollup
+    ReleasedOnFirstRollupOnly = "released-on-first-rollup-only",
+    /// a rollup whose signatures do not name it shares a cluster with another rollup
+    UnnamedRollupShared = "unnamed-rollup-shared",
 }
 
 /// True if this build can plant faults. Every test feature of the signing log turns that on.

@@ -16,6 +16,7 @@ use crate::log::writer::MAX_COMMAND_BYTES;
 use crate::log_error::LogError;
 use crate::runtime;
 use crate::state::ReplicatedState;
+use crate::state::rollup_state::RollupKey;
 use crate::state::submission;
 
 /// A request to sign one payload for one or more duties. An attestation may list many duties, one for each attester. A proposer's
@@ -30,6 +31,7 @@ pub struct ClaimRequest {
 
 /// A validated claim, with the signing root computed from its payload.
 struct ValidatedClaim {
+    rollup: RollupKey,
     usage: Usage,
     duties: Vec<Duty>,
     root: SigningRoot,
@@ -82,9 +84,9 @@ impl SigningLog {
 
     /// Returns the grant or refusal for an official node's claim that this replica has applied. Returns `None` if a demand to
     /// close slots is pending, or if the applied state does not bind the duty to the payload's root.
-    pub(super) fn grant_drop_in(&self, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
-        let asked =
-            ValidatedClaim { usage: Usage::DropIn, duties: vec![duty], root: payload.signing_root(), payload: Arc::new(payload) };
+    pub(super) fn grant_drop_in(&self, rollup: RollupKey, duty: Duty, payload: DutyPayload) -> Option<Result<Grant, Refusal>> {
+        let root = payload.signing_root();
+        let asked = ValidatedClaim { rollup, usage: Usage::DropIn, duties: vec![duty], root, payload: Arc::new(payload) };
         self.grants(&[asked], vec![Verdict::Granted { newly_bound: false }])?.pop()
     }
 
@@ -114,17 +116,18 @@ fn grants(
     let mut verdicts = verdicts.into_iter();
     let mut answers = Vec::new();
     for asked in asked {
-        let mut payload = None;
+        let (rollup, mut payload) = (state.rollup(asked.rollup), None);
         for duty in &asked.duties {
             answers.push(match verdicts.next()? {
                 Verdict::Refused(refusal) => Err(refusal),
                 Verdict::Granted { .. } => {
-                    let bound = state.guard().bound(duty).filter(|bound| bound.root == asked.root)?;
-                    match state.guard().refusal(duty, asked.usage, &asked.root) {
+                    let bound = rollup.guard.bound(duty).filter(|bound| bound.root == asked.root)?;
+                    match rollup.guard.refusal(duty, asked.usage, &asked.root) {
                         Some(refusal) => Err(refusal),
                         None => {
                             let payload = payload.get_or_insert_with(|| logged_payload(bound.payload, &asked.payload));
-                            Ok(Grant::new(*duty, asked.root, Arc::clone(payload), state.signatures().of(duty).copied()))
+                            let recorded = rollup.signatures.of(duty).copied();
+                            Ok(Grant::new((rollup.address()?, *duty), asked.root, Arc::clone(payload), recorded))
                         }
                     }
                 }
@@ -165,7 +168,8 @@ fn validate_request(request: ClaimRequest) -> Result<ValidatedClaim, InvalidClai
         count if kind != DutyKind::Attestation => return Err(InvalidClaim::ManyAttesters { count, kind }),
         _ => {}
     }
-    Ok(ValidatedClaim { usage: Usage::Native, duties, root: payload.signing_root(), payload: Arc::new(payload) })
+    let root = payload.signing_root();
+    Ok(ValidatedClaim { rollup: RollupKey::First, usage: Usage::Native, duties, root, payload: Arc::new(payload) })
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Duty, DutyKind, GuardCommand, Refusal, SetupPhase, Usage};
+use ollin_guard::{Duty, DutyKind, Refusal, SetupPhase, Usage};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{SigningRoot, Slot};
@@ -16,10 +16,11 @@ use crate::log::signature::UnrecordedSignature;
 use crate::log_error::{CommandError, LogError};
 use crate::recovery::RecoveryStatus;
 use crate::runtime;
-use crate::state::ReplicatedState;
-use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken};
+use crate::state::drain::DrainRefusal;
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder, HolderProgress, HolderToken, NodeId};
 use crate::state::one_builder::BuilderRefusal;
-use crate::state::relayed::RelayedRequest;
+use crate::state::relayed::{RelayedRequest, RollupRequest};
+use crate::state::rollup_state::{RollupKey, RollupState, RollupView};
 use crate::state::slot_quota::QuotaRefusal;
 use crate::state::submission;
 use crate::view::MemberView;
@@ -31,11 +32,12 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// An error from a request that was made on behalf of an official node.
 pub type HoldError = LogError<HoldRefusal>;
 
-/// The handle through which a replica claims duties for official nodes, returned by [`SigningLog::drop_in`]. Its queries read
-/// this replica's applied state, which may lag behind the leader's.
+/// The handle through which a replica claims duties for the official nodes of one rollup. [`SigningLog::drop_in`] returns the
+/// first rollup's handle. Its queries read this replica's applied state, which may lag behind the leader's.
 #[derive(Clone)]
 pub struct DropIn {
     pub(super) log: SigningLog,
+    pub(super) key: RollupKey,
 }
 
 /// The signing log's record of a bound duty: its root, its holder and its signature.
@@ -69,6 +71,16 @@ pub enum NotReadyReason {
 }
 
 impl DropIn {
+    /// Returns the handle for a rollup, or `None` if this replica's applied state does not have that rollup.
+    pub fn on_rollup(&self, address: Address) -> Option<Self> {
+        self.log.on_rollup(address).map(|rollup| rollup.drop_in())
+    }
+
+    /// Returns a summary of this handle's rollup, or `None` before the cluster is bound.
+    pub fn rollup(&self) -> Option<RollupView> {
+        self.log.inner.state.read().rollup(self.key).view()
+    }
+
     /// Returns the family of official nodes that the cluster signs for, or `None` if the log has not recorded one yet.
     pub fn family(&self) -> Option<Family> {
         self.log.inner.state.read().family()
@@ -100,14 +112,14 @@ impl DropIn {
         Ok(())
     }
 
-    /// Adds an attester that signs for official nodes. None of its duties at or below the slot `floor` can be claimed.
+    /// Adds an attester that signs for official nodes, on all rollups. `floor` is its floor as a slot of the first rollup.
     ///
     /// # Errors
     /// [`CreateError::DropIn`] if the log has not recorded a family of official nodes. As in [`SigningLog::add_attester`], the
     /// guard also rejects an attester that is already bound or was ever released.
     pub async fn add_attester(&self, attester: Address, floor: Slot, deadline: Instant) -> Result<(), CreateError> {
         self.require_family()?;
-        Ok(self.log.command(GuardCommand::AddAttester { attester, usage: Usage::DropIn, floor }, deadline).await?)
+        Ok(self.log.add_one(attester, Usage::DropIn, floor, deadline).await?)
     }
 
     /// Checks that this replica may answer official nodes from its own state.
@@ -158,12 +170,12 @@ impl DropIn {
     pub async fn hold(&self, hold: HoldRequest, deadline: Instant) -> Result<Grant, HoldError> {
         let (started, writer) = (runtime::now(), &self.log.inner.writer);
         let (duty, payload) = (hold.duty, hold.payload(self.require_family().map_err(HoldRefusal::from)?));
-        let relayed = RelayedRequest::hold(hold, self.log.rules());
+        let relayed = RollupRequest::hold(hold, self.log.rules()).on(self.key);
         while runtime::now() < deadline {
             if let Some(refusal) = writer.relay(&relayed, deadline).await? {
                 return Err(refusal.into());
             }
-            if let Some(answer) = self.log.grant_drop_in(duty, payload.clone()).filter(|_| self.ready().is_ok()) {
+            if let Some(answer) = self.log.grant_drop_in(self.key, duty, payload.clone()).filter(|_| self.ready().is_ok()) {
                 metrics::histogram!("ollin_claim_seconds").record(runtime::elapsed(started));
                 return Ok(answer.map_err(HoldRefusal::from)?);
             }
@@ -178,7 +190,7 @@ impl DropIn {
     /// # Errors
     /// [`HoldError`]. Retrying is safe.
     pub async fn give_back(&self, duty: Duty, token: HolderToken, deadline: Instant) -> Result<(), HoldError> {
-        self.log.inner.writer.relay(&RelayedRequest::GiveBack { duty, token }, deadline).await.map(drop)
+        self.log.inner.writer.relay(&RollupRequest::GiveBack { duty, token }.on(self.key), deadline).await.map(drop)
     }
 
     /// Waits until this replica has applied every entry that the leader has applied. This is needed because an official node's
@@ -193,7 +205,7 @@ impl DropIn {
     /// Returns the reason why the guard would refuse an official node's claim of `root` for `duty`, or `None` if it would grant
     /// the claim.
     pub fn refusal(&self, duty: &Duty, root: &SigningRoot) -> Option<Refusal> {
-        self.log.inner.state.read().guard().refusal(duty, Usage::DropIn, root)
+        self.log.inner.state.read().rollup(self.key).guard.refusal(duty, Usage::DropIn, root)
     }
 
     /// Checks whether another official node may take over a duty of this kind when its holder stops responding (safety rule R28).
@@ -207,13 +219,13 @@ impl DropIn {
     /// Call this only after [`Self::hold`] has returned [`HoldRefusal::Held`]. Before that, this replica may not have applied the
     /// claim of the first block yet.
     pub fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
-        self.log.inner.state.read().builder_refusal(hold)
+        self.log.inner.state.read().builder_refusal(self.key, hold)
     }
 
     /// Returns the reason why the slot has no room for the duty in `hold`, if there is one. The leader reports this case as
     /// [`HoldRefusal::Held`] too.
     pub fn quota_refusal(&self, hold: &HoldRequest) -> Option<QuotaRefusal> {
-        self.log.inner.state.read().quota_refusal(hold)
+        self.log.inner.state.read().quota_refusal(self.key, hold)
     }
 
     /// Checks whether a signature of `root` may be returned to an official node now. The duty must be bound to that root, the
@@ -221,7 +233,8 @@ impl DropIn {
     pub fn may_return_signature(&self, duty: &Duty, root: &SigningRoot) -> bool {
         let is_ready = self.ready().is_ok();
         let state = self.log.inner.state.read();
-        let stands = state.guard().bound(duty).is_some() && state.guard().refusal(duty, Usage::DropIn, root).is_none();
+        let guard = &state.rollup(self.key).guard;
+        let stands = guard.bound(duty).is_some() && guard.refusal(duty, Usage::DropIn, root).is_none();
         is_ready && stands && !self.log.closing_is_demanded(&state)
     }
 
@@ -229,7 +242,7 @@ impl DropIn {
     /// been signed, either under a claim that the cluster has forgotten or by another holder of the key.
     pub fn is_withdrawn(&self, duty: &Duty) -> bool {
         let state = self.log.inner.state.read();
-        let refusal = state.guard().refusal(duty, Usage::DropIn, &SigningRoot::new(B256::ZERO));
+        let refusal = state.rollup(self.key).guard.refusal(duty, Usage::DropIn, &SigningRoot::new(B256::ZERO));
         self.log.closing_is_demanded(&state)
             || matches!(refusal, Some(Refusal::Closed { .. } | Refusal::Frozen { .. } | Refusal::Thawed { .. }))
     }
@@ -237,8 +250,8 @@ impl DropIn {
     /// Validates a signature that an official node reports. Returns it, ready to be recorded, if it is the attester's signature
     /// of the bound root and [`Self::may_return_signature`] allows it.
     pub fn accept(&self, duty: Duty, signature: Signature) -> Option<UnrecordedSignature> {
-        let root = self.record(&duty)?.root;
-        let shown = UnrecordedSignature::from_official_node(duty, root, signature, Arc::downgrade(&self.log.inner.writer));
+        let (root, writer) = (self.record(&duty)?.root, Arc::downgrade(&self.log.inner.writer));
+        let shown = UnrecordedSignature::from_official_node((self.rollup()?.address, duty), root, signature, writer);
         shown.ok().filter(|_| self.may_return_signature(&duty, &root))
     }
 
@@ -247,42 +260,73 @@ impl DropIn {
     /// where such a message cannot be told apart from a duty.
     pub fn grant_non_duty(&self, attester: Address, message: NonDutyMessage) -> Option<NonDutyGrant> {
         self.ready().ok()?;
-        NonDutyGrant::of(&self.log.inner.state.read(), attester, message)
+        NonDutyGrant::of(&self.log.inner.state.read(), self.key, attester, message)
     }
 
     /// Returns the duty for which an official node has claimed the message hash `hash`.
     pub fn duty_of(&self, attester: Address, hash: B256) -> Option<Duty> {
-        self.log.inner.state.read().holders().duty_of(attester, hash)
+        self.log.inner.state.read().rollup(self.key).holders.duty_of(attester, hash)
     }
 
     /// Returns the log's record of a duty, or `None` if the duty is not bound.
     pub fn record(&self, duty: &Duty) -> Option<DutyRecord> {
-        DutyRecord::of(&self.log.inner.state.read(), duty)
+        DutyRecord::of(self.log.inner.state.read().rollup(self.key), duty)
     }
 
     /// Returns up to `count` duties that official nodes have claimed, starting with the latest slot.
     pub fn latest(&self, count: usize) -> Vec<(Duty, DutyRecord)> {
         let state = self.log.inner.state.read();
-        state.holders().duties().rev().take(count).filter_map(|duty| Some((*duty, DutyRecord::of(&state, duty)?))).collect()
+        let rollup = state.rollup(self.key);
+        DutyRecord::list(rollup, rollup.holders.duties().rev().take(count))
+    }
+
+    /// Returns up to `limit` duties of one slot and kind that official nodes have claimed. It reads no other duties.
+    pub fn records_of(&self, slot: Slot, kind: DutyKind, limit: usize) -> Vec<(Duty, DutyRecord)> {
+        let state = self.log.inner.state.read();
+        let rollup = state.rollup(self.key);
+        DutyRecord::list(rollup, rollup.holders.duties_of(slot, kind).take(limit))
+    }
+
+    /// Checks whether an operator has drained `node`. A drain applies to all rollups.
+    pub fn is_drained(&self, node: &NodeId) -> bool {
+        self.log.inner.state.read().drained().contains(node)
+    }
+
+    pub fn drained_nodes(&self) -> Vec<NodeId> {
+        self.log.inner.state.read().drained().iter().cloned().collect()
+    }
+
+    /// Records whether `node` is drained. Only the leader accepts this call.
+    ///
+    /// # Errors
+    /// [`LogError`]. Retrying is safe.
+    pub async fn drain_node(&self, node: NodeId, drained: bool, deadline: Instant) -> Result<(), LogError<DrainRefusal>> {
+        // Before rules version 6, a replica of an earlier release would halt at the entry (R13).
+        self.log.inner.state.read().require_drain_rules()?;
+        Ok(self.log.inner.writer.submit(submission::drain_node(node, drained), deadline).await??)
     }
 
     /// Returns the first claim since the last call that this replica, as leader, refused for being one slot beyond its horizon.
     /// The result is the claimed slot and the time since the refusal. Such a claim suggests that the official node's clock is
     /// ahead of this replica's.
     pub fn take_early_claim(&self) -> Option<(Slot, Duration)> {
-        self.log.inner.horizon.take_early().map(|(slot, at)| (slot, runtime::elapsed(at)))
+        self.log.inner.horizon.take_early(self.key).map(|(slot, at)| (slot, runtime::elapsed(at)))
     }
 }
 
 impl DutyRecord {
-    fn of(state: &ReplicatedState, duty: &Duty) -> Option<Self> {
-        let holding = state.holders().of(duty);
+    fn list<'a>(rollup: &RollupState, duties: impl Iterator<Item = &'a Duty>) -> Vec<(Duty, Self)> {
+        duties.filter_map(|duty| Some((*duty, Self::of(rollup, duty)?))).collect()
+    }
+
+    fn of(rollup: &RollupState, duty: &Duty) -> Option<Self> {
+        let holding = rollup.holders.of(duty);
         Some(Self {
-            root: state.guard().bound(duty)?.root,
+            root: rollup.guard.bound(duty)?.root,
             hash: holding.map(|holding| holding.hash),
             holder: holding.map(|holding| holding.holder.clone()),
-            given_back: state.holders().is(duty, HolderProgress::GivenBack),
-            signature: state.signatures().of(duty).copied().filter(|_| state.holders().is(duty, HolderProgress::Signed)),
+            given_back: rollup.holders.is(duty, HolderProgress::GivenBack),
+            signature: rollup.signatures.of(duty).copied().filter(|_| rollup.holders.is(duty, HolderProgress::Signed)),
         })
     }
 

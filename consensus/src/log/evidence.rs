@@ -24,7 +24,7 @@ impl SigningLog {
     /// for it or has already deleted the records of its slot. Returns `None` if the signature looks foreign. The check reads this
     /// replica's applied state, so our own signature can look foreign on a lagging replica.
     pub fn evidence_rejection(&self, evidence: &ForeignSignature) -> Option<CommandRejection> {
-        self.inner.state.read().guard().no_evidence(evidence)
+        self.first_rollup().evidence_rejection(evidence)
     }
 
     /// Verifies that a gossiped signature is the signature of `duty`'s attester over `root`, and prepares it to be reported as a

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Weak};
 
+use alloy_primitives::Address;
 use static_assertions::assert_not_impl_any;
 
 use ollin_guard::Duty;
@@ -39,6 +40,7 @@ use crate::state::attempt::RecordedAttempt;
 /// ```
 #[derive(Debug)]
 pub struct Grant {
+    rollup: Address,
     duty: Duty,
     root: SigningRoot,
     payload: Arc<DutyPayload>,
@@ -50,13 +52,18 @@ pub struct Grant {
 
 impl PartialEq for Grant {
     fn eq(&self, other: &Self) -> bool {
-        (self.duty, self.root) == (other.duty, other.root)
+        (self.rollup, self.duty, self.root) == (other.rollup, other.duty, other.root)
     }
 }
 
 impl Grant {
-    pub(crate) fn new(duty: Duty, root: SigningRoot, payload: Arc<DutyPayload>, recorded: Option<Signature>) -> Self {
-        Self { duty, root, payload, recorded, writer: Weak::new() }
+    pub(crate) fn new(
+        (rollup, duty): (Address, Duty),
+        root: SigningRoot,
+        payload: Arc<DutyPayload>,
+        recorded: Option<Signature>,
+    ) -> Self {
+        Self { rollup, duty, root, payload, recorded, writer: Weak::new() }
     }
 
     pub(crate) fn record_by(&mut self, writer: &Arc<CommandWriter>) {
@@ -70,7 +77,12 @@ impl Grant {
     /// Returns the signature that the log has already recorded for the duty, if any. The caller must release that signature
     /// instead of signing again (safety rule R18).
     pub fn recorded(&self) -> Option<Signature> {
-        self.recorded.or_else(|| self.writer.upgrade()?.recorded(&self.duty, &self.root))
+        self.recorded.or_else(|| self.writer.upgrade()?.recorded(self.rollup, &self.duty, &self.root))
+    }
+
+    /// Returns the rollup on which the duty is bound.
+    pub fn rollup(&self) -> Address {
+        self.rollup
     }
 
     pub fn duty(&self) -> &Duty {

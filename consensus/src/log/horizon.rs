@@ -1,10 +1,13 @@
 //! The horizon, which is the latest slot for which claims are accepted, and the time at which it was last set (safety rule R7).
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use parking_lot::{Mutex, RwLock};
+
+use crate::state::rollup_state::RollupKey;
 
 /// The maximum age of a horizon that may be used to close slots. An older horizon may no longer reflect the current slot.
 const MAX_HORIZON_AGE: Duration = Duration::from_secs(5);
@@ -19,41 +22,61 @@ const MAX_SLOT_DISAGREEMENT: u64 = 2;
 pub(super) struct ClaimHorizon {
     set: RwLock<Option<Horizon>>,
     /// The slot and arrival time of a claim that was refused for being one slot beyond the horizon, which suggests that clocks
-    /// disagree. Only the first such claim is kept, until `take_early` removes it.
-    early: Mutex<Option<(Slot, Instant)>>,
+    /// disagree. Only the first such claim of each rollup is kept, until `take_early` removes it.
+    early: Mutex<BTreeMap<RollupKey, (Slot, Instant)>>,
+}
+
+/// The expected time of the next L1 block, from which the horizons of all rollups follow (safety rule R31).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextL1Block {
+    /// The first rollup's slot that contains the block.
+    pub slot: Slot,
+    /// The block's time in Unix seconds. A time beyond `slot` counts as the last second of `slot`.
+    pub time: u64,
+}
+
+impl From<Slot> for NextL1Block {
+    /// Places the block in the last second of the first rollup's `slot`.
+    fn from(slot: Slot) -> Self {
+        Self { slot, time: u64::MAX }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Horizon {
-    latest: Slot,
+    next_block: NextL1Block,
     /// The time at which the horizon was set, or `None` if it may only admit claims and must not be used to close slots.
     verified_at: Option<Instant>,
 }
 
 impl ClaimHorizon {
-    pub(super) fn set(&self, latest: Slot, now: Instant) {
-        *self.set.write() = Some(Horizon { latest, verified_at: Some(now) });
+    pub(super) fn set(&self, next_block: NextL1Block, now: Instant) {
+        *self.set.write() = Some(Horizon { next_block, verified_at: Some(now) });
     }
 
-    pub(super) fn set_for_claims_only(&self, latest: Slot) {
-        *self.set.write() = Some(Horizon { latest, verified_at: None });
+    pub(super) fn set_for_claims_only(&self, next_block: NextL1Block) {
+        *self.set.write() = Some(Horizon { next_block, verified_at: None });
     }
 
     pub(super) fn forget(&self) {
         *self.set.write() = None;
     }
 
-    pub(super) fn note_early(&self, slot: Slot, now: Instant) {
-        self.early.lock().get_or_insert((slot, now));
+    pub(super) fn note_early(&self, key: RollupKey, slot: Slot, now: Instant) {
+        self.early.lock().entry(key).or_insert((slot, now));
     }
 
-    pub(super) fn take_early(&self) -> Option<(Slot, Instant)> {
-        self.early.lock().take()
+    pub(super) fn take_early(&self, key: RollupKey) -> Option<(Slot, Instant)> {
+        self.early.lock().remove(&key)
     }
 
     /// Returns the latest slot for which claims are accepted, however long ago it was set.
     pub(super) fn latest(&self) -> Option<Slot> {
-        self.set.read().map(|horizon| horizon.latest)
+        self.next_block().map(|next_block| next_block.slot)
+    }
+
+    pub(super) fn next_block(&self) -> Option<NextL1Block> {
+        self.set.read().map(|horizon| horizon.next_block)
     }
 
     /// Returns the last slot to close so that every slot that may have begun is covered. It is the maximum of the horizon,
@@ -62,7 +85,7 @@ impl ClaimHorizon {
     /// Returns `None` if the horizon is unset, stale, only for claims, or far behind `begun`. In the last case one of two replicas
     /// has the wrong time, and closing slots cannot be undone.
     pub(super) fn last_slot_to_close(&self, highest_bound: Option<Slot>, begun: Slot, now: Instant) -> Option<Slot> {
-        let Horizon { latest, verified_at } = (*self.set.read())?;
+        let Horizon { next_block: NextL1Block { slot: latest, .. }, verified_at } = (*self.set.read())?;
         let is_fresh = now.saturating_duration_since(verified_at?) <= MAX_HORIZON_AGE || planted(Fault::ClosesByOldClock);
         let is_present = begun <= latest.saturating_add(MAX_SLOT_DISAGREEMENT) || planted(Fault::ClosesTooLow);
         let highest = [highest_bound, Some(begun)].into_iter().flatten().max().filter(|_| !planted(Fault::ClosesTooLow));
@@ -78,7 +101,7 @@ mod tests {
     fn the_last_slot_to_close_exceeds_all_known_slots_and_needs_a_fresh_horizon() {
         let (horizon, now, none) = (ClaimHorizon::default(), Instant::now(), Slot::new(0));
         assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), None, "without a clock nothing is closed");
-        horizon.set(Slot::new(10), now);
+        horizon.set(Slot::new(10).into(), now);
         assert_eq!(horizon.latest(), Some(Slot::new(10)));
         assert_eq!(horizon.last_slot_to_close(None, none, now), Some(Slot::new(11)));
         assert_eq!(horizon.last_slot_to_close(Some(Slot::new(7)), none, now), Some(Slot::new(11)));
@@ -94,7 +117,7 @@ mod tests {
             None,
             "this process was paused, or the clock is not read any more"
         );
-        horizon.set_for_claims_only(Slot::new(10));
+        horizon.set_for_claims_only(Slot::new(10).into());
         assert_eq!((horizon.latest(), horizon.last_slot_to_close(None, none, now)), (Some(Slot::new(10)), None));
     }
 }

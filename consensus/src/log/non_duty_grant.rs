@@ -11,6 +11,7 @@ use ollin_protocol::units::SigningRoot;
 use static_assertions::assert_not_impl_any;
 
 use crate::state::ReplicatedState;
+use crate::state::rollup_state::RollupKey;
 
 /// A permission to sign a message that is not a duty, and therefore needs no claim.
 ///
@@ -20,6 +21,7 @@ use crate::state::ReplicatedState;
 /// itself.
 #[derive(Debug)]
 pub struct NonDutyGrant {
+    rollup: Address,
     attester: Address,
     message: NonDutyMessage,
 }
@@ -34,14 +36,24 @@ pub enum NonDutyMessage {
 }
 
 impl NonDutyGrant {
-    pub(crate) fn of(state: &ReplicatedState, attester: Address, message: NonDutyMessage) -> Option<Self> {
+    pub(crate) fn of(state: &ReplicatedState, key: RollupKey, attester: Address, message: NonDutyMessage) -> Option<Self> {
+        let rollup = state.rollup(key).address()?;
         let is_no_duty = state.family() == Some(Family::V5) || planted(Fault::UnboundSignIn4);
-        (is_in_service(state, &attester, Usage::DropIn) && is_no_duty).then_some(Self { attester, message })
+        (is_in_service(state, &attester, Usage::DropIn) && is_no_duty).then_some(Self { rollup, attester, message })
     }
 
     pub(crate) fn of_challenge(state: &ReplicatedState, attester: Address, challenge: Fr) -> Option<Self> {
-        is_in_service(state, &attester, Usage::Native)
-            .then(|| Self { attester, message: NonDutyMessage::Authentication(challenge_hash(challenge)) })
+        let rollup = state.rollup(RollupKey::First).address()?;
+        is_in_service(state, &attester, Usage::Native).then(|| Self {
+            rollup,
+            attester,
+            message: NonDutyMessage::Authentication(challenge_hash(challenge)),
+        })
+    }
+
+    /// Returns the rollup for which the message is signed.
+    pub const fn rollup(&self) -> Address {
+        self.rollup
     }
 
     pub const fn attester(&self) -> Address {

@@ -4,15 +4,18 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use ollin_guard::{Duty, Refusal};
 use ollin_protocol::official::Family;
 use openraft::ReadPolicy;
 use tokio::sync::mpsc;
 
-use super::{HoldError, SigningLog};
+use super::{HoldError, SigningLog, UnknownAttester};
 use crate::log_error::LogError;
 use crate::runtime;
 use crate::state::holder::{HoldRefusal, HoldRequest};
-use crate::state::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest};
+use crate::state::relayed::{self, PendingRelay, RelayReceipt, RelayedRequest, RollupRequest};
+use crate::state::rollup_command::RollupCommand;
+use crate::state::rollup_state::RollupKey;
 use crate::state::submission;
 
 /// The time that the leader may spend on one request that was relayed for an official node. No official node waits longer than
@@ -58,26 +61,37 @@ impl SigningLog {
     async fn execute_relayed_request(&self, relayed: RelayedRequest, deadline: Instant) -> Result<(), HoldError> {
         // If no family is declared, some member may still run a release that halts on these commands (R13).
         let family = self.inner.state.read().require_family().map_err(HoldRefusal::from)?;
-        let writer = &self.inner.writer;
-        match relayed {
-            RelayedRequest::Position => self.confirm_leadership(deadline).await,
-            RelayedRequest::Update { duty, root, signature } => {
-                writer.submit(submission::update(duty, root, signature), deadline).await
-            }
-            RelayedRequest::Hold(hold) => self.submit_hold(hold, family, deadline).await,
-            RelayedRequest::HoldWithLogin(hold, login) => self.submit_hold(hold.with_login(login), family, deadline).await,
-            RelayedRequest::GiveBack { duty, token } => writer.submit(submission::give_back(duty, token), deadline).await,
-            RelayedRequest::Signature { duty, root, signature } => {
-                writer.submit(submission::signature(duty, root, signature), deadline).await
-            }
+        let Some((key, request)) = relayed.into_write() else { return self.confirm_leadership(deadline).await };
+        if self.inner.state.read().rollup(key).address().is_none() && key != RollupKey::First {
+            return Err(HoldRefusal::from(Refusal::Sealed).into());
         }
+        let command = match request {
+            RollupRequest::Hold(hold, None) => return self.submit_hold(key, hold, family, deadline).await,
+            RollupRequest::Hold(hold, Some(login)) => {
+                return self.submit_hold(key, hold.with_login(login), family, deadline).await;
+            }
+            RollupRequest::GiveBack { duty, token } => RollupCommand::GiveBack { duty, token },
+            RollupRequest::Update { duty, root, signature } => RollupCommand::Update { duty, root, signature },
+            RollupRequest::Signature { duty, root, signature } => RollupCommand::RecordSignature { duty, root, signature },
+        };
+        self.inner.writer.submit(submission::record(key, command), deadline).await
     }
 
     /// Writes an official node's claim to the log, if it passes the checks that only the leader makes.
-    async fn submit_hold(&self, hold: HoldRequest, family: Family, deadline: Instant) -> Result<(), HoldError> {
-        self.admit_hold(&hold, family.slots_ahead())?;
-        self.require_allowed(&hold, deadline).await?;
-        Ok(self.inner.writer.submit(submission::hold(hold, self.rules()), deadline).await??)
+    async fn submit_hold(&self, key: RollupKey, hold: HoldRequest, family: Family, deadline: Instant) -> Result<(), HoldError> {
+        self.admit_hold(key, &hold, family.slots_ahead())?;
+        if let Some(report) = self.unknown_attester(key, &hold) {
+            self.inner.unknown_attesters.push(report);
+        }
+        self.require_allowed(key, &hold, deadline).await?;
+        Ok(self.inner.writer.submit(submission::hold(key, hold, self.rules()), deadline).await??)
+    }
+
+    /// Returns a report if the claim's attester was never bound. Only the first rollup knows every released attester.
+    fn unknown_attester(&self, key: RollupKey, hold: &HoldRequest) -> Option<UnknownAttester> {
+        let (state, Duty { attester, slot, .. }) = (self.inner.state.read(), hold.duty);
+        let holder = hold.holder.as_ref().filter(|_| state.guard().attester(&attester).is_none())?;
+        Some(UnknownAttester { rollup: state.rollup(key).address()?, attester, login: holder.login.clone(), slot })
     }
 
     /// Confirms with a quorum that this replica is still the leader. Without this check, a leader that resumes after a pause
@@ -91,10 +105,10 @@ impl SigningLog {
     ///
     /// The refusal is reported as [`HoldRefusal::Held`] (another node holds the duty), because relaying replicas of every release
     /// can decode that variant.
-    async fn require_allowed(&self, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
+    async fn require_allowed(&self, key: RollupKey, hold: &HoldRequest, deadline: Instant) -> Result<(), HoldError> {
         let is_allowed = || {
             let state = self.inner.state.read();
-            state.keeps_one_builder(hold) && state.quota_refusal(hold).is_none()
+            state.keeps_one_builder(key, hold) && state.quota_refusal(key, hold).is_none()
         };
         if is_allowed() {
             return Ok(());
@@ -104,14 +118,16 @@ impl SigningLog {
         if is_allowed() { Ok(()) } else { Err(HoldRefusal::Held.into()) }
     }
 
-    fn admit_hold(&self, hold: &HoldRequest, slots_ahead: u64) -> Result<(), HoldRefusal> {
-        let (slot, horizon) = (hold.duty.slot, self.inner.horizon.latest().map(|latest| latest.saturating_add(slots_ahead)));
+    fn admit_hold(&self, key: RollupKey, hold: &HoldRequest, slots_ahead: u64) -> Result<(), HoldRefusal> {
+        let latest =
+            self.inner.horizon.next_block().and_then(|next| self.inner.state.read().horizon_on(key, next.slot, next.time));
+        let (slot, horizon) = (hold.duty.slot, latest.map(|latest| latest.saturating_add(slots_ahead)));
         if Some(slot) <= horizon {
             return Ok(());
         }
         // Only a claim exactly one slot too early suggests clock skew, so claims further ahead are not noted.
         if slot.previous() == horizon {
-            self.inner.horizon.note_early(slot, runtime::now());
+            self.inner.horizon.note_early(key, slot, runtime::now());
         }
         Err(HoldRefusal::TooEarly { slot, horizon })
     }

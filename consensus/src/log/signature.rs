@@ -17,7 +17,8 @@ use crate::log::grant::Grant;
 use crate::log::writer::CommandWriter;
 use crate::log_error::{CommandError, LogError};
 use crate::runtime;
-use crate::state::relayed::RelayedRequest;
+use crate::state::relayed::RollupRequest;
+use crate::state::rollup_command::RollupCommand;
 use crate::state::submission;
 
 /// An error for a signature that is not the attester's signature over the granted root.
@@ -47,6 +48,7 @@ pub enum SignerError {
 /// fn leak(unrecorded: UnrecordedSignature) { let _ = unrecorded.signature; }
 /// ```
 pub struct UnrecordedSignature {
+    rollup: Address,
     duty: Duty,
     root: SigningRoot,
     signature: Signature,
@@ -69,23 +71,23 @@ impl UnrecordedSignature {
     /// # Errors
     /// [`SignerError`] if the signature was made with another key or over another root.
     pub fn verified(grant: &Grant, signature: Signature) -> Result<Self, SignerError> {
-        let (duty, root) = (*grant.duty(), *grant.root());
+        let (rollup, duty, root) = (grant.rollup(), *grant.duty(), *grant.root());
         let source = if matches!(**grant.payload(), DutyPayload::Opaque(_)) {
             SignatureSource::SignerPort
         } else {
             SignatureSource::Native
         };
-        Self { duty, root, signature, source, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
+        Self { rollup, duty, root, signature, source, writer: grant.writer() }.checked(Fault::OtherSignerRecorded)
     }
 
     /// Verifies that a signature reported by an official node is the attester's signature over `root`.
     pub(crate) fn from_official_node(
-        duty: Duty,
+        (rollup, duty): (Address, Duty),
         root: SigningRoot,
         signature: Signature,
         writer: Weak<CommandWriter>,
     ) -> Result<Self, SignerError> {
-        Self { duty, root, signature, source: SignatureSource::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
+        Self { rollup, duty, root, signature, source: SignatureSource::DatabasePort, writer }.checked(Fault::UpdateUnchecked)
     }
 
     fn checked(self, unless: Fault) -> Result<Self, SignerError> {
@@ -100,22 +102,25 @@ impl UnrecordedSignature {
     /// [`CommandError`]. After [`LogError::Unknown`] the signature may still be recorded. Release nothing, and claim the duty
     /// again.
     pub async fn record(self, deadline: Instant) -> Result<Signature, CommandError> {
-        let (started, Self { duty, root, signature, source, writer }) = (runtime::now(), self);
+        let (started, Self { rollup, duty, root, signature, source, writer }) = (runtime::now(), self);
         let writer = writer.upgrade().ok_or_else(|| LogError::Halted { reason: "the log is closed".to_owned() })?;
+        let key = writer.state.read().key_of(rollup).ok_or_else(|| LogError::unknown(started))?;
         let outcome = match source {
-            SignatureSource::Native => writer.submit(submission::signature(duty, root, signature), deadline).await,
+            SignatureSource::Native => {
+                writer.submit(submission::record(key, RollupCommand::RecordSignature { duty, root, signature }), deadline).await
+            }
             SignatureSource::DatabasePort => {
-                writer.relay(&RelayedRequest::Update { duty, root, signature }, deadline).await.map(drop)
+                writer.relay(&RollupRequest::Update { duty, root, signature }.on(key), deadline).await.map(drop)
             }
             SignatureSource::SignerPort => {
-                writer.relay(&RelayedRequest::Signature { duty, root, signature }, deadline).await.map(drop)
+                writer.relay(&RollupRequest::Signature { duty, root, signature }.on(key), deadline).await.map(drop)
             }
         };
         if planted(Fault::SignatureUnrecorded) {
             return Ok(signature);
         }
         outcome?;
-        writer.recorded(&duty, &root).ok_or_else(|| LogError::unknown(started))
+        writer.recorded(rollup, &duty, &root).ok_or_else(|| LogError::unknown(started))
     }
 }
 
@@ -149,7 +154,7 @@ pub(crate) mod tests {
         let root = payload.signing_root();
         let taken = |attester, signature| {
             let duty = Duty { attester, slot: Slot::new(7), kind: DutyKind::Attestation };
-            let grant = Grant::new(duty, root, Arc::clone(&payload), None);
+            let grant = Grant::new((Address::ZERO, duty), root, Arc::clone(&payload), None);
             UnrecordedSignature::verified(&grant, signature).map(|unrecorded| unrecorded.signature)
         };
         assert_eq!(taken(ATTESTER, signed(&root, 1)), Ok(signed(&root, 1)));

@@ -24,6 +24,7 @@ use super::close::SlotCloser;
 use super::horizon::ClaimHorizon;
 use super::rejoin::RecoveryTask;
 use super::role_loop::RoleLoop;
+use super::unknown_attester::UnknownAttesterQueue;
 use super::{Inner, OpenError, SigningLog};
 use crate::config::ConsensusConfig;
 use crate::leadership::{
@@ -310,6 +311,7 @@ fn start_tasks(identified: IdentifiedProcess, started: StartedRaft) -> Result<Si
         role: role_seen,
         writer: Arc::new(writer),
         horizon,
+        unknown_attesters: UnknownAttesterQueue::default(),
         enlistment,
         leader_requests: orders,
         admitted,

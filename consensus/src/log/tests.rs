@@ -12,6 +12,7 @@ mod members;
 mod offline;
 mod publishing;
 mod recovery;
+mod rollups;
 mod signature;
 mod survivor;
 mod upgrade;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use alloy_primitives::Address;
 use bytes::Bytes;
 use ollin_guard::Duty;
 use ollin_planted::{Fault, planted};
@@ -166,10 +167,11 @@ impl CommandWriter {
 
     /// Returns the signature recorded for `duty` in this replica's applied state, provided that the duty is still bound to
     /// `root`.
-    pub(crate) fn recorded(&self, duty: &Duty, root: &SigningRoot) -> Option<Signature> {
+    pub(crate) fn recorded(&self, rollup: Address, duty: &Duty, root: &SigningRoot) -> Option<Signature> {
         let state = self.state.read();
-        state.guard().bound(duty).filter(|bound| bound.root == *root)?;
-        state.signatures().of(duty).copied()
+        let rollup = state.rollup(state.key_of(rollup)?);
+        rollup.guard.bound(duty).filter(|bound| bound.root == *root)?;
+        rollup.signatures.of(duty).copied()
     }
 
     pub(crate) fn leader(&self) -> Option<RaftId> {

@@ -34,9 +34,12 @@ impl RulesVersion {
     /// The version in which the log records the login of each duty's holder, and the rollup's parameters with which a replica
     /// can start while L1 is down.
     pub const LOGINS_AND_TIME: Self = Self(5);
+    /// The version in which a cluster serves several rollups, adds and releases attesters in batches, and stores which official
+    /// nodes are drained.
+    pub const ROLLUPS: Self = Self(6);
     /// A rules version that no release supports, for testing upgrades.
     #[cfg(any(test, feature = "next-rules"))]
-    pub(crate) const NEXT: Self = Self(6);
+    pub(crate) const NEXT: Self = Self(7);
 
     pub const fn get(self) -> u16 {
         self.0
@@ -71,7 +74,7 @@ impl SupportedRules {
     /// The rules versions that the first release supports.
     pub(crate) const FIRST: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::FIRST };
     /// The rules versions that a release build of this code supports.
-    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::LOGINS_AND_TIME };
+    pub const RELEASED: Self = Self { oldest: RulesVersion::FIRST, newest: RulesVersion::ROLLUPS };
     /// All rules versions that this test build implements, including one that exists only to test upgrades. A replica supports
     /// that extra version only if it is configured with this value.
     #[cfg(any(test, feature = "next-rules"))]
@@ -115,14 +118,14 @@ mod tests {
     #[test]
     fn a_release_supports_every_rules_version_up_to_its_newest() {
         let included =
-            |supported: SupportedRules| (0..8).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
+            |supported: SupportedRules| (0..9).filter(|number| supported.includes(RulesVersion(*number))).collect::<Vec<_>>();
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED, SupportedRules::BUILD].map(included),
-            [vec![1], vec![1, 2, 3, 4, 5], vec![1, 2, 3, 4, 5, 6]]
+            [vec![1], vec![1, 2, 3, 4, 5, 6], vec![1, 2, 3, 4, 5, 6, 7]]
         );
         assert_eq!(
             [SupportedRules::FIRST, SupportedRules::RELEASED].map(|one| one.to_string()),
-            ["version 1", "versions 1 to 5"]
+            ["version 1", "versions 1 to 6"]
         );
     }
 }

@@ -5,13 +5,15 @@
 //! The state keeps only the latest records ([`MAX_RECORDS`], [`MAX_DUTIES`]) and the hash that precedes them. Each replica copies
 //! records to files before they are dropped from the state ([`mod@file`]).
 //!
-//! - `event` defines the contents of a record.
+//! - `event` and `rollup_event` define the contents of a record.
 //! - `trail` holds the chain in the replicated state.
 //! - [`mod@file`] defines the file format and the offline check.
 
 mod event;
 pub mod file;
+mod rollup_event;
 mod trail;
 
 pub use event::{AuditEvent, AuditRecord};
+pub use rollup_event::RollupEvent;
 pub use trail::{AuditHead, AuditPage, AuditTrail, MAX_DUTIES, MAX_RECORDS};

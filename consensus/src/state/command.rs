@@ -1,5 +1,6 @@
 //! The commands that the signing log replicates, and the replies that applying them produces.
 
+use alloy_primitives::Address;
 use ollin_guard::{Duty, GuardCommand, GuardReply};
 use ollin_protocol::official::Family;
 use ollin_protocol::signature::Signature;
@@ -10,9 +11,12 @@ use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::primitives::checksummed::{self, ChecksummedError};
 use crate::primitives::incarnation::{Incarnation, RaftId};
 use crate::primitives::rules::RulesVersion;
+use crate::state::add_rollup::RollupRefusal;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
-use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken, LoginName};
+use crate::state::drain::DrainRefusal;
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken, LoginName, NodeId};
 use crate::state::rollup::RollupParameters;
+use crate::state::rollup_command::RollupCommand;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// The version of the command encoding. This build proposes and applies no other version.
@@ -110,6 +114,18 @@ pub enum Command {
     HoldWithLogin(HoldRequest, LoginName),
     /// The log records the rollup's parameters as the leader has read them from L1. The command needs rules version 5.
     RecordRollup(RollupParameters),
+    /// The cluster starts to serve another rollup, with all unreleased attesters. This command and the following commands need
+    /// rules version 6.
+    AddRollup {
+        rollup: Address,
+        parameters: RollupParameters,
+        /// The new rollup's floor, as a slot of the first rollup that includes the look-ahead.
+        floor: Slot,
+    },
+    /// A rollup that `AddRollup` has added applies a command. Claims without this wrapper belong to the first rollup.
+    OnRollup { rollup: Address, command: RollupCommand },
+    /// An operator drains an official node, or undoes that.
+    DrainNode { node: NodeId, drained: bool },
 }
 
 /// The result of applying a command to the replicated state.
@@ -132,6 +148,8 @@ pub enum StateMachineReply {
     Held(Result<(), HoldRefusal>),
     /// The result of changing the vote policy.
     VotePolicy(Result<(), VotePolicyRefusal>),
+    RollupAdded(Result<(), RollupRefusal>),
+    Drained(Result<(), DrainRefusal>),
 }
 
 /// An error from decoding a command in the log. The replica stops before it applies the entry.

@@ -1,13 +1,12 @@
 //! The state machine's handling of the commands for official nodes, which rules version 2 adds (safety rule R26).
 
-use ollin_guard::{Claim, Duty, GuardCommand, GuardReply, Usage, Verdict};
+use ollin_guard::{Claim, GuardCommand, GuardReply, Usage, Verdict};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::official::Family;
-use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{SigningRoot, Slot};
+use ollin_protocol::units::Slot;
 
 use super::ReplicatedState;
-use super::holder_register::HolderRegister;
+use super::rollup_state::RollupKey;
 use crate::primitives::rules::RulesVersion;
 use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderProgress};
 
@@ -19,10 +18,6 @@ impl ReplicatedState {
     /// Returns the family of official nodes that the cluster signs for, if it has declared one.
     pub fn family(&self) -> Option<Family> {
         self.family
-    }
-
-    pub(crate) fn holders(&self) -> &HolderRegister {
-        &self.holders
     }
 
     pub(crate) fn require_family(&self) -> Result<Family, DropInRefusal> {
@@ -48,50 +43,48 @@ impl ReplicatedState {
         if leads { begun.saturating_add(LOOKAHEAD_SLOTS) } else { begun }
     }
 
-    /// Returns the highest bound slot, less the slots by which the cluster's official nodes build ahead of the horizon.
-    pub(crate) fn horizon_of_bound_duties(&self) -> Option<Slot> {
-        self.guard.highest_slot().map(|slot| slot.saturating_sub(self.family.map_or(0, Family::slots_ahead)))
-    }
-
     pub(super) fn declare(&mut self, family: Family) -> Result<(), DropInRefusal> {
         self.admits_family(family)?;
         self.family = Some(family);
         Ok(())
     }
 
-    pub(super) fn hold(&mut self, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
+    pub(super) fn hold(&mut self, key: RollupKey, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
         let HoldRequest { duty, hash, holder, replaces } = hold;
-        if holder.is_none() && self.holders.of(duty).is_none() {
+        if holder.is_none() && self.rollup(key).holders.of(duty).is_none() {
             return Err(HoldRefusal::Unclaimed);
         }
-        if !(planted(Fault::ReleasedRootForgotten) && self.holders.is(duty, HolderProgress::GivenBack)) {
-            self.bind(hold, index)?;
+        if !(planted(Fault::ReleasedRootForgotten) && self.rollup(key).holders.is(duty, HolderProgress::GivenBack)) {
+            self.bind(key, hold, index)?;
         }
-        let holds = self.holders.token(duty);
+        let holders = &self.rollup(key).holders;
+        let holds = holders.token(duty);
         let Some(holder) = holder.as_ref().filter(|holder| Some(&holder.token) != holds) else { return Ok(()) };
         let is_free = holds.is_none() || holds == replaces.as_ref() || planted(Fault::TakeOverUnnamed) && replaces.is_some();
-        if !is_free || self.holders.is(duty, HolderProgress::Signed) {
+        // A companion sends a claim to several replicas. A copy that arrives after the node has given the duty back would make
+        // that node the holder again, although it will never sign.
+        let is_late_copy =
+            self.rules >= RulesVersion::ROLLUPS && holders.of(duty).is_some_and(|last| last.holder.token == holder.token);
+        if !is_free || is_late_copy || holders.is(duty, HolderProgress::Signed) {
             return Err(HoldRefusal::Held);
         }
-        self.holders.set_holder(*duty, *hash, holder.clone());
+        self.change_rollup(key, |rollup| rollup.holders.set_holder(*duty, *hash, holder.clone()));
         Ok(())
     }
 
     /// Binds the duty to the claim's root in the guard. Refuses if the same message hash is already bound to another duty of the
     /// attester.
-    fn bind(&mut self, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
+    fn bind(&mut self, key: RollupKey, hold: &HoldRequest, index: u64) -> Result<(), HoldRefusal> {
         let (duty, payload) = (hold.duty, hold.payload(self.require_family()?));
         let root = payload.signing_root();
-        if let Some(other) = self.holders.duty_of(duty.attester, hold.hash).filter(|other| *other != duty)
+        if let Some(other) = self.rollup(key).holders.duty_of(duty.attester, hold.hash).filter(|other| *other != duty)
             && !planted(Fault::HashUnderTwoDuties)
         {
-            return Err(self
-                .guard
-                .refusal(&duty, Usage::DropIn, &root)
-                .map_or(HoldRefusal::SameHash { other }, HoldRefusal::from));
+            let refusal = self.rollup(key).guard.refusal(&duty, Usage::DropIn, &root);
+            return Err(refusal.map_or(HoldRefusal::SameHash { other }, HoldRefusal::from));
         }
         let claim = Claim { usage: Usage::DropIn, duties: vec![duty], root, payload: payload.encode() };
-        let verdict = match self.audit.apply(&mut self.guard, &GuardCommand::Claim(vec![claim]), index) {
+        let verdict = match self.apply_to_rollup(key, &GuardCommand::Claim(vec![claim]), index) {
             GuardReply::Rejected(rejection) => return Err(HoldRefusal::Rejected(Box::new(rejection))),
             GuardReply::Verdicts(mut verdicts) => verdicts.pop(),
             GuardReply::Done => None,
@@ -99,13 +92,6 @@ impl ReplicatedState {
         match verdict.ok_or(HoldRefusal::Unclaimed)? {
             Verdict::Granted { .. } => Ok(()),
             Verdict::Refused(refusal) => Err(refusal.into()),
-        }
-    }
-
-    pub(super) fn update(&mut self, duty: &Duty, root: &SigningRoot, signature: &Signature) {
-        if self.guard.bound(duty).is_some_and(|bound| bound.root == *root) {
-            self.signatures.record(&self.guard, duty, root, signature);
-            self.holders.finish(duty);
         }
     }
 }

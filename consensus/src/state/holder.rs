@@ -196,6 +196,12 @@ impl DropInRefusal {
     }
 }
 
+impl<const MAX: usize> BoundedText<MAX> {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
 impl<const MAX: usize> TryFrom<String> for BoundedText<MAX> {
     type Error = BoundedTextError;
 

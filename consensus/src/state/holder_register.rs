@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Duty, Guard};
+use ollin_guard::{Duty, DutyKind, Guard};
 use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,12 @@ impl HolderRegister {
 
     pub(crate) fn duties(&self) -> impl DoubleEndedIterator<Item = &Duty> {
         self.holdings.keys()
+    }
+
+    /// Returns the claimed duties of one slot and kind, sorted by attester.
+    pub(crate) fn duties_of(&self, slot: Slot, kind: DutyKind) -> impl Iterator<Item = &Duty> {
+        let bound = |byte| Duty { slot, kind, attester: Address::repeat_byte(byte) };
+        self.holdings.range(bound(0)..=bound(u8::MAX)).map(|(duty, _)| duty)
     }
 
     /// Returns the token of the duty's current holder, or `None` if the duty has no holder or was given back.

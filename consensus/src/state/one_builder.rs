@@ -15,7 +15,8 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::BlockIndex;
 
 use super::ReplicatedState;
-use super::holder_register::HolderRecord;
+use super::holder_register::{HolderRecord, HolderRegister};
+use super::rollup_state::{RollupKey, RollupState};
 use crate::state::holder::{HoldRequest, Holder, HolderProgress};
 
 const FIRST_BLOCK: DutyKind = DutyKind::BlockProposal { index: BlockIndex::new(0) };
@@ -45,7 +46,8 @@ impl ReplicatedState {
     }
 
     /// Returns the reason why the claiming official node may not build the slot, if there is one.
-    pub(crate) fn builder_refusal(&self, hold: &HoldRequest) -> Option<BuilderRefusal> {
+    pub(crate) fn builder_refusal(&self, key: RollupKey, hold: &HoldRequest) -> Option<BuilderRefusal> {
+        let RollupState { guard, holders, .. } = self.rollup(key);
         // A claim without a holder is exempt, because it only repeats a root that was already granted to a node.
         let holder = hold.holder.as_ref().filter(|_| self.family == Some(Family::V5))?;
         let is_block = matches!(hold.duty.kind, DutyKind::BlockProposal { .. });
@@ -53,18 +55,18 @@ impl ReplicatedState {
             return None;
         }
         // A claim with the holder's lock token is granted again, but the token does not replace the holder's login.
-        if let Some(present) = self.holders.of(&hold.duty).filter(|_| self.holders.token(&hold.duty) == Some(&holder.token)) {
+        if let Some(present) = holders.of(&hold.duty).filter(|_| holders.token(&hold.duty) == Some(&holder.token)) {
             let is_repeated = present.holder.admits_login(holder.login.as_ref());
             return (!is_repeated).then(|| BuilderRefusal::OtherBuilder { builder: present.holder.clone() });
         }
-        let has_checkpoint = self.guard.bound(&Duty { kind: DutyKind::CheckpointProposal, ..hold.duty }).is_some();
+        let has_checkpoint = guard.bound(&Duty { kind: DutyKind::CheckpointProposal, ..hold.duty }).is_some();
         if is_block && has_checkpoint && !planted(Fault::BlockAfterCheckpoint) {
             return Some(BuilderRefusal::AfterCheckpoint);
         }
         if hold.duty.kind == FIRST_BLOCK || planted(Fault::SecondBuilder) {
             return None;
         }
-        match self.first_block_holding(&hold.duty) {
+        match first_block_holding(holders, &hold.duty) {
             None => Some(BuilderRefusal::NoFirstBlock),
             Some(first) if first.holder.is_same_node(holder) => None,
             Some(first) => Some(BuilderRefusal::OtherBuilder { builder: first.holder.clone() }),
@@ -72,16 +74,16 @@ impl ReplicatedState {
     }
 
     /// Checks whether the leader may propose the claim without letting a second official node build the slot (safety rule R28).
-    pub(crate) fn keeps_one_builder(&self, hold: &HoldRequest) -> bool {
+    pub(crate) fn keeps_one_builder(&self, key: RollupKey, hold: &HoldRequest) -> bool {
         let takes_over = hold.holder.as_ref().zip(hold.replaces.as_ref()).is_some_and(|(holder, old)| holder.token != *old);
-        (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(hold).is_none()
+        (!takes_over || self.allows_take_over(hold.duty.kind)) && self.builder_refusal(key, hold).is_none()
     }
+}
 
-    /// Returns the holder record of block 0 in the duty's slot, unless that block was given back.
-    fn first_block_holding(&self, duty: &Duty) -> Option<&HolderRecord> {
-        let first = Duty { kind: FIRST_BLOCK, ..*duty };
-        self.holders.of(&first).filter(|_| !self.holders.is(&first, HolderProgress::GivenBack))
-    }
+/// Returns the holder record of block 0 in the duty's slot, unless that block was given back.
+fn first_block_holding<'a>(holders: &'a HolderRegister, duty: &Duty) -> Option<&'a HolderRecord> {
+    let first = Duty { kind: FIRST_BLOCK, ..*duty };
+    holders.of(&first).filter(|_| !holders.is(&first, HolderProgress::GivenBack))
 }
 
 #[cfg(test)]

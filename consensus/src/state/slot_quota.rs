@@ -10,11 +10,17 @@ use ollin_protocol::chain::MAX_BLOCKS_PER_CHECKPOINT;
 use super::ReplicatedState;
 use super::holder::HoldRequest;
 use super::relayed::RELAY_QUEUE_CAPACITY;
+use super::rollup_state::{RollupKey, RollupState};
 
 /// The maximum number of duties that one login may hold in a slot. A node that signs for a whole committee needs about 125.
 const MAX_DUTIES_PER_LOGIN: usize = 2048;
 /// The maximum number of duties in a slot, from all logins together.
 const MAX_DUTIES_PER_SLOT: usize = 4 * MAX_DUTIES_PER_LOGIN;
+/// The number of stored duties from which a cluster with several rollups lowers the quota. One login can reach it on one rollup,
+/// and would otherwise add as many duties again on each other rollup, until a snapshot is too large to send.
+const CROWDED_DUTIES: usize = 64 * MAX_DUTIES_PER_LOGIN;
+/// The lowered quota of a login in a slot. It still suffices for a node that signs for a whole committee.
+const MAX_DUTIES_PER_LOGIN_IF_CROWDED: usize = 128;
 
 // The watermark stays `KEEP_SLOTS` below the newest bound slot. If those slots could fill the log, no later slot could be bound,
 // and the watermark could never free any room again.
@@ -29,26 +35,38 @@ pub enum QuotaRefusal {
     Login,
     #[error("{MAX_DUTIES_PER_SLOT} duties are claimed in this slot, far more than the nodes need: replace their secrets")]
     Slot,
+    #[error(
+        "the log holds at least {CROWDED_DUTIES} duties, and this login has claimed {MAX_DUTIES_PER_LOGIN_IF_CROWDED} in this slot, \
+         more than a node needs: replace its secret"
+    )]
+    Crowded,
 }
 
 impl ReplicatedState {
     /// Returns the reason why the claim's slot has no room for it, if there is one. A duty that is already bound takes no more
     /// room. Holders without a recorded login share one quota.
-    pub(crate) fn quota_refusal(&self, hold: &HoldRequest) -> Option<QuotaRefusal> {
+    pub(crate) fn quota_refusal(&self, key: RollupKey, hold: &HoldRequest) -> Option<QuotaRefusal> {
         let Duty { slot, kind, .. } = hold.duty;
-        let claimant = hold.holder.as_ref().filter(|_| self.guard.bound(&hold.duty).is_none())?;
+        let RollupState { guard, holders, .. } = self.rollup(key);
+        let claimant = hold.holder.as_ref().filter(|_| guard.bound(&hold.duty).is_none())?;
         if let DutyKind::BlockProposal { index } = kind
             && index.get() >= MAX_BLOCKS_PER_CHECKPOINT as u64
         {
             return Some(QuotaRefusal::BlockIndex { index: index.get() });
         }
-        match self.guard.bound_in_slot(slot).count() {
-            ..MAX_DUTIES_PER_LOGIN => None,
+        let is_crowded = !self.later.is_empty() && self.live_duties() >= CROWDED_DUTIES;
+        let (quota, refusal) = if is_crowded {
+            (MAX_DUTIES_PER_LOGIN_IF_CROWDED, QuotaRefusal::Crowded)
+        } else {
+            (MAX_DUTIES_PER_LOGIN, QuotaRefusal::Login)
+        };
+        match guard.count_in_slot(slot) {
+            count if count < quota => None,
             MAX_DUTIES_PER_SLOT.. => Some(QuotaRefusal::Slot),
             _ => {
-                let held = self.guard.bound_in_slot(slot).filter_map(|(duty, _)| self.holders.of(duty));
+                let held = guard.bound_in_slot(slot).filter_map(|(duty, _)| holders.of(duty));
                 let own = held.filter(|record| record.holder.admits_login(claimant.login.as_ref()));
-                (own.count() >= MAX_DUTIES_PER_LOGIN).then_some(QuotaRefusal::Login)
+                (own.count() >= quota).then_some(refusal)
             }
         }
     }
@@ -57,13 +75,15 @@ impl ReplicatedState {
 #[cfg(test)]
 mod tests {
     use alloy_primitives::{Address, B256, U256};
-    use ollin_guard::{GuardCommand, Usage};
+    use ollin_guard::{Claim, GuardCommand, Usage};
     use ollin_protocol::official::Family;
     use ollin_protocol::units::{BlockIndex, Slot};
 
     use super::*;
+    use crate::state::all_rollups::tests::{LATER, two_rollups};
     use crate::state::command::Command;
-    use crate::state::drop_in::tests::{execute, hold, open, word};
+    use crate::state::drop_in::tests::{duty, execute, hold, open, root, word};
+    use crate::state::rollup_state::RollupKey::First;
 
     const SLOT: u64 = 20;
     const BLOCKS_PER_ATTESTER: usize = 64;
@@ -82,7 +102,7 @@ mod tests {
         let refusal = |index| {
             let mut claim = hold(SLOT, 1, "token");
             claim.duty.kind = DutyKind::BlockProposal { index: BlockIndex::new(index) };
-            state.quota_refusal(&claim)
+            state.quota_refusal(First, &claim)
         };
         assert_eq!(refusal(71), None);
         for index in [72, (1 << 31) - 1, u64::MAX] {
@@ -91,21 +111,36 @@ mod tests {
     }
 
     #[test]
+    fn many_duties_on_one_rollup_lower_the_quota_on_the_other_rollups() {
+        let (mut state, quota) = (two_rollups(), MAX_DUTIES_PER_LOGIN_IF_CROWDED);
+        let attesters = (0..quota).map(|number| block(number, "first").duty.attester).collect();
+        execute(&mut state, Command::Guard(GuardCommand::AddAttesters { attesters, usage: Usage::DropIn, floor: Slot::new(3) }));
+        (0..quota).for_each(|number| state.hold(LATER, &block(number, "first"), 0).unwrap());
+        assert_eq!(state.quota_refusal(LATER, &block(quota, "first")), None);
+        for slot in (SLOT..).take(CROWDED_DUTIES) {
+            let claim = Claim { usage: Usage::DropIn, duties: vec![duty(slot)], root: root(1), payload: vec![1] };
+            state.first.guard.apply(&GuardCommand::Claim(vec![claim]));
+        }
+        let refusals = ["first", "second"].map(|login| state.quota_refusal(LATER, &block(quota, login)));
+        assert_eq!(refusals, [Some(QuotaRefusal::Crowded), None]);
+    }
+
+    #[test]
     fn a_login_that_has_used_its_quota_does_not_stop_another_login_or_a_later_slot() {
         let (mut state, mut next) = (open(Family::V4), 0);
         for login in ["first", "second", "third", "fourth"] {
-            assert_eq!(state.quota_refusal(&block(next, login)), None);
+            assert_eq!(state.quota_refusal(First, &block(next, login)), None);
             for claim in (next..next + MAX_DUTIES_PER_LOGIN).map(|number| block(number, login)) {
                 let add = GuardCommand::AddAttester { attester: claim.duty.attester, usage: Usage::DropIn, floor: Slot::new(10) };
                 execute(&mut state, Command::Guard(add));
-                state.hold(&claim, 0).unwrap();
+                state.hold(First, &claim, 0).unwrap();
             }
             next += MAX_DUTIES_PER_LOGIN;
             let expected = if next < MAX_DUTIES_PER_SLOT { QuotaRefusal::Login } else { QuotaRefusal::Slot };
-            assert_eq!(state.quota_refusal(&block(next, login)), Some(expected));
-            assert_eq!(state.quota_refusal(&block(0, login)), None, "a bound duty takes no more room");
+            assert_eq!(state.quota_refusal(First, &block(next, login)), Some(expected));
+            assert_eq!(state.quota_refusal(First, &block(0, login)), None, "a bound duty takes no more room");
         }
-        assert_eq!(state.quota_refusal(&block(next, "fifth")), Some(QuotaRefusal::Slot));
-        assert_eq!(state.quota_refusal(&hold(SLOT + 1, 1, "token").with_login(word("first"))), None);
+        assert_eq!(state.quota_refusal(First, &block(next, "fifth")), Some(QuotaRefusal::Slot));
+        assert_eq!(state.quota_refusal(First, &hold(SLOT + 1, 1, "token").with_login(word("first"))), None);
     }
 }

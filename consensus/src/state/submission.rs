@@ -1,17 +1,21 @@
 //! Typed wrappers that pair each command with the type of its reply, so that callers never handle a reply of the wrong kind.
 
-use ollin_guard::{Claim, CommandRejection, Duty, GuardCommand, GuardReply, Verdict};
+use alloy_primitives::Address;
+use ollin_guard::{Claim, CommandRejection, GuardCommand, GuardReply, Verdict};
 use ollin_protocol::official::Family;
-use ollin_protocol::signature::Signature;
-use ollin_protocol::units::{ReplicaId, SigningRoot};
+use ollin_protocol::units::{ReplicaId, Slot};
 
 use crate::membership::{EnlistRefusal, EnlistToken};
 use crate::primitives::incarnation::RaftId;
 use crate::primitives::rules::RulesVersion;
+use crate::state::add_rollup::RollupRefusal;
 use crate::state::attempt::{AttemptRefusal, AttemptRequest, NonceOutcome};
 use crate::state::command::{Command, StateMachineReply};
-use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, HolderToken};
+use crate::state::drain::DrainRefusal;
+use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, NodeId};
 use crate::state::rollup::RollupParameters;
+use crate::state::rollup_command::RollupCommand;
+use crate::state::rollup_state::RollupKey;
 use crate::state::votes::{VotePolicy, VotePolicyRefusal};
 
 /// A command whose reply is converted to a `T`.
@@ -30,18 +34,14 @@ pub(crate) fn claims(claims: Vec<Claim>) -> Submission<Result<Vec<Verdict>, Comm
     Submission { command: Command::Guard(GuardCommand::Claim(claims)), read }
 }
 
-/// Builds the submission for any guard command other than a claim.
-pub(crate) fn guard(command: GuardCommand) -> Submission<Result<(), CommandRejection>> {
+/// Builds the submission for a command that a guard applies, other than a claim.
+pub(crate) fn guard(command: Command) -> Submission<Result<(), CommandRejection>> {
     let read = |reply| match of_guard(reply)? {
         GuardReply::Done => Some(Ok(())),
         GuardReply::Rejected(rejection) => Some(Err(rejection)),
         GuardReply::Verdicts(_) => None,
     };
-    Submission { command: Command::Guard(command), read }
-}
-
-pub(crate) fn signature(duty: Duty, root: SigningRoot, signature: Signature) -> Submission<()> {
-    Submission { command: Command::RecordSignature { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
+    Submission { command, read }
 }
 
 pub(crate) fn attempt(request: AttemptRequest) -> Submission<Result<u32, AttemptRefusal>> {
@@ -76,21 +76,15 @@ pub(crate) fn family(family: Family) -> Submission<Result<(), DropInRefusal>> {
 }
 
 /// Builds the submission for an official node's claim, in the form that every replica can apply under the rules `version`.
-pub(crate) fn hold(mut hold: HoldRequest, version: RulesVersion) -> Submission<Result<(), HoldRefusal>> {
+pub(crate) fn hold(key: RollupKey, mut hold: HoldRequest, version: RulesVersion) -> Submission<Result<(), HoldRefusal>> {
     let read = |reply| if let StateMachineReply::Held(held) = reply { Some(held) } else { None };
-    let command = match hold.take_login(version) {
-        Some(login) => Command::HoldWithLogin(hold, login),
-        None => Command::Hold(hold),
-    };
-    Submission { command, read }
+    let login = hold.take_login(version);
+    Submission { command: RollupCommand::Hold(hold, login).on(key), read }
 }
 
-pub(crate) fn give_back(duty: Duty, token: HolderToken) -> Submission<()> {
-    Submission { command: Command::GiveBack { duty, token }, read: |reply| of_guard(reply).map(drop) }
-}
-
-pub(crate) fn update(duty: Duty, root: SigningRoot, signature: Signature) -> Submission<()> {
-    Submission { command: Command::Update { duty, root, signature }, read: |reply| of_guard(reply).map(drop) }
+/// Builds the submission for a rollup's command that is never refused, such as recording a signature.
+pub(crate) fn record(key: RollupKey, command: RollupCommand) -> Submission<()> {
+    Submission { command: command.on(key), read: |reply| of_guard(reply).map(drop) }
 }
 
 pub(crate) fn vote_policy(change: VotePolicy) -> Submission<Result<(), VotePolicyRefusal>> {
@@ -98,8 +92,14 @@ pub(crate) fn vote_policy(change: VotePolicy) -> Submission<Result<(), VotePolic
     Submission { command: Command::SetVotePolicy(change), read }
 }
 
-pub(crate) fn rollup(parameters: RollupParameters) -> Submission<()> {
-    Submission { command: Command::RecordRollup(parameters), read: |reply| of_guard(reply).map(drop) }
+pub(crate) fn add_rollup(rollup: Address, parameters: RollupParameters, floor: Slot) -> Submission<Result<(), RollupRefusal>> {
+    let read = |reply| if let StateMachineReply::RollupAdded(added) = reply { Some(added) } else { None };
+    Submission { command: Command::AddRollup { rollup, parameters, floor }, read }
+}
+
+pub(crate) fn drain_node(node: NodeId, drained: bool) -> Submission<Result<(), DrainRefusal>> {
+    let read = |reply| if let StateMachineReply::Drained(recorded) = reply { Some(recorded) } else { None };
+    Submission { command: Command::DrainNode { node, drained }, read }
 }
 
 fn of_guard(reply: StateMachineReply) -> Option<GuardReply> {

@@ -86,7 +86,7 @@ impl ReplicatedState {
             return Err(AttemptRefusal::Rules { version: self.rules });
         }
         let mut votes = request.signal_duty().into_iter().chain(request.slashing_vote_duty());
-        let unbound = votes.find(|duty| self.guard.bound(duty).is_none() && !planted(Fault::UnboundVote));
+        let unbound = votes.find(|duty| self.guard().bound(duty).is_none() && !planted(Fault::UnboundVote));
         unbound.map_or(Ok(()), |duty| Err(AttemptRefusal::UnboundVote { duty }))
     }
 }

@@ -22,10 +22,11 @@ use crate::primitives::release_info::ReleaseInfo;
 use crate::primitives::rules::{RulesVersion, SupportedRules, UpgradeRefusal};
 use crate::raft::VoteRecord;
 use crate::recovery::{DurableState, MemberBootHistories, MemberBootHistory, RecoveryStatus, RollCallResponse};
+use crate::state::all_rollups::tests::LATER;
 use crate::state::drop_in::tests::hold;
 use crate::state::entry::LogEntry;
 use crate::state::holder::HoldRefusal;
-use crate::state::relayed::{RelayReceipt, RelayedRequest};
+use crate::state::relayed::{RelayReceipt, RelayedRequest, RollupRequest};
 use crate::transport::admission::{CertificateReport, CertificateStatus};
 
 const VOTE: VoteRecord = VoteRecord { term: 3, voted_for: RaftId::new(2), committed: true };
@@ -86,6 +87,7 @@ pub(super) fn requests() -> Vec<FrameRequest> {
         FrameRequest::Program(ReleaseInfo::own(SupportedRules::BUILD)),
         FrameRequest::TakePart,
         FrameRequest::Relay(RelayedRequest::Hold(hold(9, 1, "a"))),
+        FrameRequest::Relay(RollupRequest::Hold(hold(9, 1, "a"), None).on(LATER)),
         FrameRequest::Relay(RelayedRequest::HoldWithLogin(hold(9, 1, "a"), "node-1".to_owned().try_into().unwrap())),
         FrameRequest::Draft(InlineMessage::of(&[1, 0, 9]).unwrap()),
     ]

@@ -9,18 +9,22 @@ use crate::{AttesterState, CommandRejection, ForeignSignature, SetupPhase, Usage
 impl GuardState {
     pub(super) fn add_attester(&mut self, attester: Address, usage: Usage, floor: Slot) -> Result<(), CommandRejection> {
         self.require_phase(&[SetupPhase::Open])?;
-        if let Some(known) = self.attesters.get(&attester) {
-            return Err(match known.released {
-                Some(last_slot) => CommandRejection::Released { attester, last_slot },
-                None => CommandRejection::AlreadyBound { attester },
-            });
-        }
+        self.require_unknown(attester)?;
         if self.attesters.len() >= limit::MAX_ATTESTERS {
             let count = self.attesters.len() + 1;
             return Err(CommandRejection::TooManyAttesters { count, limit: limit::MAX_ATTESTERS });
         }
         self.attesters.insert(attester, AttesterState { usage, floor: Some(floor), ..AttesterState::default() });
         Ok(())
+    }
+
+    /// Checks that `attester` was never added to the cluster.
+    pub(super) fn require_unknown(&self, attester: Address) -> Result<(), CommandRejection> {
+        match self.attesters.get(&attester).map(|known| known.released) {
+            None => Ok(()),
+            Some(None) => Err(CommandRejection::AlreadyBound { attester }),
+            Some(Some(last_slot)) => Err(CommandRejection::Released { attester, last_slot }),
+        }
     }
 
     /// Permanently stops new duties for `attester` after `last_slot`. The key's next signer relies on this slot, so it can never
@@ -47,6 +51,12 @@ impl GuardState {
         if let Some(rejection) = self.no_evidence(&evidence) {
             return Err(rejection);
         }
+        self.freeze_unchecked(evidence)
+    }
+
+    /// Freezes an attester for evidence that is already checked. Does nothing if the attester is unknown.
+    pub(super) fn freeze_unchecked(&mut self, evidence: ForeignSignature) -> Result<(), CommandRejection> {
+        self.require_phase(&[SetupPhase::Open])?;
         if let Some(state) = self.attesters.get_mut(&evidence.duty.attester)
             && state.frozen.is_none_or(|known| known.duty.slot < evidence.duty.slot)
         {

@@ -43,13 +43,12 @@ impl GuardState {
 
     pub(super) fn binding(&self) -> Option<Binding> {
         let GuardedRollup { chain_id, rollup } = self.chain?;
-        let attesters = self
-            .attesters
-            .iter()
-            .filter(|(_, state)| state.released.is_none())
-            .map(|(address, state)| (*address, state.usage))
-            .collect();
+        let attesters = self.unreleased().map(|(address, state)| (*address, state.usage)).collect();
         Some(Binding { chain_id, rollup, attesters })
+    }
+
+    pub(super) fn unreleased(&self) -> impl Iterator<Item = (&Address, &AttesterState)> {
+        self.attesters.iter().filter(|(_, state)| state.released.is_none())
     }
 
     /// Returns an attester's effective floor, which is the higher of the cluster's floor and the attester's own.
@@ -75,7 +74,8 @@ impl GuardState {
             ),
             (watermark <= floor, "the watermark is not above the floor"),
             (closed <= floor, "the closed slot is not above the floor"),
-            (attesters.len() <= limit::MAX_ATTESTERS, "the number of attesters is bounded"),
+            (self.unreleased().count() <= limit::MAX_ATTESTERS, "the number of unreleased attesters is bounded"),
+            (attesters.len() <= limit::MAX_KNOWN_ATTESTERS, "the number of attesters is bounded"),
             (
                 matches!(phase, SetupPhase::Imported | SetupPhase::Open) || register.is_empty(),
                 "nothing is bound before import or open",

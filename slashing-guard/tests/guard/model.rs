@@ -3,6 +3,8 @@
 //! The model never deletes a record. It must still give the same replies as the guard, even for slots whose records the guard has
 //! deleted.
 
+use std::collections::BTreeSet;
+
 use alloy_primitives::Address;
 use ollin_guard::limit::{KEEP_PAYLOAD_SLOTS, KEEP_SLOTS, MAX_REASON_BYTES};
 use ollin_guard::{Claim, CommandRejection, Duty, DutyKind, GuardCommand, GuardReply, Refusal, SetupPhase, Usage, Verdict};
@@ -80,6 +82,16 @@ impl Model {
                 self.only_in(&[SetupPhase::Open]).and_then(|()| self.unfreeze(*attester, *floor, *last_seen, reason))
             }
             GuardCommand::Close { slot } => self.only_in(&[SetupPhase::Open]).map(|()| self.closings.push(*slot)),
+            GuardCommand::AddAttesters { attesters, usage, floor } => self.only_in(&[SetupPhase::Open]).and_then(|()| {
+                let mut changed = self.clone();
+                attesters.iter().try_for_each(|attester| changed.add(*attester, *usage, *floor)).map(|()| *self = changed)
+            }),
+            GuardCommand::ReleaseAttesters { attesters, last_slot } => {
+                self.only_in(&[SetupPhase::Open]).and_then(|()| self.release_all(attesters, *last_slot))
+            }
+            GuardCommand::Freeze(evidence) => self.only_in(&[SetupPhase::Open]).map(|()| {
+                self.change(evidence.duty.attester, |known| known.frozen = known.frozen.max(Some(evidence.duty.slot)));
+            }),
         };
         outcome.map_or_else(GuardReply::Rejected, |()| GuardReply::Done)
     }
@@ -229,6 +241,17 @@ impl Model {
             return Err(CommandRejection::BoundLater { attester, bound_slot, last_slot });
         }
         self.change(attester, |known| known.released = Some(last_slot));
+        Ok(())
+    }
+
+    /// Releases all attesters or none. A later duty is reported only if no attester is rejected for another reason.
+    fn release_all(&mut self, attesters: &BTreeSet<Address>, last_slot: Slot) -> Result<(), CommandRejection> {
+        let mut without_duties = Self { bound: Vec::new(), ..self.clone() };
+        attesters.iter().try_for_each(|attester| without_duties.release(*attester, last_slot))?;
+        if let Some((latest, _)) = self.live().iter().rfind(|(duty, _)| attesters.contains(&duty.attester)) {
+            self.release(latest.attester, last_slot)?;
+        }
+        self.attesters = without_duties.attesters;
         Ok(())
     }
 

@@ -4,13 +4,15 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, SetupPhase, Usage, Verdict};
+use ollin_guard::{
+    Binding, Claim, Duty, DutyKind, ForeignSignature, Guard, GuardCommand, GuardReply, SetupPhase, Usage, Verdict,
+};
 use ollin_units::{BlockIndex, SigningRoot, Slot};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 
-use crate::fixture::{ALICE, BOB, CAROL, R1, R2, binding, foreign};
+use crate::fixture::{ALICE, BOB, CAROL, R1, R2, SEEN, binding, foreign};
 use crate::model::Model;
 
 fn config() -> ProptestConfig {
@@ -102,6 +104,13 @@ fn any_command() -> impl Strategy<Value = GuardCommand> {
         }),
         1 => (any_attester(), any_slot()).prop_map(|(attester, last_slot)| GuardCommand::ReleaseAttester { attester, last_slot }),
         1 => (any_duty(), any_root()).prop_map(|(duty, root)| foreign(duty, root)),
+        1 => (btree_set(any_attester(), 0..3), any_usage(), any_slot()).prop_map(|(attesters, usage, floor)| {
+            GuardCommand::AddAttesters { attesters, usage, floor }
+        }),
+        1 => (btree_set(any_attester(), 0..3), any_slot()).prop_map(|(attesters, last_slot)| {
+            GuardCommand::ReleaseAttesters { attesters, last_slot }
+        }),
+        1 => (any_duty(), any_root()).prop_map(|(duty, root)| GuardCommand::Freeze(ForeignSignature { duty, root, seen: SEEN })),
         3 => any_answer(),
         1 => any_slot().prop_map(|slot| GuardCommand::Close { slot }),
         1 => any_bind(),

@@ -15,7 +15,7 @@ use crate::state::holder::{DropInRefusal, HoldRefusal, HoldRequest, Holder};
 
 /// Creates a cluster for official nodes of versions 5 and 6. Each set-up command that an operator would run is sent to a
 /// different replica.
-async fn created() -> Cluster {
+pub(super) async fn created() -> Cluster {
     let cluster = Cluster::started_with([SECOND / 10, SECOND, SECOND * 2]).await;
     let early = cluster.log(1).create_cluster(binding(), Slot::new(FLOOR)).await;
     assert!(matches!(early, Err(CreateError::DropIn(DropInRefusal::Rules { .. }))), "{early:?}");
@@ -32,7 +32,7 @@ async fn created() -> Cluster {
 }
 
 /// Returns the leader's id, followed by the ids of the two followers.
-async fn roles(cluster: &Cluster) -> [ReplicaId; 3] {
+pub(super) async fn roles(cluster: &Cluster) -> [ReplicaId; 3] {
     let (leader, mut ids) = (cluster.leader().await.replica(), cluster.ids());
     ids.sort_by_key(|id| *id != leader);
     ids.try_into().unwrap()
@@ -42,16 +42,16 @@ async fn ask(log: SigningLog, hold: HoldRequest) -> Result<Grant, HoldError> {
     log.drop_in().hold(hold, deadline()).await
 }
 
-fn deadline() -> Instant {
+pub(super) fn deadline() -> Instant {
     Instant::now() + SECOND * 30
 }
 
-fn is_closed(answer: &Result<Grant, HoldError>) -> bool {
+pub(super) fn is_closed(answer: &Result<Grant, HoldError>) -> bool {
     matches!(answer, Err(LogError::Refused(HoldRefusal::Guard(refusal))) if matches!(**refusal, Refusal::Closed { .. }))
 }
 
 /// Stops the replicas, saves copies of their data directories, and starts them again.
-async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
+pub(super) async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     for replica in replicas {
         cluster.kill(*replica).await;
         cluster.save(*replica);
@@ -62,7 +62,7 @@ async fn back_up(cluster: &mut Cluster, replicas: &[ReplicaId]) {
 }
 
 /// Simulates a reboot of the replicas' machines, with their data directories restored from the copies that `back_up` made.
-async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
+pub(super) async fn roll_back(cluster: &mut Cluster, replicas: &[ReplicaId]) {
     for replica in replicas {
         cluster.kill(*replica).await;
         cluster.restore(*replica);

@@ -12,7 +12,9 @@ fn name(number: u64) -> ReplicaId {
 
 pub(super) async fn under_todays_rules() -> Cluster {
     let cluster = Cluster::created().await;
-    for version in [RulesVersion::DROP_IN, RulesVersion::GOSSIP, RulesVersion::VOTES, RulesVersion::LOGINS_AND_TIME] {
+    for version in
+        [RulesVersion::DROP_IN, RulesVersion::GOSSIP, RulesVersion::VOTES, RulesVersion::LOGINS_AND_TIME, RulesVersion::ROLLUPS]
+    {
         assert_eq!(upgrade(&cluster).await.unwrap().version, version);
     }
     cluster
@@ -27,7 +29,7 @@ async fn restart_with_next_rules(cluster: &mut Cluster, id: u64) {
 
 /// Requests an upgrade of the rules version, and retries while the leader is still waiting for members to report the versions
 /// that they support.
-async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
+pub(super) async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
     let attempt = async || match cluster.leader().await.upgrade().await {
         // These errors are temporary after a start or an election, so retry.
         Err(
@@ -44,7 +46,7 @@ async fn upgrade(cluster: &Cluster) -> Result<Upgraded, UpgradeError> {
 async fn the_rules_version_is_raised_only_when_every_member_supports_it() {
     let mut cluster = under_todays_rules().await;
     let nothing_newer = upgrade(&cluster).await.unwrap();
-    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::LOGINS_AND_TIME, already: true });
+    assert_eq!(nothing_newer, Upgraded { version: RulesVersion::ROLLUPS, already: true });
     for id in [1, 2] {
         restart_with_next_rules(&mut cluster, id).await;
     }
@@ -109,7 +111,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     let refused = cluster.start(follower).await.err().expect("the old program goes on");
     assert!(matches!(refused, OpenError::Apply { .. }), "{refused}");
     let reason = refused.to_string();
-    assert!(reason.contains("raises the rules to version 6") && reason.contains("supports versions 1 to 5"), "{reason}");
+    assert!(reason.contains("raises the rules to version 7") && reason.contains("supports versions 1 to 6"), "{reason}");
     // Wipe the replica and write enough entries that it can catch up only from a snapshot.
     cluster.wipe(follower);
     for slot in 100..150 {
@@ -120,7 +122,7 @@ async fn an_old_release_cannot_start_or_join_after_the_rules_version_is_raised()
     cluster::eventually("a new id", async || cluster.leader().await.change_members(order.clone()).await.ok()).await;
     let old = cluster.start(follower).await.unwrap();
     let reason = old.view().halted.unwrap();
-    assert!(reason.contains("version 6 of the rules is in force") && reason.contains("supports versions 1 to 5"), "{reason}");
+    assert!(reason.contains("version 7 of the rules is in force") && reason.contains("supports versions 1 to 6"), "{reason}");
     drop(old);
     cluster.kill(follower).await;
     cluster.set_rules(follower.get(), SupportedRules::BUILD);

@@ -1,9 +1,11 @@
 //! Audit records, and how they are derived from the commands that the guard applies.
 
 use alloy_primitives::Address;
-use ollin_guard::{Claim, Duty, DutyKind, Guard, GuardCommand, GuardReply, Sighting, Verdict};
+use ollin_guard::{Claim, Duty, DutyKind, ForeignSignature, Guard, GuardCommand, GuardReply, Sighting, Verdict};
 use ollin_protocol::units::{SigningRoot, Slot};
 use serde::{Deserialize, Serialize};
+
+use super::RollupEvent;
 
 /// One record in the audit trail's hash chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +82,12 @@ pub enum AuditEvent {
         /// The operator's stated reason for unfreezing the attester.
         reason: String,
     },
+    /// Several attesters were added with the same floor.
+    AddedBatch { attesters: Vec<Address>, floor: Slot },
+    /// Several attesters were released after the same slot.
+    ReleasedBatch { attesters: Vec<Address>, last_slot: Slot },
+    /// The guard of a later rollup has changed. All other events belong to the first rollup.
+    OnRollup { rollup: Address, event: RollupEvent },
 }
 
 /// Returns the audit events for a command that the guard has just applied. `before` summarizes the guard's state before the
@@ -106,19 +114,23 @@ pub(super) struct GuardSummary {
     floor: Option<Slot>,
     watermark: Option<Slot>,
     closed: Option<Slot>,
-    /// True if the attester named in the command is released.
-    released: bool,
+    /// The attesters that the command releases, without those that are already released.
+    unreleased: Vec<Address>,
     /// The slot of the latest foreign signature of the attester named in the command, if that attester is frozen.
     frozen: Option<Slot>,
 }
 
 impl GuardSummary {
-    /// Captures the parts of the guard's state that `command` can change. Reads only the attester named in the command, because
+    /// Captures the parts of the guard's state that `command` can change. Reads only the attesters named in the command, because
     /// this runs before every command and a cluster may have hundreds of attesters.
     pub(super) fn of(guard: &Guard, command: &GuardCommand) -> Self {
-        let named = match command {
-            GuardCommand::ReleaseAttester { attester, .. } => Some(attester),
-            GuardCommand::Foreign { duty, .. } => Some(&duty.attester),
+        let (mut unreleased, mut reported) = (Vec::new(), None);
+        match command {
+            GuardCommand::ReleaseAttester { attester, .. } => unreleased.push(*attester),
+            GuardCommand::ReleaseAttesters { attesters, .. } => unreleased.extend(attesters),
+            GuardCommand::Foreign { duty, .. } | GuardCommand::Freeze(ForeignSignature { duty, .. }) => {
+                reported = guard.attester(&duty.attester)
+            }
             GuardCommand::Bind(_)
             | GuardCommand::Import { .. }
             | GuardCommand::Open { .. }
@@ -127,17 +139,18 @@ impl GuardSummary {
             | GuardCommand::RaiseWatermark { .. }
             | GuardCommand::DropPayloads { .. }
             | GuardCommand::AddAttester { .. }
+            | GuardCommand::AddAttesters { .. }
             | GuardCommand::Close { .. }
-            | GuardCommand::Unfreeze { .. } => None,
-        };
-        let named = named.and_then(|attester| guard.attester(attester));
+            | GuardCommand::Unfreeze { .. } => {}
+        }
+        unreleased.retain(|attester| guard.attester(attester).is_some_and(|state| state.released.is_none()));
         Self {
             open: guard.phase() == ollin_guard::SetupPhase::Open,
             floor: guard.floor(),
             watermark: guard.watermark(),
             closed: guard.closed(),
-            released: named.is_some_and(|state| state.released.is_some()),
-            frozen: named.and_then(|state| Some(state.frozen?.duty.slot)),
+            unreleased,
+            frozen: reported.and_then(|state| Some(state.frozen?.duty.slot)),
         }
     }
 }
@@ -155,10 +168,18 @@ fn admin_event(command: &GuardCommand, before: &GuardSummary, after: &Guard) -> 
         }
         GuardCommand::Open { floor } => Some(AuditEvent::Opened { floor: after.floor().unwrap_or(*floor) }),
         GuardCommand::AddAttester { attester, usage: _, floor } => Some(AuditEvent::Added { attester: *attester, floor: *floor }),
-        GuardCommand::ReleaseAttester { attester, last_slot } => {
-            (now.released && !before.released).then_some(AuditEvent::Released { attester: *attester, last_slot: *last_slot })
+        &GuardCommand::AddAttesters { ref attesters, usage: _, floor } => match attesters.len() {
+            0 | 1 => attesters.first().map(|&attester| AuditEvent::Added { attester, floor }),
+            _ => Some(AuditEvent::AddedBatch { attesters: attesters.iter().copied().collect(), floor }),
+        },
+        &(GuardCommand::ReleaseAttester { last_slot, .. } | GuardCommand::ReleaseAttesters { last_slot, .. }) => {
+            match before.unreleased[..] {
+                [] => None,
+                [attester] => Some(AuditEvent::Released { attester, last_slot }),
+                _ => Some(AuditEvent::ReleasedBatch { attesters: before.unreleased.clone(), last_slot }),
+            }
         }
-        GuardCommand::Foreign { duty, root, seen } => {
+        GuardCommand::Foreign { duty, root, seen } | GuardCommand::Freeze(ForeignSignature { duty, root, seen }) => {
             (now.frozen > before.frozen).then_some(AuditEvent::Frozen { duty: *duty, root: *root, seen: *seen })
         }
         GuardCommand::Unfreeze { attester, floor, reason, last_seen: _ } => {

@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 use std::fmt;
 
+use alloy_primitives::Address;
 use ollin_guard::{Guard, GuardCommand, GuardReply};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::RollupEvent;
 use super::event::{self, AuditEvent, AuditRecord, GuardSummary};
 use crate::primitives::checksummed;
 
@@ -59,7 +61,7 @@ impl fmt::Display for AuditHead {
 }
 
 impl AuditTrail {
-    /// Applies a command to the guard and appends an audit record for each change.
+    /// Applies a command to the first rollup's guard and appends an audit record for each change.
     pub(crate) fn apply(&mut self, guard: &mut Guard, command: &GuardCommand, log_index: u64) -> GuardReply {
         let before = GuardSummary::of(guard, command);
         let reply = guard.apply(command);
@@ -69,7 +71,23 @@ impl AuditTrail {
         reply
     }
 
-    fn push(&mut self, event: AuditEvent, log_index: u64) {
+    /// Applies a command to the guard of the later rollup `rollup`, and appends an audit record for each change.
+    pub(crate) fn apply_on_rollup(
+        &mut self,
+        rollup: Address,
+        guard: &mut Guard,
+        command: &GuardCommand,
+        log_index: u64,
+    ) -> GuardReply {
+        let before = GuardSummary::of(guard, command);
+        let reply = guard.apply(command);
+        for event in event::events(command, &reply, &before, guard).into_iter().filter_map(RollupEvent::of) {
+            self.push(AuditEvent::OnRollup { rollup, event }, log_index);
+        }
+        reply
+    }
+
+    pub(crate) fn push(&mut self, event: AuditEvent, log_index: u64) {
         let record = AuditRecord { number: self.head.count, log_index, event };
         self.head = self.head.after(&record);
         self.duties += record.duties();
@@ -129,7 +147,11 @@ impl AuditTrail {
 impl AuditRecord {
     fn duties(&self) -> u64 {
         match &self.event {
-            AuditEvent::Duties { attesters, .. } | AuditEvent::Bound { attesters, .. } => {
+            AuditEvent::Duties { attesters, .. }
+            | AuditEvent::Bound { attesters, .. }
+            | AuditEvent::AddedBatch { attesters, .. }
+            | AuditEvent::ReleasedBatch { attesters, .. }
+            | AuditEvent::OnRollup { event: RollupEvent::Duties { attesters, .. }, .. } => {
                 u64::try_from(attesters.len()).unwrap_or(u64::MAX)
             }
             AuditEvent::Imported { .. }
@@ -140,7 +162,8 @@ impl AuditRecord {
             | AuditEvent::Added { .. }
             | AuditEvent::Released { .. }
             | AuditEvent::Frozen { .. }
-            | AuditEvent::Unfrozen { .. } => 0,
+            | AuditEvent::Unfrozen { .. }
+            | AuditEvent::OnRollup { .. } => 0,
         }
     }
 }

@@ -3,7 +3,8 @@ mod model;
 use std::collections::BTreeMap;
 
 use alloy_primitives::{Address, B256};
-use ollin_guard::{Binding, DutyKind};
+use ollin_guard::{Binding, Duty, DutyKind};
+use ollin_protocol::units::SigningRoot;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -12,6 +13,7 @@ use crate::log::non_duty_grant::{NonDutyGrant, NonDutyMessage};
 use crate::log::signature::tests::{ATTESTER, signed};
 use crate::state::command::{Command, StateMachineReply};
 use crate::state::holder::{BoundedText, Holder};
+use crate::state::rollup_state::RollupKey::First;
 
 const NATIVE: Address = Address::repeat_byte(0xa2);
 
@@ -60,7 +62,7 @@ fn record(slot: u64, hash: u8) -> Command {
 fn the_official_node_family_needs_rules_version_2_and_cannot_be_changed_once_set() {
     let (mut early, version) = (ReplicatedState::default(), RulesVersion::FIRST);
     assert_eq!(early.declare(Family::V4), Err(DropInRefusal::Rules { version }));
-    assert_eq!(early.hold(&hold(9, 1, "a"), 0), Err(DropInRefusal::Rules { version }.into()));
+    assert_eq!(early.hold(First, &hold(9, 1, "a"), 0), Err(DropInRefusal::Rules { version }.into()));
     assert_eq!(early, ReplicatedState::default());
     let mut state = ReplicatedState::decode(&open(Family::V4).encode()).unwrap();
     assert_eq!(state.declare(Family::V5), Err(DropInRefusal::OtherFamily { bound: Family::V4, requested: Family::V5 }));
@@ -71,43 +73,53 @@ fn the_official_node_family_needs_rules_version_2_and_cannot_be_changed_once_set
 fn only_the_first_of_two_nodes_takes_over_an_unsigned_duty_from_its_holder() {
     let mut state = open(Family::V5);
     let replacing = |token, old| HoldRequest { replaces: Some(word(old)), ..hold(9, 1, token) };
-    assert_eq!(["a", "b", "a"].map(|token| state.hold(&hold(9, 1, token), 0)), [Ok(()), Err(HoldRefusal::Held), Ok(())]);
-    assert_eq!(state.hold(&replacing("b", "a"), 0), Ok(()));
-    assert_eq!(state.hold(&replacing("c", "a"), 0), Err(HoldRefusal::Held), "a holds no more");
+    assert_eq!(["a", "b", "a"].map(|token| state.hold(First, &hold(9, 1, token), 0)), [Ok(()), Err(HoldRefusal::Held), Ok(())]);
+    assert_eq!(state.hold(First, &replacing("b", "a"), 0), Ok(()));
+    assert_eq!(state.hold(First, &replacing("c", "a"), 0), Err(HoldRefusal::Held), "a holds no more");
     execute(&mut state, record(9, 1));
-    assert_eq!(state.hold(&replacing("c", "b"), 0), Err(HoldRefusal::Held), "it is signed");
+    assert_eq!(state.hold(First, &replacing("c", "b"), 0), Err(HoldRefusal::Held), "it is signed");
 }
 
 #[test]
 fn a_duty_given_back_after_remote_signing_can_be_held_by_another_node() {
     let mut state = open(Family::V5);
-    state.hold(&hold(9, 1, "a"), 0).unwrap();
+    state.hold(First, &hold(9, 1, "a"), 0).unwrap();
     execute(&mut state, Command::RecordSignature { duty: duty(9), root: root(1), signature: signed(&root(1), 0) });
     execute(&mut state, Command::GiveBack { duty: duty(9), token: word("a") });
-    assert_eq!(state.hold(&hold(9, 1, "b"), 0), Ok(()));
+    assert_eq!(state.hold(First, &hold(9, 1, "b"), 0), Ok(()));
+}
+
+#[test]
+fn a_late_copy_of_a_claim_that_was_given_back_is_refused_from_rules_version_6() {
+    for (rules, expected) in [(RulesVersion::LOGINS_AND_TIME, [true, false]), (RulesVersion::ROLLUPS, [false, true])] {
+        let mut state = ReplicatedState { rules, ..open(Family::V5) };
+        state.hold(First, &hold(9, 1, "a"), 0).unwrap();
+        execute(&mut state, Command::GiveBack { duty: duty(9), token: word("a") });
+        assert_eq!(["a", "b"].map(|token| state.hold(First, &hold(9, 1, token), 0).is_ok()), expected);
+    }
 }
 
 #[test]
 fn a_remote_signer_request_neither_binds_a_duty_nor_changes_its_holder() {
     let (mut state, again) = (open(Family::V4), HoldRequest { holder: None, ..hold(9, 1, "-") });
-    assert_eq!((state.hold(&again, 0), state.guard.live_duties()), (Err(HoldRefusal::Unclaimed), 0));
-    state.hold(&hold(9, 1, "a"), 0).unwrap();
-    assert_eq!((state.hold(&again, 0), state.holders.token(&duty(9))), (Ok(()), Some(&word("a"))));
+    assert_eq!((state.hold(First, &again, 0), state.first.guard.live_duties()), (Err(HoldRefusal::Unclaimed), 0));
+    state.hold(First, &hold(9, 1, "a"), 0).unwrap();
+    assert_eq!((state.hold(First, &again, 0), state.first.holders.token(&duty(9))), (Ok(()), Some(&word("a"))));
 }
 
 #[test]
 fn a_message_hash_cannot_be_bound_to_two_duties() {
     let mut state = open(Family::V4);
-    state.hold(&hold(9, 1, "a"), 0).unwrap();
-    assert_eq!(state.hold(&hold(10, 1, "b"), 0), Err(HoldRefusal::SameHash { other: duty(9) }), "under two duties");
-    state.hold(&hold(10, 2, "b"), 0).unwrap();
-    assert_eq!(state.hold(&hold(10, 1, "c"), 0), Err(HoldRefusal::OtherRoot));
+    state.hold(First, &hold(9, 1, "a"), 0).unwrap();
+    assert_eq!(state.hold(First, &hold(10, 1, "b"), 0), Err(HoldRefusal::SameHash { other: duty(9) }), "under two duties");
+    state.hold(First, &hold(10, 2, "b"), 0).unwrap();
+    assert_eq!(state.hold(First, &hold(10, 1, "c"), 0), Err(HoldRefusal::OtherRoot));
 }
 
 #[test]
 fn an_authentication_hash_is_granted_only_for_active_drop_in_attesters_of_aztec_v5() {
     let is_waived = |state: &ReplicatedState, attester| {
-        NonDutyGrant::of(state, attester, NonDutyMessage::Authentication(B256::ZERO)).is_some()
+        NonDutyGrant::of(state, First, attester, NonDutyMessage::Authentication(B256::ZERO)).is_some()
     };
     assert!(!is_waived(&open(Family::V4), ATTESTER), "it may be a second block");
     let mut state = open(Family::V5);

@@ -8,7 +8,8 @@ use crate::primitives::checksummed;
 use crate::primitives::rules::RulesVersion;
 use crate::state::command::Command;
 use crate::state::drop_in::tests::{duty, execute, open, root, word};
-use crate::state::relayed::RelayedRequest;
+use crate::state::relayed::{RelayedRequest, RollupRequest};
+use crate::state::rollup_state::RollupKey::First;
 use crate::state::submission;
 
 const SLOT: u64 = 9;
@@ -52,7 +53,7 @@ impl Proposal {
 
 /// Checks and applies a claim as the leader does. Returns true if it was granted.
 fn propose(state: &mut ReplicatedState, hold: &HoldRequest) -> bool {
-    state.keeps_one_builder(hold) && state.hold(hold, 0).is_ok()
+    state.keeps_one_builder(First, hold) && state.hold(First, hold, 0).is_ok()
 }
 
 #[test]
@@ -72,7 +73,7 @@ fn another_node_can_take_over_a_block_duty_in_aztec_v4_but_not_in_v5() {
 fn only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint() {
     let mut state = open(Family::V5);
     let later = [Proposal::Block(1), Proposal::Block(7), Proposal::Checkpoint(0)];
-    let refusals = |state: &ReplicatedState, node| later.map(|proposal| state.builder_refusal(&proposal.claim_by(node)));
+    let refusals = |state: &ReplicatedState, node| later.map(|proposal| state.builder_refusal(First, &proposal.claim_by(node)));
     let all = |refusal: Option<BuilderRefusal>| later.map(|_| refusal.clone());
     assert!(propose(&mut state, &Proposal::Block(0).claim_by("a")));
     let builder = Proposal::Block(0).claim_by("a").holder.unwrap();
@@ -90,7 +91,7 @@ fn only_the_holder_of_block_0_may_claim_later_blocks_and_the_checkpoint() {
 /// of a real claim, through an encoded command and a snapshot.
 fn begun_by_login(version: RulesVersion) -> ReplicatedState {
     let mut state = ReplicatedState { rules: version, ..open(Family::V5) };
-    let command = submission::hold(Proposal::Block(0).claim_by("a").with_login(word("first")), version).command;
+    let command = submission::hold(First, Proposal::Block(0).claim_by("a").with_login(word("first")), version).command;
     execute(&mut state, checksummed::from_bytes(&checksummed::to_bytes(&command)).unwrap());
     assert_eq!(ReplicatedState::decode(&state.encode()).unwrap(), state);
     state
@@ -100,19 +101,19 @@ fn begun_by_login(version: RulesVersion) -> ReplicatedState {
 fn a_claim_with_the_builders_node_id_and_lock_token_but_another_login_is_refused() {
     let state = begun_by_login(RulesVersion::LOGINS_AND_TIME);
     for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
-        let is_allowed = |login| state.keeps_one_builder(&proposal.claim_by("a").with_login(word(login)));
+        let is_allowed = |login| state.keeps_one_builder(First, &proposal.claim_by("a").with_login(word(login)));
         assert_eq!([is_allowed("first"), is_allowed("second")], [true, false], "another login continues the slot");
     }
-    assert!(!state.keeps_one_builder(&Proposal::Block(1).claim_by("b").with_login(word("first"))), "the id counts too");
-    assert!(state.keeps_one_builder(&Proposal::Block(1).claim_by("a")), "a replica without secrets knows no login");
+    assert!(!state.keeps_one_builder(First, &Proposal::Block(1).claim_by("b").with_login(word("first"))), "the id counts too");
+    assert!(state.keeps_one_builder(First, &Proposal::Block(1).claim_by("a")), "a replica without secrets knows no login");
 }
 
 #[test]
 fn before_rules_version_5_no_login_is_sent_or_stored() {
     let (version, claim) = (RulesVersion::VOTES, Proposal::Block(1).claim_by("a").with_login(word("second")));
-    assert!(matches!(RelayedRequest::hold(claim.clone(), version), RelayedRequest::Hold(_)));
-    assert!(matches!(submission::hold(claim.clone(), version).command, Command::Hold(_)));
-    assert!(begun_by_login(version).keeps_one_builder(&claim), "only the ids are compared");
+    assert!(matches!(RollupRequest::hold(claim.clone(), version).on(First), RelayedRequest::Hold(_)));
+    assert!(matches!(submission::hold(First, claim.clone(), version).command, Command::Hold(_)));
+    assert!(begun_by_login(version).keeps_one_builder(First, &claim), "only the ids are compared");
 }
 
 #[test]
@@ -121,7 +122,7 @@ fn a_new_block_claim_is_refused_once_the_slots_checkpoint_is_claimed() {
     for proposal in [Proposal::Block(0), Proposal::Block(1), Proposal::Checkpoint(0)] {
         assert!(propose(&mut state, &proposal.claim_by("a")));
     }
-    let refusal = |state: &ReplicatedState, index| state.builder_refusal(&Proposal::Block(index).claim_by("a"));
+    let refusal = |state: &ReplicatedState, index| state.builder_refusal(First, &Proposal::Block(index).claim_by("a"));
     assert_eq!(refusal(&state, 2), Some(BuilderRefusal::AfterCheckpoint), "a block after the checkpoint");
     assert_eq!(refusal(&state, 1), None, "a repeated insert is granted again");
     execute(&mut state, Proposal::Block(1).give_back_by("a"));
@@ -151,7 +152,7 @@ impl World {
     /// replace it.
     fn after_insert_of(&self, index: usize, node: &str) -> Vec<Self> {
         let Some(proposal) = self.wanted[index] else { return Vec::new() };
-        let silent = self.state.holders.token(&proposal.duty()).cloned();
+        let silent = self.state.first.holders.token(&proposal.duty()).cloned();
         let claims = [None, silent].map(|replaces| HoldRequest { replaces, ..proposal.claim_by(node) });
         let mut left = self.clone();
         left.wanted[index] = None;
@@ -199,7 +200,7 @@ fn no_interleaving_of_two_nodes_signs_a_block_beyond_the_slots_checkpoint() {
     let (mut seen, mut unvisited) = (BTreeSet::new(), vec![start]);
     while let Some(world) = unvisited.pop() {
         assert!(!world.is_slashable(), "the proposer is slashed for {:?}", world.signed);
-        if seen.insert((world.wanted, world.signed.clone(), checksummed::to_bytes(&world.state.holders))) {
+        if seen.insert((world.wanted, world.signed.clone(), checksummed::to_bytes(&world.state.first.holders))) {
             unvisited.extend([world.after_insert_of(0, "a"), world.after_insert_of(1, "b")].concat());
         }
     }

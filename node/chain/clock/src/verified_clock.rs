@@ -13,7 +13,7 @@
 
 use std::time::{Duration, Instant};
 
-use ollin_consensus::SigningLog;
+use ollin_consensus::{NextL1Block, SigningLog};
 use ollin_l1::HeadTime;
 use ollin_planted::{Fault, planted};
 use ollin_protocol::schedule::Schedule;
@@ -164,9 +164,10 @@ impl ClockReading {
     /// Sets the horizon of `log` to the slot of the next L1 block, or clears it if the time is unknown. No other code admits
     /// claims based on a clock.
     pub fn set_horizon(&self, log: &SigningLog, schedule: &Schedule) {
-        match self.time.and_then(|time| schedule.slot_of_next_block(time.as_secs())) {
-            Some(latest) if self.undisputed_time().is_some() => log.set_slot_horizon(latest),
-            Some(latest) => log.set_slot_horizon_for_claims_only(latest),
+        let time = self.time.map(|time| time.as_secs().saturating_add(schedule.ethereum_slot_duration));
+        match time.and_then(|time| Some(NextL1Block { slot: schedule.slot_at(time)?, time })) {
+            Some(next_block) if self.undisputed_time().is_some() => log.set_slot_horizon(next_block),
+            Some(next_block) => log.set_slot_horizon_for_claims_only(next_block),
             None => log.forget_slot_horizon(),
         }
     }

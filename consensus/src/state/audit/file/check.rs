@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use alloy_primitives::Address;
 use ollin_guard::Duty;
 use ollin_protocol::units::SigningRoot;
 
-use super::super::{AuditEvent, AuditHead, AuditPage, AuditRecord};
+use super::super::{AuditEvent, AuditHead, AuditPage, AuditRecord, RollupEvent};
 use super::{FORMAT, Header, RecordLine, VERSION};
 
 /// A running check of one replica's audit files. Add the files (segments) oldest first.
@@ -17,7 +18,8 @@ pub struct AuditCheck {
     head: AuditHead,
     records: u64,
     gaps: Vec<AuditGap>,
-    bound: BTreeMap<Duty, SigningRoot>,
+    /// The root of each duty, by its rollup. The records of the first rollup name no address.
+    bound: BTreeMap<(Option<Address>, Duty), SigningRoot>,
     /// The chain's hash after each record, by record number. It is used to compare the audit trails of two replicas.
     hashes: BTreeMap<u64, [u8; 32]>,
     torn: bool,
@@ -165,10 +167,13 @@ impl AuditCheck {
         }
         self.records += 1;
         self.hashes.insert(number, self.head.hash);
-        if let AuditEvent::Duties { slot, kind, attesters, root } = &record.event {
+        let rollup = if let AuditEvent::OnRollup { rollup, .. } = record.event { Some(rollup) } else { None };
+        if let AuditEvent::Duties { slot, kind, attesters, root }
+        | AuditEvent::OnRollup { event: RollupEvent::Duties { slot, kind, attesters, root }, .. } = &record.event
+        {
             for attester in attesters {
                 let duty = Duty { slot: *slot, kind: *kind, attester: *attester };
-                let first = *self.bound.entry(duty).or_insert(*root);
+                let first = *self.bound.entry((rollup, duty)).or_insert(*root);
                 if first != *root {
                     return Err(AuditFault::TwoRoots { number, duty, first, second: *root });
                 }

@@ -3,7 +3,7 @@ use ollin_guard::{Binding, Claim, Duty, DutyKind, Guard, GuardCommand, Sighting,
 use ollin_protocol::units::{L1BlockNumber, SigningRoot, Slot};
 
 use super::*;
-use crate::state::audit::{AuditEvent, AuditTrail, MAX_RECORDS};
+use crate::state::audit::{AuditEvent, AuditTrail, MAX_RECORDS, RollupEvent};
 
 const ALICE: Address = Address::repeat_byte(0xa1);
 const BOB: Address = Address::repeat_byte(0xb0);
@@ -230,4 +230,29 @@ fn the_audit_trail_keeps_only_its_newest_records_and_the_hash_before_them() {
         check.add_segment(&segment(&live, from)).unwrap();
     }
     assert_eq!((check.summary().head, check.summary().gaps), (trail.head(), vec![]));
+}
+
+#[test]
+fn audit_verification_allows_one_root_for_a_duty_on_each_rollup() {
+    let mut trail = worked();
+    let mut bind = |rollup, byte| {
+        let event =
+            RollupEvent::Duties { slot: Slot::new(6), kind: DutyKind::Attestation, attesters: vec![ALICE], root: root(byte) };
+        trail.push(AuditEvent::OnRollup { rollup: Address::repeat_byte(rollup), event }, 9);
+        checked(&[&segment(&trail, 0)])
+    };
+    assert_eq!([bind(1, 7).unwrap().duties, bind(2, 8).unwrap().duties], [5, 6]);
+    assert!(matches!(bind(1, 8), Err(AuditFault::TwoRoots { .. })));
+}
+
+#[test]
+fn a_batch_of_attesters_takes_one_audit_record() {
+    let (new, slot) = ([1, 2].map(Address::repeat_byte), Slot::new(9));
+    let add = GuardCommand::AddAttesters { attesters: new.into(), usage: Usage::DropIn, floor: slot };
+    let release = GuardCommand::ReleaseAttesters { attesters: new.into(), last_slot: slot };
+    let trail = applied(&[set_up(), vec![add, release.clone(), release]].concat());
+    let events: Vec<_> = trail.page(2).records.into_iter().map(|record| record.event).collect();
+    let added = AuditEvent::AddedBatch { attesters: new.into(), floor: slot };
+    assert_eq!(events, [added, AuditEvent::ReleasedBatch { attesters: new.into(), last_slot: slot }]);
+    assert_eq!(checked(&[&segment(&trail, 0)]).unwrap().head, trail.head());
 }

@@ -10,7 +10,8 @@ use super::{duty, execute, hold, open, record, word};
 use crate::primitives::checksummed;
 use crate::state::command::Command;
 use crate::state::holder::{HoldRequest, HolderToken};
-use crate::state::{Family, ReplicatedState};
+use crate::state::rollup_state::RollupKey::First;
+use crate::state::{Family, ReplicatedState, RollupState};
 
 const SLOT: u64 = 9;
 /// The lock tokens of the three claims (SQL inserts) in the model. Each of the two official nodes makes one claim, and the third
@@ -57,7 +58,7 @@ impl World {
     fn deliveries(&self, number: usize) -> Vec<Self> {
         let Insert { hash, replaces, progress } = self.inserts[number].clone();
         let mut unanswered = self.clone();
-        let is_granted = unanswered.state.hold(&HoldRequest { replaces, ..hold(SLOT, hash, TOKENS[number]) }, 0).is_ok();
+        let is_granted = unanswered.state.hold(First, &HoldRequest { replaces, ..hold(SLOT, hash, TOKENS[number]) }, 0).is_ok();
         let applied = |command| vec![self.after(|world| drop(execute(&mut world.state, command)))];
         let mut next = match progress {
             Progress::Asked if is_granted => [Progress::Signed, Progress::Failed]
@@ -81,9 +82,13 @@ impl World {
         let told = self.inserts.iter().filter(|insert| insert.progress != Progress::Asked);
         assert!(told.map(|insert| insert.hash).collect::<BTreeSet<_>>().len() <= 1, "two hashes were signed");
         let (state, duty) = (&mut self.state, duty(SLOT));
-        let hash = state.guard.bound(&duty).map_or(1, |bound| bound.root.get()[0]);
-        let rescue = HoldRequest { replaces: state.holders.token(&duty).cloned(), ..hold(SLOT, hash, "z") };
-        assert_ne!(state.hold(&rescue, 0).is_ok(), state.signatures.of(&duty).is_some(), "a duty is signed or can be taken over");
+        let hash = state.first.guard.bound(&duty).map_or(1, |bound| bound.root.get()[0]);
+        let rescue = HoldRequest { replaces: state.first.holders.token(&duty).cloned(), ..hold(SLOT, hash, "z") };
+        assert_ne!(
+            state.hold(First, &rescue, 0).is_ok(),
+            state.first.signatures.of(&duty).is_some(),
+            "a duty is signed or can be taken over"
+        );
     }
 }
 
@@ -91,7 +96,7 @@ impl World {
 fn lost_or_repeated_drop_in_requests_never_cause_double_signing_or_a_stuck_duty() {
     let (mut seen, mut open) = (BTreeSet::new(), vec![World { state: open(Family::V5), inserts: Vec::new() }]);
     while let Some(world) = open.pop() {
-        let ReplicatedState { holders, signatures, guard, .. } = &world.state;
+        let RollupState { holders, signatures, guard, .. } = &world.state.first;
         if seen.insert((world.inserts.clone(), checksummed::to_bytes(&(holders, signatures, guard.encode())))) {
             open.extend(world.successors());
             world.check();

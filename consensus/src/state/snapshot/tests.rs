@@ -1,0 +1,75 @@
+use alloy_primitives::Address;
+use ollin_fuzz::Fuzz;
+use ollin_guard::limit::MAX_KNOWN_ATTESTERS;
+use ollin_guard::{GuardCommand, Usage};
+use ollin_link::MAX_SNAPSHOT_BYTES;
+use ollin_protocol::units::Slot;
+use sha2::{Digest, Sha256};
+
+use super::*;
+use crate::fuzz::{log, state_after, with_checksum};
+use crate::log::signature::tests::ATTESTER;
+use crate::state::add_rollup::MAX_ROLLUPS;
+use crate::state::all_rollups::tests::{LATER, two_rollups};
+use crate::state::command::Command;
+use crate::state::drop_in::tests::{execute, hold, word};
+
+/// The hash of the snapshots after each entry of the sample log up to rules version 5, as the last release of that version wrote
+/// them. Each snapshot contains the log's chain hash, so this covers the encoding of the entries too.
+const RELEASED_SNAPSHOTS: &str = "0b4c260187f4bc4efc963923e9565fafabacee01a50f4952c4b14f81531e8b76";
+
+#[test]
+fn snapshots_of_rules_versions_1_to_5_keep_their_bytes_and_upgrade() {
+    let (entries, mut hash) = (log(), Sha256::new());
+    let states = (0..).map(|count| (count, state_after(&entries[..count])));
+    for (count, state) in states.take_while(|(_, state)| state.rules < RulesVersion::ROLLUPS) {
+        hash.update(state.encode());
+        let mut restored = ReplicatedState::decode(&state.encode()).unwrap();
+        entries[count..].iter().for_each(|entry| drop(restored.apply(entry, None).unwrap()));
+        assert_eq!(ReplicatedState::decode(&restored.encode()).unwrap(), state_after(&entries));
+    }
+    assert_eq!(hex::encode(hash.finalize()), RELEASED_SNAPSHOTS);
+}
+
+#[test]
+fn a_snapshot_whose_rollups_contradict_each_other_is_refused() {
+    let changes: [fn(&mut ReplicatedState); 5] = [
+        |state| state.later.push(state.first.clone()),
+        |state| state.later.push(RollupState::default()),
+        |state| state.first.parameters = None,
+        |state| state.family = Some(Family::V4),
+        |state| drop(state.first.guard.apply(&GuardCommand::ReleaseAttester { attester: ATTESTER, last_slot: Slot::new(9) })),
+    ];
+    for change in changes {
+        let mut state = two_rollups();
+        change(&mut state);
+        assert!(matches!(ReplicatedState::decode(&state.encode()), Err(StateBytesError::Rollups)));
+    }
+}
+
+#[test]
+fn the_most_attesters_on_the_most_rollups_leave_a_third_of_a_snapshot_frame_for_duties() {
+    const SAMPLE: usize = 256;
+    let (mut state, slot) = (two_rollups(), Slot::new(u32::MAX.into()));
+    let attesters: BTreeSet<_> = (0..SAMPLE).map(|number| Address::left_padding_from(&number.to_be_bytes())).collect();
+    execute(
+        &mut state,
+        Command::Guard(GuardCommand::AddAttesters { attesters: attesters.clone(), usage: Usage::DropIn, floor: slot }),
+    );
+    execute(&mut state, Command::Guard(GuardCommand::ReleaseAttesters { attesters, last_slot: slot }));
+    let sample_bytes = checksummed::to_bytes(&SerializedRollup::of(state.rollup(LATER))).len();
+    let bytes = sample_bytes * (MAX_KNOWN_ATTESTERS / SAMPLE) * MAX_ROLLUPS;
+    assert!(bytes <= MAX_SNAPSHOT_BYTES / 3 * 2, "{bytes} bytes");
+}
+
+#[test]
+fn a_fuzzed_snapshot_with_several_rollups_is_refused_or_can_be_closed() {
+    let mut state = two_rollups();
+    state.hold(LATER, &hold(20, 1, "a").with_login(word("login")), 0).unwrap();
+    let body = state.encode().split_off(with_checksum(&[]).len());
+    Fuzz::new("rollups").seeds([body]).run(|body| {
+        let Ok(mut state) = ReplicatedState::decode(&with_checksum(body)) else { return };
+        execute(&mut state, Command::Close { slot: Slot::new(5), settles: Vec::new() });
+        assert!(state.later.iter().all(|rollup| rollup.guard.closed() >= rollup.guard.highest_slot()));
+    });
+}
