@@ -66,6 +66,9 @@ pub struct NodeConfig {
     /// True if the replica was started without `--sequencer`. Official nodes then build the blocks, and this replica only runs
     /// the signing log, the keystore and the ports for those nodes.
     pub signs_only: bool,
+    /// True if the operator has declared this cluster the only signer for the keys of its official nodes. The leader then admits
+    /// new keys and rollups by itself (rule R30).
+    pub auto_admit: bool,
     /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.
     pub ports: Option<ollin_drop_in::PortsConfig>,
     pub log: LogConfig,
@@ -167,6 +170,11 @@ impl NodeConfig {
                 "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
             );
         }
+        let auto_admit = reader.optional("auto_admit", parse::switch).unwrap_or_default();
+        if auto_admit && modules.sequencer {
+            let rule = ExpectedValue::rule("false with --sequencer, because it binds keys to official nodes permanently");
+            reader.refuse("auto_admit", rule.remedy("unset it, and add keys with `ollin attester add`"));
+        }
         let external_ip = reader.if_valid("p2p.ip", parse::external_ip);
         let p2p = P2pConfig::read(&mut reader, &mut notes, data_directory.as_deref(), modules.sequencer && !is_witness);
         let network = network::review(&layers, &mut reader, modules);
@@ -202,6 +210,7 @@ impl NodeConfig {
             data_directory,
             keystore_path,
             signs_only: !modules.sequencer,
+            auto_admit,
             ports,
             log,
             rpc,

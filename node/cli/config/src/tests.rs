@@ -453,6 +453,14 @@ fn a_replica_that_only_signs_runs_on_mainnet_without_keys_and_blobs() {
 }
 
 #[test]
+fn automatic_admission_is_off_by_default_and_refused_for_a_sequencer() {
+    let on = [("OLLIN_AUTO_ADMIT", "true")];
+    assert!(signing_only(&on).unwrap().auto_admit && !signing_only(&[]).unwrap().auto_admit);
+    let refused = NodeConfig::load(&request(), &with(&on)).unwrap_err();
+    assert!(refused.to_string().contains("false with --sequencer"), "{refused}");
+}
+
+#[test]
 fn invalid_network_and_port_settings_of_a_signing_only_replica_are_rejected() {
     let database = ("OLLIN_DATABASE_PORT", "5432");
     for (change, fault) in [

@@ -10,6 +10,8 @@ use clap::{Args, ValueEnum};
 use rustls::pki_types::ServerName;
 use url::Url;
 
+use crate::settings::AUTO_ADMIT;
+
 /// The port on which replicas reach each other, unless a host names another one.
 pub(crate) const DEFAULT_CLUSTER_PORT: u16 = 7000;
 /// The smallest cluster that survives the loss of a host.
@@ -46,6 +48,10 @@ pub struct InitArgs {
     /// An extra host name or IP address by which official nodes reach the replicas without a companion. Repeatable
     #[arg(long = "port-name", value_name = "NAME", value_parser = parse_host_name)]
     pub(crate) port_names: Vec<String>,
+    /// Declare that nothing else signs with the official nodes' keys, so that the cluster admits new keys and rollups by itself.
+    /// Leave it out while some keys still sign elsewhere
+    #[arg(long)]
+    pub(crate) only_signer: bool,
     /// Another setting for all replicas, such as OLLIN_TIMER_PROFILE=multi-region. Repeatable
     #[arg(long = "set", value_name = "VARIABLE=VALUE", value_parser = parse_setting)]
     pub(crate) settings: Vec<(String, String)>,
@@ -102,6 +108,14 @@ impl InitArgs {
         ensure!(
             self.usage == ClusterUse::Signing || (self.nodes.is_empty() && self.port_names.is_empty()),
             "--nodes and --port-name are for official nodes: leave them out, or give --use signing"
+        );
+        ensure!(
+            self.usage == ClusterUse::Signing || !self.only_signer,
+            "--only-signer is for official nodes: leave it out, or give --use signing"
+        );
+        ensure!(
+            self.settings.iter().all(|(variable, _)| variable != AUTO_ADMIT),
+            "--set names {AUTO_ADMIT}: give --only-signer instead, if nothing else signs with the official nodes' keys"
         );
         Ok(())
     }

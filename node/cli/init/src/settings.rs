@@ -8,6 +8,7 @@ use crate::folders::COMPOSE_FILE;
 
 pub(crate) const DATABASE_PORT: u16 = 5432;
 pub(crate) const SIGNER_PORT: u16 = 9000;
+pub(crate) const AUTO_ADMIT: &str = "OLLIN_AUTO_ADMIT";
 /// The variables that only the Compose file reads.
 pub(crate) const COMPOSE_VARIABLES: [&str; 4] = ["OLLIN_IMAGE", "OLLIN_MEMORY", "OLLIN_CPUS", "OLLIN_CLUSTER_PORT"];
 /// The variables that `--set` may not name, because the other files and the printed commands rely on them.
@@ -52,6 +53,9 @@ pub(crate) fn of_host(arguments: &InitArgs, shared: &SharedValues, id: u64, host
             Some(_) => set("OLLIN_SIGNER_PORT", &SIGNER_PORT),
             None => set(if arguments.systemd { "KEY_STORE_DIRECTORY" } else { "OLLIN_CONTAINER_KEYSTORE" }, &""),
         }
+    }
+    if arguments.only_signer {
+        set(AUTO_ADMIT, &true);
     }
     add_operator_settings(&mut variables, arguments)?;
     let all_interfaces = if host.is_ipv6() { "::" } else { "0.0.0.0" };

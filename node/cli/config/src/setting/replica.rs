@@ -29,7 +29,15 @@ pub(crate) static SETTINGS: SettingsTable = &[
     text("failpoints", "OLLIN_FAILPOINTS", "The folder of armed failpoints.").only_in_test_builds(),
     text("planted", "OLLIN_PLANTED", "The name of a rule that is broken on purpose.").only_in_test_builds(),
     text("next_rules", "OLLIN_NEXT_RULES", "Supports the next version of the rules.").switch().only_in_test_builds(),
-    text("keystore.path", "KEY_STORE_DIRECTORY", "A keystore file, or a folder of them. It is optional without `--sequencer`.")
+    text(
+        "auto_admit",
+        "OLLIN_AUTO_ADMIT",
+        "Declares that this cluster is the only signer for the keys of its official nodes. The leader then admits new keys and the \
+         network's next rollup by itself. Give all replicas the same value. It cannot be used with `--sequencer`.",
+    )
+    .switch()
+    .default("false"),
+    text("keystore.path", "KEY_STORE_DIRECTORY", "A keystore file, or a folder of them. Without `--sequencer`, it is optional, and is read again when it changes.")
         .flag("key-store-directory"),
     text(
         "log.level",
