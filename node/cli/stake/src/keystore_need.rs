@@ -26,8 +26,8 @@ impl KeystoreNeed {
         };
         let (attesters, left_out) = match self {
             Self::Publishers => return Err(error),
-            // A keystore that is loaded for signing leaves its publishers unopened.
-            Self::Attesters => (load(KeystorePurpose::Signing)?, "the keystore's publishers"),
+            // A keystore that is loaded for signing skips the publishers that cannot be opened.
+            Self::Attesters => (load(KeystorePurpose::Signing)?, "the keystore's publishers that cannot be read"),
             Self::Nothing => (Vec::new(), "the keystore"),
         };
         errln!("warning: going on without {left_out}: {}", secret::hide_arguments(&error.to_string()));

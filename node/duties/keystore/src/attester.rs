@@ -11,7 +11,7 @@ pub struct AttesterEntry {
     pub coinbase: Address,
     /// The Aztec address that receives fees on L2.
     pub fee_recipient: Fr,
-    /// The accounts that may pay for the attester's L1 transactions, in order of preference. The list is empty only if the
+    /// The accounts that may pay for the attester's L1 transactions, in order of preference. The list can be empty only if the
     /// keystore was loaded for a replica that only signs.
     pub publishers: Vec<Address>,
 }

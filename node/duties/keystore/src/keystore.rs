@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -15,14 +16,16 @@ use ollin_planted::{Fault, planted};
 use ollin_protocol::payload::DutyPayload;
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use crate::attester::AttesterEntry;
 use crate::failed_signatures::FailedSignatures;
 use crate::fault::KeystoreError;
 use crate::file::{self, KeystorePurpose, UnboundKeystore};
 use crate::key::{Key, LocalKeyError};
+use crate::key_set::KeySet;
 use crate::outlet::{AttemptIdentity, OutletContext, OutletError, OutletRecord, OutletWriter};
+use crate::reload::ReloadStatus;
 use crate::remote::{self, RemoteError, RemoteSignRequest, RemoteSigner};
 use crate::signer::Signer;
 use crate::transaction::{
@@ -37,8 +40,9 @@ const SIGNATURES_PER_THREAD_MIN: usize = 16;
 /// The attester and publisher keys of one replica. Every signing method requires a grant from the signing log.
 #[derive(Debug)]
 pub struct Keystore {
-    pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
-    pub(crate) publishers: BTreeMap<Address, Key>,
+    /// The current keys. The lock is held only to copy or replace the pointer, so a reload never delays a signature.
+    pub(crate) keys: RwLock<Arc<KeySet>>,
+    pub(crate) reload_status: Mutex<ReloadStatus>,
     /// The HTTP client for remote signers, created on first use.
     pub(crate) client: OnceLock<reqwest::Client>,
     /// The attesters whose remote signer failed its latest health check, each with the number of consecutive failures and the
@@ -122,8 +126,8 @@ impl UnboundKeystore {
         let context = OutletContext { replica, chain_id, rollup };
         let outlets = OutletWriter { context, record };
         Keystore {
-            attesters: self.attesters,
-            publishers: self.publishers,
+            reload_status: Mutex::new(ReloadStatus { is_exposed: self.is_exposed(), ..ReloadStatus::default() }),
+            keys: RwLock::new(Arc::new(self.keys)),
             client: OnceLock::new(),
             unreachable: Mutex::default(),
             failed: FailedSignatures::default(),
@@ -154,28 +158,42 @@ impl Keystore {
         UnboundKeystore::default()
     }
 
-    /// Returns all attesters, ordered by address.
-    pub fn attesters(&self) -> impl Iterator<Item = &AttesterEntry> {
-        self.attesters.values().map(|(entry, _)| entry)
+    /// Returns the current keys. A later reload does not change the returned set.
+    pub(crate) fn keys(&self) -> Arc<KeySet> {
+        Arc::clone(&self.keys.read())
     }
 
-    pub fn attester(&self, address: &Address) -> Option<&AttesterEntry> {
-        self.attesters.get(address).map(|(entry, _)| entry)
+    /// Returns all attesters, ordered by address. An entry is copied only when the iterator reaches it.
+    pub fn attesters(&self) -> impl Iterator<Item = AttesterEntry> + use<> {
+        let (keys, mut start) = (self.keys(), Bound::<Address>::Unbounded);
+        std::iter::from_fn(move || {
+            let (address, (entry, _)) = keys.attesters.range((start, Bound::Unbounded)).next()?;
+            start = Bound::Excluded(*address);
+            Some(entry.clone())
+        })
+    }
+
+    pub fn attester(&self, address: &Address) -> Option<AttesterEntry> {
+        self.keys().attesters.get(address).map(|(entry, _)| entry.clone())
     }
 
     /// Checks whether the keystore has a local key or a remote signer for this attester.
     pub fn holds(&self, address: &Address) -> bool {
-        self.attesters.contains_key(address)
+        self.keys().attesters.contains_key(address)
     }
 
     /// Returns the accounts that may pay for this attester's L1 transactions, in order of preference.
-    pub fn publishers_of(&self, attester: &Address) -> &[Address] {
-        self.attester(attester).map_or(&[], |entry| &entry.publishers)
+    pub fn publishers_of(&self, attester: &Address) -> Vec<Address> {
+        self.attester(attester).map(|entry| entry.publishers).unwrap_or_default()
     }
 
     /// Returns the addresses of all publishers, in ascending order.
     pub fn publishers(&self) -> Vec<Address> {
-        self.publishers.keys().copied().collect()
+        self.keys().publishers.keys().copied().collect()
+    }
+
+    pub fn reload_status(&self) -> ReloadStatus {
+        self.reload_status.lock().clone()
     }
 
     /// Signs a granted duty. It recomputes the root from the payload, signs, verifies the signer's address, and writes a line to
@@ -204,7 +222,7 @@ impl Keystore {
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<SignedDuty, SignError> {
-        match self.signer(grant.duty().attester)? {
+        match signer(&self.keys(), grant.duty().attester)? {
             Signer::Deterministic(key) => self.sign_locally(key, &grant),
             Signer::Varying(remote) => self.sign_remotely(remote, &grant, typed_data, deadline).await,
         }
@@ -223,7 +241,7 @@ impl Keystore {
         let TargetRollup { chain_id, rollup } = self.target_rollup();
         let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = non_duty_grant.message();
         let root = message.root(chain_id, rollup);
-        match self.signer(non_duty_grant.attester())? {
+        match signer(&self.keys(), non_duty_grant.attester())? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
             Signer::Varying(remote) => {
                 let signed = remote.sign_non_duty(
@@ -250,9 +268,10 @@ impl Keystore {
     /// during local signing, which takes about 0.1 ms of one core for each signature.
     pub async fn sign_all(&self, grants: Vec<Grant>, deadline: Instant) -> Vec<Result<SignedDuty, SignError>> {
         let duties: Vec<Duty> = grants.iter().map(|grant| *grant.duty()).collect();
+        let keys = self.keys();
         let (mut answers, mut here, mut there) = (Vec::new(), Vec::new(), Vec::new());
         for (place, grant) in grants.into_iter().enumerate() {
-            match self.signer(grant.duty().attester) {
+            match signer(&keys, grant.duty().attester) {
                 Ok(Signer::Deterministic(key)) => here.push((place, grant, key)),
                 Ok(Signer::Varying(remote)) => there.push((place, grant, remote)),
                 Err(error) => answers.push((place, Err(error))),
@@ -290,10 +309,6 @@ impl Keystore {
             }
             answers
         })
-    }
-
-    fn signer(&self, address: Address) -> Result<&Signer, SignError> {
-        self.attesters.get(&address).map(|(_, signer)| signer).ok_or(SignError::NoKey { address })
     }
 
     /// Signs a grant with a local key. If the log already holds a signature that another replica obtained from a remote signer,
@@ -403,7 +418,8 @@ impl Keystore {
 
     fn sign_transaction(&self, attempt: &RecordedAttempt, unsigned: UnsignedTransaction) -> Result<SignedTransaction, SignError> {
         let request = &attempt.request;
-        let key = self.publishers.get(&request.publisher).ok_or(SignError::NoKey { address: request.publisher })?;
+        let keys = self.keys();
+        let key = keys.publishers.get(&request.publisher).ok_or(SignError::NoKey { address: request.publisher })?;
         let signature = key.sign(&unsigned.root()).map_err(|error| local_sign_error(key, &error))?;
         let signed = unsigned.signed(&signature, attempt);
         let place = AttemptIdentity {
@@ -421,6 +437,10 @@ impl Keystore {
     fn target_rollup(&self) -> TargetRollup {
         TargetRollup { chain_id: self.outlets.context.chain_id, rollup: self.outlets.context.rollup }
     }
+}
+
+fn signer(keys: &KeySet, address: Address) -> Result<&Signer, SignError> {
+    keys.attesters.get(&address).map(|(_, signer)| signer).ok_or(SignError::NoKey { address })
 }
 
 fn local_sign_error(key: &Key, error: &LocalKeyError) -> SignError {

@@ -21,7 +21,7 @@
 //! - The line in the outlet record is written before a signature or transaction is returned.
 //! - No key, password or mnemonic appears in an error, a log line or `Debug` output.
 //!
-//! Other crates decide what to sign, and send the result.
+//! A [`KeystoreReloader`] replaces the keys when their files change. Other crates decide what to sign, and send the result.
 //!
 //! Sources: npm @aztec/node-keystore 4.1.2, `src/{schemas,loader,keystore_manager,signer}.ts`.
 
@@ -33,8 +33,10 @@ mod file;
 mod fuzz;
 mod json;
 mod key;
+mod key_set;
 mod keystore;
 mod outlet;
+mod reload;
 mod remote;
 mod signer;
 mod signer_health;
@@ -43,7 +45,8 @@ mod typed_data;
 
 pub use attester::AttesterEntry;
 pub use fault::{KeystoreError, KeystoreFault};
-pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore};
+pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode, UnboundKeystore, attester_addresses};
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
+pub use reload::{KeystoreReloader, ReloadStatus};
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

@@ -3,6 +3,7 @@
 //! Source: npm @aztec/node-keystore 4.1.2, `src/signer.ts`; npm @aztec/validator-client 4.1.2,
 //! `src/key_store/web3signer_key_store.ts`.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -134,7 +135,7 @@ impl RemoteSigner {
 
 /// Requests the list of accounts that a remote signer holds. Returns `None` if the list is too large, or if the signer withholds
 /// it but takes requests to sign.
-pub(crate) async fn accounts(client: &Client, url: &Url) -> Result<Option<Vec<Address>>, RemoteError> {
+pub(crate) async fn accounts(client: &Client, url: &Url) -> Result<Option<BTreeSet<Address>>, RemoteError> {
     match call_without_parameters(client, url, "eth_accounts").await {
         Ok(accounts) => Ok(Some(accounts)),
         Err(RemoteError::TooLarge { .. }) => Ok(None),

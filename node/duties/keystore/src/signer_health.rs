@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::Address;
 use futures::future::join_all;
 
+use crate::key_set::KeySet;
 use crate::keystore::Keystore;
 use crate::outlet::OutletRecord;
 use crate::remote::{self, RemoteError, RemoteSigner};
@@ -20,9 +21,12 @@ impl Keystore {
         if let Some(record) = &self.outlets.record {
             record.retry_if_failed();
         }
-        let remotes: Vec<&RemoteSigner> = self.remote_signers().collect();
+        let keys = self.keys();
+        let remotes: Vec<&RemoteSigner> = keys.remote_signers().collect();
         let urls: BTreeSet<_> = remotes.iter().map(|remote| &remote.url).collect();
         if urls.is_empty() {
+            // A reload may have removed the last remote signer.
+            self.unreachable.lock().clear();
             return;
         }
         let client = self.client.get_or_init(remote::client);
@@ -53,7 +57,9 @@ impl Keystore {
         }
         self.unreachable.lock().get(attester).filter(|(looks, _)| *looks > 1).map(|(_, reason)| reason.clone())
     }
+}
 
+impl KeySet {
     fn remote_signers(&self) -> impl Iterator<Item = &RemoteSigner> {
         self.attesters.values().filter_map(|(_, signer)| match signer {
             Signer::Deterministic(_) => None,

@@ -1,13 +1,13 @@
 //! Parsing of the account entries in a keystore file, and their resolution to keys or remote signers.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::bls::BlsSource;
-use super::diagnostics::LoadDiagnostics;
+use super::diagnostics::{LoadDiagnostics, LoadMode};
 use super::mnemonic::MnemonicAccount;
 use super::value;
 use super::{json_files, v3};
@@ -140,7 +140,7 @@ fn read_remote(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics
     };
     let address = reading.ok_or_record(value::address(&place_of_address, address))?;
     let remote = AccountEntry::Remote { address, url: Some(url?) };
-    let account = client_certificate_fault(place, json).map_or(remote, AccountEntry::Unsupported);
+    let account = client_certificate_fault(place, json, reading.mode).map_or(remote, AccountEntry::Unsupported);
     Some(LocatedAccount { place: place.clone(), bls: None, account })
 }
 
@@ -151,12 +151,15 @@ pub(super) fn read_signer(place: &FieldLocation, json: &Json, reading: &mut Load
         return reading.ok_or_record(value::signer_url(place, json));
     }
     super::document::reject_unknown_fields(place, json, &["remoteSignerUrl", "certPath", "certPass"], reading);
-    reading.faults.extend(client_certificate_fault(place, json));
+    reading.faults.extend(client_certificate_fault(place, json, reading.mode));
     member_url(place, json, reading)
 }
 
 /// Returns a fault if the settings of a remote signer name a client certificate.
-fn client_certificate_fault(place: &FieldLocation, json: &Json) -> Option<KeystoreFault> {
+fn client_certificate_fault(place: &FieldLocation, json: &Json, mode: LoadMode) -> Option<KeystoreFault> {
+    if mode == LoadMode::Addresses {
+        return None;
+    }
     let name = ["certPath", "certPass"].into_iter().find(|name| json.member(name).is_some())?;
     let remedy = "client certificates are not supported: let the signer accept only this host, or use a proxy that presents the certificate";
     Some(place.key(name).fault("is set", "a signer that asks for no certificate", remedy))
@@ -206,6 +209,22 @@ impl LocatedAccount {
         self
     }
 
+    /// Returns the addresses of the entry's accounts. It opens only the keys whose address is not stated.
+    pub(super) fn addresses(self, reading: &mut LoadDiagnostics) -> Vec<Address> {
+        match &self.account {
+            AccountEntry::Remote { address, .. } => vec![*address],
+            AccountEntry::File { path, password } => {
+                let files = key_files(&self.place, path, reading);
+                let mut decrypted =
+                    |file: &Path| decrypt_key_files(&self.place, file, password, reading).first().map(Key::address);
+                files.iter().filter_map(|file| v3::stated_address(file).or_else(|| decrypted(file))).collect()
+            }
+            AccountEntry::Key(_) | AccountEntry::Mnemonic(_) | AccountEntry::Unsupported(_) => {
+                self.resolve(reading).iter().map(|account| account.signer.address()).collect()
+            }
+        }
+    }
+
     /// Resolves the entry to its signers, decrypting key files and deriving keys from a mnemonic as needed.
     pub(super) fn resolve(self, reading: &mut LoadDiagnostics) -> Vec<LocatedSigner> {
         let Self { place, account, bls } = self;
@@ -232,7 +251,22 @@ impl LocatedAccount {
 }
 
 /// Decrypts a JSON V3 file, or every `*.json` file in a directory, using the same password for each.
-fn decrypt_key_files(place: &FieldLocation, path: &std::path::Path, password: &str, reading: &mut LoadDiagnostics) -> Vec<Key> {
+fn decrypt_key_files(place: &FieldLocation, path: &Path, password: &str, reading: &mut LoadDiagnostics) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for file in key_files(place, path, reading) {
+        // Trying a wrong password on a thousand files would delay the reload of the corrected keystore by many minutes.
+        if reading.mode == LoadMode::Reload && !reading.faults.is_empty() {
+            break;
+        }
+        let opened = v3::decrypt(place, &file, password, reading);
+        keys.extend(reading.ok_or_record(opened));
+    }
+    keys
+}
+
+/// Returns the key file at `path`, or the `*.json` files in the directory at `path`.
+fn key_files(place: &FieldLocation, path: &Path, reading: &mut LoadDiagnostics) -> Vec<PathBuf> {
+    reading.stamps.add(path);
     let unreadable = |error: std::io::Error| {
         place.key("path").fault(value::describe_unreadable(path, &error), "a JSON V3 key file", "check path and owner")
     };
@@ -253,10 +287,5 @@ fn decrypt_key_files(place: &FieldLocation, path: &std::path::Path, password: &s
             "",
         ));
     }
-    let mut keys = Vec::new();
-    for file in files {
-        let opened = v3::decrypt(place, &file, password, reading);
-        keys.extend(reading.ok_or_record(opened));
-    }
-    keys
+    files
 }

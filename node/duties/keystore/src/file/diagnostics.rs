@@ -6,18 +6,40 @@ use std::path::Path;
 
 use nix::unistd::{Group, Uid, User};
 
-use super::{KeystoreWarning, KeystoreWarningCode};
-use crate::fault::{FieldLocation, KeystoreFault};
+use super::{FileStamps, KeyCache, KeystoreWarning, KeystoreWarningCode};
+use crate::fault::{FieldLocation, KeystoreError, KeystoreFault};
 
-/// The faults and warnings found so far while loading keystore files.
+/// The faults and warnings found so far while loading keystore files, with the records that the next reload needs.
 #[derive(Debug, Default)]
-pub(super) struct LoadDiagnostics {
+pub(crate) struct LoadDiagnostics {
+    pub(super) mode: LoadMode,
     pub(super) faults: Vec<KeystoreFault>,
-    pub(super) warnings: Vec<KeystoreWarning>,
+    pub(crate) warnings: Vec<KeystoreWarning>,
     pub(super) notes: Vec<KeystoreWarning>,
+    pub(crate) stamps: FileStamps,
+    pub(crate) cache: KeyCache,
+}
+
+/// The occasion on which keystore files are read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum LoadMode {
+    #[default]
+    First,
+    Reload,
+    /// Only the attesters' addresses are wanted, so Ollin need not be able to use their signers.
+    Addresses,
 }
 
 impl LoadDiagnostics {
+    pub(crate) fn new(mode: LoadMode, cache: KeyCache) -> Self {
+        Self { mode, cache, ..Self::default() }
+    }
+
+    pub(super) fn require_no_fault(&mut self) -> Result<(), KeystoreError> {
+        let faults = std::mem::take(&mut self.faults);
+        if faults.is_empty() { Ok(()) } else { Err(KeystoreError::Invalid { faults }) }
+    }
+
     pub(super) fn fault(&mut self, fault: KeystoreFault) {
         self.faults.push(fault);
     }

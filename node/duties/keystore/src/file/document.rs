@@ -36,6 +36,8 @@ pub(super) struct KeystoreDocument {
     pub(super) validators: Vec<ValidatorEntry>,
     pub(super) has_prover: bool,
     pub(super) defaults: Defaults,
+    /// The accounts that may send ether to any publisher.
+    pub(super) funders: Vec<LocatedAccount>,
 }
 
 /// One entry of a keystore file's `validators` array.
@@ -47,6 +49,8 @@ pub(super) struct ValidatorEntry {
     /// default publishers pay, and without those the attesters pay themselves. An empty list is rejected.
     pub(super) publishers: Option<Vec<LocatedAccount>>,
     pub(super) fee_recipient: FeeRecipientField,
+    /// The accounts that may send ether to this validator's publishers.
+    pub(super) funders: Vec<LocatedAccount>,
 }
 
 /// The result of parsing a validator's `feeRecipient` field.
@@ -83,9 +87,8 @@ pub(super) fn read(
     if json.member("validators").is_none() && json.member("prover").is_none() {
         reading.fault(place.key("validators").fault("is missing", "at least one validator", "see the guide's keystore.json"));
     }
-    for name in ["slasher", "fundingAccount"] {
-        check_unused(place, json, name, reading);
-    }
+    check_slasher(place, json, reading);
+    let funders = read_funders(place, json, reading);
     check_prover(place, json, reading);
     let validators = match json.member("validators") {
         Some(Json::List(items)) => {
@@ -101,7 +104,14 @@ pub(super) fn read(
         None => Vec::new(),
     };
     let defaults = if version == 2 { read_defaults(place, json, signer, reading) } else { Defaults::default() };
-    Some(KeystoreDocument { place: place.clone(), version, validators, has_prover: json.member("prover").is_some(), defaults })
+    Some(KeystoreDocument {
+        place: place.clone(),
+        version,
+        validators,
+        has_prover: json.member("prover").is_some(),
+        defaults,
+        funders,
+    })
 }
 
 /// Records a fault for every member of the JSON object whose name is not in `names`.
@@ -162,7 +172,7 @@ fn read_validator(
     reject_unknown_fields(place, json, &VALIDATOR_FIELDS, reading);
     let own = self::signer(place, json, reading);
     let signed = |account: LocatedAccount| account.with_default_signer(own.as_ref().or(signer));
-    check_unused(place, json, "fundingAccount", reading);
+    let funders = read_funders(place, json, reading);
     let attester_place = place.key("attester");
     let attesters = match json.member("attester") {
         Some(Json::List(items)) if items.is_empty() => {
@@ -195,7 +205,7 @@ fn read_validator(
         }
         None => FeeRecipientField::Absent,
     };
-    Some(ValidatorEntry { place: place.clone(), attesters, coinbase, publishers, fee_recipient })
+    Some(ValidatorEntry { place: place.clone(), attesters, coinbase, publishers, fee_recipient, funders })
 }
 
 fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, reading: &mut LoadDiagnostics) -> Defaults {
@@ -224,13 +234,18 @@ fn read_defaults(place: &FieldLocation, json: &Json, signer: Option<&Url>, readi
     Defaults { publishers, coinbase, fee_recipient }
 }
 
-/// Validates the accounts in the field `name`, and warns that Ollin does not use that field. The official node also parses the
-/// field and then ignores it.
-fn check_unused(place: &FieldLocation, json: &Json, name: &str, reading: &mut LoadDiagnostics) {
-    let Some(json) = json.member(name) else { return };
-    let place = place.key(name);
+/// Parses the optional `fundingAccount` field of a keystore file or of a single validator.
+fn read_funders(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) -> Vec<LocatedAccount> {
+    let read = |json| account::read_all(&place.key("fundingAccount"), json, AccountRole::Other, reading);
+    json.member("fundingAccount").map(read).unwrap_or_default()
+}
+
+/// Validates the `slasher` field, and warns that it is unused. The official node also parses the field and then ignores it.
+fn check_slasher(place: &FieldLocation, json: &Json, reading: &mut LoadDiagnostics) {
+    let Some(json) = json.member("slasher") else { return };
+    let place = place.key("slasher");
     drop(account::read_all(&place, json, AccountRole::Other, reading));
-    reading.warn_unused(&place, "votes go out through the publisher, and nothing funds publishers");
+    reading.warn_unused(&place, "votes go out through the publisher");
 }
 
 /// Validates the `prover` field, which is an account or `{id, publisher}`, and warns that it is unused.

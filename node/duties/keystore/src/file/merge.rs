@@ -20,13 +20,13 @@ use crate::attester::AttesterEntry;
 use crate::fault::FieldLocation;
 use crate::json::Json;
 use crate::key::Key;
+use crate::key_set::KeySet;
 use crate::signer::Signer;
 
 /// The attesters, publishers and BLS keys of all keystore files together.
 #[derive(Default)]
 pub(super) struct ResolvedKeys {
-    pub(super) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
-    pub(super) publishers: BTreeMap<Address, Key>,
+    pub(super) keys: KeySet,
     pub(super) bls: BTreeMap<Address, BlsSource>,
     places: BTreeMap<Address, FieldLocation>,
 }
@@ -61,7 +61,11 @@ pub(super) fn default_signer(files: &[(FieldLocation, Json)], reading: &mut Load
 }
 
 /// Merges the parsed files and resolves every account to a key or a remote signer.
-pub(super) fn resolve(documents: Vec<KeystoreDocument>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> ResolvedKeys {
+pub(super) fn resolve(
+    mut documents: Vec<KeystoreDocument>,
+    purpose: KeystorePurpose,
+    reading: &mut LoadDiagnostics,
+) -> ResolvedKeys {
     check_versions(&documents, reading);
     let mut provers = documents.iter().filter(|document| document.has_prover);
     if let (Some(first), Some(second)) = (provers.next(), provers.next()) {
@@ -70,10 +74,15 @@ pub(super) fn resolve(documents: Vec<KeystoreDocument>, purpose: KeystorePurpose
     }
     let first = documents.first().map(|document| document.place.clone());
     let mut resolved = ResolvedKeys::default();
+    let funders = documents.iter_mut().flat_map(|document| std::mem::take(&mut document.funders)).collect();
     let (shared, validators) = merge_defaults(documents, purpose, reading);
     let is_empty = validators.is_empty();
     for validator in validators {
         resolved.add(validator, &shared, purpose, reading);
+    }
+    let publishers = Vec::from_iter(resolved.keys.publishers.keys().copied());
+    for funder in open_local_keys(funders, reading) {
+        resolved.keys.add_funder(funder, &publishers);
     }
     if let Some(place) = first.filter(|_| is_empty && reading.faults.is_empty()) {
         let remedy = "a replica without attesters has no duty";
@@ -114,13 +123,33 @@ fn merge_defaults(
     (shared, validators)
 }
 
-/// Opens the accounts that pay for L1 transactions, unless `purpose` has no use for them.
+/// Opens the accounts that pay for L1 transactions.
 fn resolve_publishers(accounts: Vec<LocatedAccount>, purpose: KeystorePurpose, reading: &mut LoadDiagnostics) -> Vec<Signer> {
     if purpose == KeystorePurpose::Signing {
-        return Vec::new();
+        return open_local_keys(accounts, reading).into_iter().map(Signer::Deterministic).collect();
     }
     let accounts = accounts.into_iter().flat_map(|account| account.resolve(reading)).collect();
     check_publishers(accounts, purpose, reading)
+}
+
+/// Opens accounts that only official nodes use. A node may hold such a key itself, so an account that cannot be opened on this
+/// host is skipped with a warning.
+fn open_local_keys(accounts: Vec<LocatedAccount>, reading: &mut LoadDiagnostics) -> Vec<Key> {
+    let (mut keys, mut skipped) = (Vec::new(), Vec::new());
+    for account in accounts {
+        let earlier_faults = reading.faults.len();
+        for LocatedSigner { place, signer, .. } in account.resolve(reading) {
+            match signer {
+                Signer::Deterministic(key) => keys.push(key),
+                Signer::Varying(_) => skipped.push(place.fault("has its key at a remote signer", "a key on this host", "")),
+            }
+        }
+        skipped.extend(reading.faults.drain(earlier_faults..));
+    }
+    for fault in skipped {
+        reading.warn(KeystoreWarningCode::Publisher, format!("no transaction is signed for this account: {fault}"));
+    }
+    keys
 }
 
 /// Reports the accounts that would pay for L1 transactions but are at a remote signer, which is not used for transactions.
@@ -174,7 +203,7 @@ impl ResolvedKeys {
         purpose: KeystorePurpose,
         reading: &mut LoadDiagnostics,
     ) {
-        let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient } = validator;
+        let ValidatorEntry { place, attesters, coinbase, publishers, fee_recipient, funders } = validator;
         let attesters: Vec<_> = attesters.into_iter().flat_map(|account| account.resolve(reading)).collect();
         let payers = match publishers {
             Some(own) => resolve_publishers(own, purpose, reading),
@@ -201,8 +230,11 @@ impl ResolvedKeys {
                 addresses.push(payer.address());
             }
             if let Signer::Deterministic(key) = payer {
-                self.publishers.entry(key.address()).or_insert_with(|| key.clone());
+                self.keys.publishers.entry(key.address()).or_insert_with(|| key.clone());
             }
+        }
+        for funder in open_local_keys(funders, reading) {
+            self.keys.add_funder(funder, &addresses);
         }
         let coinbase_place = coinbase.map(|_| place.key("coinbase")).or_else(|| shared.coinbase_place.clone());
         let coinbase = coinbase.or(shared.coinbase);
@@ -232,6 +264,6 @@ impl ResolvedKeys {
         }
         self.bls.extend(attester.bls.map(|bls| (address, bls)));
         self.places.insert(address, attester.place);
-        self.attesters.insert(address, (entry, attester.signer));
+        self.keys.attesters.insert(address, (entry, attester.signer));
     }
 }

@@ -68,11 +68,8 @@ impl MnemonicAccount {
         let mut keys = Vec::new();
         for account in self.account_index..self.account_index.saturating_add(self.account_count) {
             for address in self.address_index..self.address_index.saturating_add(self.address_count) {
-                let builder = MnemonicBuilder::english().phrase(self.phrase.as_str());
-                let signer =
-                    builder.derivation_path(format!("m/44'/60'/{account}'/0/{address}")).and_then(|builder| builder.build());
-                // Discard the library's error, because it may quote a word of the secret phrase.
-                let Ok(signer) = signer else {
+                let path = format!("m/44'/60'/{account}'/0/{address}");
+                let Some(key) = reading.cache.get_or_open(&self.phrase, &path, || self.derive(&path)) else {
                     let found = format!("is <{} words>", self.phrase.split_whitespace().count());
                     reading.fault(place.key("mnemonic").fault(
                         found,
@@ -81,10 +78,16 @@ impl MnemonicAccount {
                     ));
                     return Vec::new();
                 };
-                keys.push(Key::from_secret(signer.into_credential()));
+                keys.push(key);
             }
         }
         keys
+    }
+
+    fn derive(&self, path: &str) -> Option<Key> {
+        // Discard the library's errors, because they may quote a word of the secret phrase.
+        let signer = MnemonicBuilder::english().phrase(self.phrase.as_str()).derivation_path(path).ok()?.build().ok()?;
+        Some(Key::from_secret(signer.into_credential()))
     }
 
     /// Returns the advice for a phrase from which no key can be derived.

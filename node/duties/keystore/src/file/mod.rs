@@ -1,15 +1,18 @@
 //! Loading of keystore files. This module finds the files, parses and merges them, and resolves their accounts to keys.
 
 mod account;
+mod addresses;
 mod bls;
 mod diagnostics;
 mod document;
 #[cfg(test)]
 mod fuzz;
+mod key_cache;
 mod merge;
 mod mnemonic;
 mod non_keystore;
 mod purpose;
+mod stamps;
 mod v3;
 mod value;
 mod warning;
@@ -25,12 +28,17 @@ use zeroize::Zeroizing;
 use crate::attester::AttesterEntry;
 use crate::fault::{FieldLocation, KeystoreError};
 use crate::json::Json;
-use crate::key::Key;
+use crate::key_set::KeySet;
+use crate::reload::KeystoreReloader;
 use crate::signer::Signer;
+pub use addresses::attester_addresses;
 pub use bls::BlsSource;
-use diagnostics::LoadDiagnostics;
+pub(crate) use diagnostics::{LoadDiagnostics, LoadMode};
+use document::KeystoreDocument;
+pub(crate) use key_cache::KeyCache;
 use non_keystore::NonKeystoreFile;
 pub use purpose::KeystorePurpose;
+pub(crate) use stamps::FileStamps;
 pub use warning::{KeystoreWarning, KeystoreWarningCode};
 
 /// The maximum size of a keystore or key file. A keystore with hundreds of attesters is far smaller.
@@ -39,8 +47,8 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// A loaded keystore that cannot sign yet, because it is not bound to a chain and rollup.
 #[derive(Debug, Default)]
 pub struct UnboundKeystore {
-    pub(crate) attesters: BTreeMap<Address, (AttesterEntry, Signer)>,
-    pub(crate) publishers: BTreeMap<Address, Key>,
+    pub(crate) keys: KeySet,
+    reloader: Option<KeystoreReloader>,
     bls: BTreeMap<Address, BlsSource>,
     warnings: Vec<KeystoreWarning>,
     notes: Vec<KeystoreWarning>,
@@ -49,17 +57,23 @@ pub struct UnboundKeystore {
 impl UnboundKeystore {
     /// Returns all attesters, ordered by address.
     pub fn attesters(&self) -> impl Iterator<Item = &AttesterEntry> {
-        self.attesters.values().map(|(entry, _)| entry)
+        self.keys.attesters.values().map(|(entry, _)| entry)
     }
 
     /// Checks whether a remote signer holds the attester's key.
     pub fn is_remote(&self, attester: &Address) -> bool {
-        matches!(self.attesters.get(attester), Some((_, Signer::Varying(_))))
+        matches!(self.keys.attesters.get(attester), Some((_, Signer::Varying(_))))
     }
 
     /// Returns the attester's BLS key entry, if it has one. It is available only before `bind`, which discards all BLS keys.
     pub fn bls(&self, attester: &Address) -> Option<&BlsSource> {
         self.bls.get(attester)
+    }
+
+    /// Takes the reloader for these keys. Only a keystore that was loaded for [`KeystorePurpose::Signing`] has one, because a
+    /// sequencer's publishers must not change while their transactions are pending.
+    pub fn take_reloader(&mut self) -> Option<KeystoreReloader> {
+        self.reloader.take()
     }
 
     pub fn warnings(&self) -> &[KeystoreWarning] {
@@ -80,6 +94,30 @@ impl UnboundKeystore {
 
 /// Loads a keystore file, or every `*.json` file of a directory in name order. Subdirectories are not searched.
 pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeystore, KeystoreError> {
+    let mut reading = LoadDiagnostics::default();
+    let mut loaded = open(path, purpose, &mut reading)?;
+    loaded.warnings.iter().for_each(KeystoreWarning::log);
+    if purpose == KeystorePurpose::Signing {
+        loaded.reloader = Some(KeystoreReloader::new(path, reading));
+    }
+    Ok(loaded)
+}
+
+/// Reads the keystore at `path` and opens its accounts, without logging its warnings.
+pub(crate) fn open(
+    path: &Path,
+    purpose: KeystorePurpose,
+    reading: &mut LoadDiagnostics,
+) -> Result<UnboundKeystore, KeystoreError> {
+    let resolved = merge::resolve(read_documents(path, reading)?, purpose, reading);
+    reading.require_no_fault()?;
+    reading.cache.drop_unused();
+    let (warnings, notes) = (reading.warnings.clone(), std::mem::take(&mut reading.notes));
+    Ok(UnboundKeystore { keys: resolved.keys, reloader: None, bls: resolved.bls, warnings, notes })
+}
+
+fn read_documents(path: &Path, reading: &mut LoadDiagnostics) -> Result<Vec<KeystoreDocument>, KeystoreError> {
+    reading.stamps.add(path);
     let unreadable = |source| KeystoreError::Unreadable { path: path.to_owned(), source };
     let files = match fs::metadata(path).map_err(unreadable)?.is_dir() {
         true => json_files(path).map_err(unreadable)?,
@@ -88,25 +126,9 @@ pub(crate) fn load(path: &Path, purpose: KeystorePurpose) -> Result<UnboundKeyst
     if files.is_empty() {
         return Err(KeystoreError::Empty { path: path.to_owned() });
     }
-    let mut reading = LoadDiagnostics::default();
-    let parsed = parse(&files, &mut reading)?;
-    let signer = merge::default_signer(&parsed, &mut reading);
-    let documents: Vec<_> =
-        parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), &mut reading)).collect();
-    let resolved = merge::resolve(documents, purpose, &mut reading);
-    if !reading.faults.is_empty() {
-        return Err(KeystoreError::Invalid { faults: reading.faults });
-    }
-    for warning in &reading.warnings {
-        tracing::warn!(code = warning.code.as_str(), "{}", warning.message);
-    }
-    Ok(UnboundKeystore {
-        attesters: resolved.attesters,
-        publishers: resolved.publishers,
-        bls: resolved.bls,
-        warnings: reading.warnings,
-        notes: reading.notes,
-    })
+    let parsed = parse(&files, reading)?;
+    let signer = merge::default_signer(&parsed, reading);
+    Ok(parsed.iter().filter_map(|(place, json)| document::read(place, json, signer.as_ref(), reading)).collect())
 }
 
 /// Parses the files as JSON and returns those that are keystores. Encrypted key files and staker outputs are skipped with a
@@ -115,7 +137,7 @@ fn parse(files: &[PathBuf], reading: &mut LoadDiagnostics) -> Result<Vec<(FieldL
     let (mut parsed, mut strangers) = (Vec::new(), Vec::new());
     for file in files {
         let place = FieldLocation::file(file);
-        let (text, metadata) = match read(file) {
+        let (text, metadata) = match read(file, reading.mode) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 reading.fault(place.fault("is not UTF-8", "a keystore file", error.to_string()));
                 continue;
@@ -158,7 +180,11 @@ fn json_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns a file's text and metadata. The text is zeroed when dropped.
-fn read(path: &Path) -> io::Result<(Zeroizing<String>, Metadata)> {
+fn read(path: &Path, mode: LoadMode) -> io::Result<(Zeroizing<String>, Metadata)> {
+    // Opening a pipe a second time would wait for a writer forever.
+    if mode == LoadMode::Reload && !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("not a regular file, so only a restart reads it"));
+    }
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     if metadata.len() > FILE_BYTES_MAX {

@@ -258,7 +258,7 @@ fn an_attester_uses_the_most_specific_remote_signer_setting() {
     let keystore = load_one(&document);
     for (address, url) in [(ATTESTER_0, whole), (ATTESTER_1, block), (ATTESTER_2, own)] {
         let expected = RemoteSigner { address, url: url.parse().unwrap() };
-        assert!(matches!(&keystore.attesters[&address].1, Signer::Varying(remote) if *remote == expected), "{address}");
+        assert!(matches!(&keystore.keys.attesters[&address].1, Signer::Varying(remote) if *remote == expected), "{address}");
     }
     assert!(!format!("{keystore:?}").contains("hunter2"));
 }
@@ -516,4 +516,29 @@ fn keystores_with_a_bom_and_ethers_key_files_load_but_utf16_is_rejected() {
     assert_eq!(folder.load().unwrap().attesters().next().unwrap().address, ATTESTER_0);
     fs::write(file, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
     assert!(folder.faults()[0].remedy.contains("iconv -f UTF-16"));
+}
+
+#[test]
+fn the_addresses_of_a_nodes_keystore_are_listed_although_ollin_could_not_sign_with_it() {
+    let key_file = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/v3.json");
+    let document = keystore(json!([{
+        "attester": [{"path": key_file, "password": "not tried"}, {"eth": ATTESTER_1}, KEY_2],
+        "publisher": {"path": "/on/the/node.json"},
+        "remoteSigner": {"remoteSignerUrl": "http://127.0.0.1:1", "certPath": "client.p12"},
+    }]));
+    let listed = |document: &Value| attester_addresses(Folder::new(&[("keystore.json", document)]).0.path());
+    assert_eq!(listed(&document).unwrap(), [ATTESTER_0, ATTESTER_1, ATTESTER_2].into());
+    for validators in [json!([]), json!([validator(json!([KEY_0, {"path": "/absent.json", "password": "x"}]))])] {
+        assert!(listed(&keystore(validators)).is_err());
+    }
+}
+
+#[test]
+fn a_replica_that_only_signs_opens_the_publishers_and_funding_accounts_that_it_can() {
+    let mut document = keystore(json!([validator(json!(KEY_0))]));
+    document["validators"][0]["publisher"] = json!([{"path": "/on/the/node.json", "password": "x"}, KEY_1]);
+    document["fundingAccount"] = json!(KEY_2);
+    let loaded = super::load(Folder::new(&[("keystore.json", &document)]).0.path(), KeystorePurpose::Signing).unwrap();
+    assert_eq!(loaded.keys.funders[&ATTESTER_2].publishers, [ATTESTER_1].into());
+    assert_eq!(Vec::from_iter(loaded.warnings().iter().map(|warning| warning.code)), [KeystoreWarningCode::Publisher]);
 }

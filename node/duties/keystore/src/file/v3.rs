@@ -12,7 +12,7 @@ use ring::pbkdf2;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
-use super::diagnostics::LoadDiagnostics;
+use super::diagnostics::{LoadDiagnostics, LoadMode};
 use super::value;
 use crate::fault::{FieldLocation, KeystoreFault};
 use crate::json::Json;
@@ -52,14 +52,14 @@ pub(super) fn decrypt(
 ) -> Result<Key, KeystoreFault> {
     let name = file.display();
     let fault = |found: String, expected: &str, remedy: &str| place.key("path").fault(found, expected, remedy);
-    let (text, metadata) = super::read(file)
+    let (text, metadata) = super::read(file, reading.mode)
         .map_err(|error| fault(value::describe_unreadable(file, &error), "a JSON V3 key file", "check path and owner"))?;
     reading.warn_about_mode(file, &metadata);
     let json = Json::parse(&text).map_err(|_| fault(format!("is {name}, which is not JSON"), "a JSON V3 key file", ""))?;
     let key_file = KeyFile::parse(&json).map_err(|rule| {
         fault(format!("is {name}"), rule, "keep this file, and export its key to a new one with a current tool")
     })?;
-    let key = key_file.open(password).ok_or_else(|| {
+    let key = reading.cache.get_or_open(password, &text, || key_file.open(password)).ok_or_else(|| {
         fault(format!("is {name}, which the password does not open"), "the password of that file", "check password")
     })?;
     match key_file.address {
@@ -70,6 +70,12 @@ pub(super) fn decrypt(
         )),
         Some(_) | None => Ok(key),
     }
+}
+
+/// Returns the address that a valid key file states, without decrypting the key.
+pub(super) fn stated_address(file: &Path) -> Option<Address> {
+    let (text, _) = super::read(file, LoadMode::Addresses).ok()?;
+    KeyFile::parse(&Json::parse(&text).ok()?).ok()?.address
 }
 
 /// Returns the `crypto` object of a key file. It is also accepted as `Crypto`, which ethers and MyEtherWallet write.

@@ -14,12 +14,18 @@ pub enum KeystoreWarningCode {
     Mode,
     /// A file or an entry is not used.
     Unused,
-    /// A publisher's key is at a remote signer, so the publisher cannot pay on L1.
+    /// The key of a publisher or a funding account is not on this host, so Ollin signs no transaction for that account.
     Publisher,
     /// An attester's coinbase is zero.
     Coinbase,
     /// An attester's fee recipient is zero.
     Recipient,
+}
+
+impl KeystoreWarning {
+    pub(crate) fn log(&self) {
+        tracing::warn!(code = self.code.as_str(), "{}", self.message);
+    }
 }
 
 impl KeystoreWarningCode {

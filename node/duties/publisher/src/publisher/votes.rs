@@ -81,7 +81,8 @@ impl Publisher {
     /// transaction without a bundle, so nothing is left once that is mined.
     pub(super) fn unsent_calls(&self, slot: Slot) -> Option<ReadyCalls> {
         let mut calls = self.ready_calls(slot)?;
-        let states = self.keystore.publishers_of(&calls.attester).iter().map(|publisher| self.log.publisher_state(*publisher));
+        let states =
+            self.keystore.publishers_of(&calls.attester).into_iter().map(|publisher| self.log.publisher_state(publisher));
         // The ledger does not say which attempt at a nonce was mined. It is nearly always the newest.
         let mined: Vec<RecordedAttempt> =
             states.flat_map(|state| state.mined).filter_map(|mut mined| mined.attempts.pop()).collect();

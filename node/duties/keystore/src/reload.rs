@@ -1,0 +1,121 @@
+//! Reloads the keystore of a replica that only signs, when the keystore's files change.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ollin_consensus::format_error_chain;
+use tokio::sync::oneshot;
+
+use crate::fault::KeystoreError;
+use crate::file::{self, FileStamps, KeyCache, KeystorePurpose, KeystoreWarning, LoadDiagnostics, LoadMode, UnboundKeystore};
+use crate::keystore::Keystore;
+
+/// The interval between checks of the files. Changed files are read once they have stayed the same for one interval.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of polls after which a failed reload is repeated although no file has changed. The cause may lie outside the files,
+/// such as a lack of file descriptors.
+const RETRY_AFTER_POLLS: u32 = 60;
+
+/// The task that replaces a keystore's keys when its files change. While the files are invalid, the earlier keys stay in use.
+#[derive(Debug)]
+pub struct KeystoreReloader {
+    path: PathBuf,
+    /// The state of the files when they were last read, successfully or not.
+    last_read: FileStamps,
+    last_polled: FileStamps,
+    /// The number of polls since the last reload, if that reload failed.
+    polls_since_failure: Option<u32>,
+    cache: KeyCache,
+    logged_warnings: Vec<KeystoreWarning>,
+}
+
+/// The state of a keystore's files, for the replica's status.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReloadStatus {
+    /// True if the files are invalid, so that the keys of an earlier reading are in use.
+    pub has_failed: bool,
+    /// True if other users have access to a file from which the current keys were read.
+    pub is_exposed: bool,
+    /// The attesters whose keys this process has held, and holds no longer.
+    pub removed: BTreeSet<Address>,
+}
+
+impl KeystoreReloader {
+    pub(crate) fn new(path: &Path, first: LoadDiagnostics) -> Self {
+        Self {
+            path: path.to_owned(),
+            last_polled: first.stamps.clone(),
+            last_read: first.stamps,
+            polls_since_failure: None,
+            cache: first.cache,
+            logged_warnings: first.warnings,
+        }
+    }
+
+    /// Keeps `keystore` up to date until the returned future is dropped.
+    ///
+    /// The work runs on a thread outside the runtime. Decrypting many keys takes minutes, and neither duties nor the replica's
+    /// shutdown may wait for that.
+    ///
+    /// # Errors
+    /// If the thread cannot be started, or ends unexpectedly.
+    pub async fn run(mut self, keystore: Arc<Keystore>) -> io::Result<()> {
+        let ((_keep_running, stop), (running, ended)) = (mpsc::sync_channel::<()>(0), oneshot::channel::<()>());
+        std::thread::Builder::new().name("keystore-reload".to_owned()).spawn(move || {
+            while stop.recv_timeout(POLL_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+                self.poll(&keystore);
+            }
+            drop(running);
+        })?;
+        ended.await.map_err(|_| io::Error::other("the thread that reloads the keystore has ended"))
+    }
+
+    fn poll(&mut self, keystore: &Keystore) {
+        let previous = std::mem::replace(&mut self.last_polled, self.last_read.current());
+        self.polls_since_failure = self.polls_since_failure.map(|polls| polls.saturating_add(1));
+        let is_due = self.last_polled != self.last_read || self.polls_since_failure >= Some(RETRY_AFTER_POLLS);
+        if is_due && self.last_polled == previous {
+            self.reload(keystore);
+        }
+    }
+
+    fn reload(&mut self, keystore: &Keystore) {
+        let mut reading = LoadDiagnostics::new(LoadMode::Reload, self.cache.take());
+        let outcome = file::open(&self.path, KeystorePurpose::Signing, &mut reading);
+        self.cache = reading.cache;
+        // A file has changed meanwhile, so the outcome may mix two versions of the keystore. A later poll reads it again.
+        if reading.stamps.current() != reading.stamps {
+            return;
+        }
+        self.last_read = reading.stamps;
+        match outcome {
+            Ok(loaded) => self.install(loaded, keystore),
+            Err(error) => self.report_failure(&error, keystore),
+        }
+    }
+
+    fn install(&mut self, loaded: UnboundKeystore, keystore: &Keystore) {
+        loaded.warnings().iter().filter(|warning| !self.logged_warnings.contains(warning)).for_each(KeystoreWarning::log);
+        (self.logged_warnings, self.polls_since_failure) = (loaded.warnings().to_vec(), None);
+        let (earlier, attesters) = (keystore.keys(), &loaded.keys.attesters);
+        let ever_held = keystore.reload_status().removed.into_iter().chain(earlier.attesters.keys().copied());
+        let removed = ever_held.filter(|attester| !attesters.contains_key(attester)).collect();
+        tracing::info!(attesters = attesters.len(), before = earlier.attesters.len(), "keystore reloaded");
+        let status = ReloadStatus { has_failed: false, is_exposed: loaded.is_exposed(), removed };
+        *keystore.keys.write() = Arc::new(loaded.keys);
+        *keystore.reload_status.lock() = status;
+    }
+
+    fn report_failure(&mut self, error: &KeystoreError, keystore: &Keystore) {
+        tracing::warn!(error = format_error_chain(error), "the keystore was not reloaded, and the earlier keys stay in use");
+        self.polls_since_failure = Some(0);
+        keystore.reload_status.lock().has_failed = true;
+    }
+}
+
+#[cfg(test)]
+mod tests;
