@@ -16,11 +16,19 @@ sol! {
         function getCurrentEpoch() external view returns (uint256);
         function getEpochForCheckpoint(uint256 checkpointNumber) external view returns (uint256);
         function getStakingAsset() external view returns (address);
+        function getGSE() external view returns (address);
         function getSlasher() external view returns (address);
         function slash(address attester, uint256 amount) external returns (bool);
         // The contract does not declare this function as a view because it uses transient storage, but it is meant for
         // `eth_call`.
         function getCommitteeAt(uint256 timestamp) external returns (address[] memory);
+    }
+
+    // The functions that the registry and the staking escrow (GSE) have in common.
+    #[sol(rpc)]
+    interface IRollupList {
+        function owner() external view returns (address);
+        function addRollup(address rollup) external;
     }
 
     #[sol(rpc)]

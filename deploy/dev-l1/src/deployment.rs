@@ -1,14 +1,16 @@
 //! Deploys the real Aztec contracts by running the official deploy script against a temporary anvil.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use alloy::primitives::{Address, B256, Bytes, U256, address};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::process::Command;
+use url::Url;
 
 use crate::account::DevAccount;
 use crate::anvil::{Anvil, AnvilStartTime};
@@ -75,7 +77,7 @@ pub(crate) async fn deploy(
         )
         .await?;
         create_multicall(anvil.rpc()).await?;
-        match project.run_script(packages, parameters, &anvil).await? {
+        match project.run_script("DeployAztecL1Contracts", parameters, anvil.url()).await? {
             Ok(deployment) => {
                 let state = anvil.rpc().request("anvil_dumpState", ()).await?;
                 anvil.stop().await;
@@ -104,12 +106,13 @@ async fn create_multicall(rpc: &AnvilRpc) -> Result<(), DevL1Error> {
 
 /// A temporary copy of the Foundry project with Aztec's L1 contracts. The deploy script runs in a copy because forge writes into
 /// the project.
-struct Project {
+pub(crate) struct Project {
+    forge: PathBuf,
     directory: TempDir,
 }
 
 impl Project {
-    async fn copy(packages: &Packages, scratch: &Path) -> Result<Self, DevL1Error> {
+    pub(crate) async fn copy(packages: &Packages, scratch: &Path) -> Result<Self, DevL1Error> {
         let file_error = |action| move |source| DevL1Error::File { action, path: scratch.to_owned(), source };
         std::fs::create_dir_all(scratch).map_err(file_error("create"))?;
         let directory = TempDir::with_prefix_in("deploy-", scratch).map_err(file_error("create a directory in"))?;
@@ -126,7 +129,7 @@ impl Project {
             let reason = std::io::Error::other(String::from_utf8_lossy(&copied.stderr).trim().to_owned());
             return Err(DevL1Error::File { action: "copy", path: packages.contracts(), source: reason });
         }
-        let project = Self { directory };
+        let project = Self { forge: packages.forge(), directory };
         project.write_stub_solc().map_err(file_error("write into"))?;
         Ok(project)
     }
@@ -138,20 +141,20 @@ impl Project {
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
     }
 
-    /// Runs the deploy script once. The inner error describes a failure that can be retried.
-    async fn run_script(
+    /// Runs one of the official deploy scripts once. The inner error describes a failure that can be retried.
+    pub(crate) async fn run_script<T: DeserializeOwned>(
         &self,
-        packages: &Packages,
+        script: &str,
         parameters: &DeployParameters,
-        anvil: &Anvil,
-    ) -> Result<Result<Deployment, String>, DevL1Error> {
+        rpc_url: &Url,
+    ) -> Result<Result<T, String>, DevL1Error> {
         let project = self.directory.path().join("l1-contracts");
         // Remove the broadcast records of an earlier attempt, because they refer to a chain that no longer exists.
         let _ = std::fs::remove_dir_all(project.join("broadcast"));
-        let run = Command::new(packages.forge())
-            .args(["script", "script/deploy/DeployAztecL1Contracts.s.sol", "--sig", "run()", "--broadcast"])
+        let run = Command::new(&self.forge)
+            .args(["script", &format!("script/deploy/{script}.s.sol"), "--sig", "run()", "--broadcast"])
             .args(["--private-key", &DevAccount::at(DevAccount::DEPLOYER)?.private_key.to_string()])
-            .args(["--rpc-url", anvil.url().as_str()])
+            .args(["--rpc-url", rpc_url.as_str()])
             .current_dir(&project)
             .envs(&parameters.variables)
             .env("FOUNDRY_SOLC", self.directory.path().join("solc"))
@@ -162,14 +165,14 @@ impl Project {
             .output();
         match tokio::time::timeout(FORGE_TIMEOUT, run).await {
             Err(_) => Ok(Err(format!("no result within {} s", FORGE_TIMEOUT.as_secs()))),
-            Ok(Err(source)) => Err(DevL1Error::Spawn { program: packages.forge().display().to_string(), source }),
+            Ok(Err(source)) => Err(DevL1Error::Spawn { program: self.forge.display().to_string(), source }),
             Ok(Ok(output)) => Ok(read_result(&output)),
         }
     }
 }
 
 /// Parses the deployment from the result line in the script's output, or describes the script's failure.
-fn read_result(output: &Output) -> Result<Deployment, String> {
+fn read_result<T: DeserializeOwned>(output: &Output) -> Result<T, String> {
     let stdout = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
         return Err(format!("forge ended ({}): {}", output.status, tail(&String::from_utf8_lossy(&output.stderr), 12)));
@@ -195,16 +198,16 @@ mod tests {
         let stdout = r#"== Logs ==
               JSON DEPLOY RESULT: {"registryAddress":"0x610178dA211FEF7D417bC0e6FeD39F05609AD788","rollupAddress":"0x4ed7c70F96B99c776995fB64377f0d4aB3B0e1C1","inboxAddress":"0xe61FDeDBcb68e8966c869E51eAb9020cFAAdf066","rollupVersion":4210401087,"coinIssuerAddress":"0x2279B7A0a67DB372996a5FaB50D91eAA73d2eBe6"}
             done"#;
-        let deployment = read_result(&output(0, stdout, "")).unwrap();
+        let deployment = read_result::<Deployment>(&output(0, stdout, "")).unwrap();
         assert_eq!(deployment.rollup_version, 4_210_401_087);
         assert_eq!(deployment.registry_address, address!("610178dA211FEF7D417bC0e6FeD39F05609AD788"));
     }
 
     #[test]
     fn a_failed_deployment_reports_the_exit_status_and_stderr_of_forge() {
-        let reason = read_result(&output(1, "", "noise\nError: out of gas\n")).unwrap_err();
+        let reason = read_result::<Deployment>(&output(1, "", "noise\nError: out of gas\n")).unwrap_err();
         assert!(reason.contains("out of gas") && reason.contains("exit status: 1"), "{reason}");
-        assert!(read_result(&output(0, "nothing\n", "")).is_err());
-        assert!(read_result(&output(0, "JSON DEPLOY RESULT: {}", "")).is_err());
+        assert!(read_result::<Deployment>(&output(0, "nothing\n", "")).is_err());
+        assert!(read_result::<Deployment>(&output(0, "JSON DEPLOY RESULT: {}", "")).is_err());
     }
 }

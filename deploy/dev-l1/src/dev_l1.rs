@@ -1,7 +1,7 @@
 //! Starts and stops the development L1 as a whole: anvil, the blob server and the simulated prover.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -127,6 +127,7 @@ fn without_final_slash<S: Serializer>(url: &Url, serializer: S) -> Result<S::Ok,
 pub struct DevL1 {
     anvil: Anvil,
     description: DevL1Info,
+    cache: PathBuf,
     /// The mining state. It is shared with the simulated prover, which must not resume mining while a test has paused it.
     mining: Arc<Mutex<Mining>>,
     /// The background tasks: the blob server and, if enabled, the simulated prover. A task returns only if it fails.
@@ -183,7 +184,7 @@ pub async fn start(options: Options) -> Result<DevL1, DevL1Error> {
     if options.prover == Prover::On {
         tasks.spawn(ProvingTask { rpc, rollup: description.rollup, mining: Arc::clone(&mining), is_paced }.run());
     }
-    Ok(DevL1 { anvil, description, mining, tasks })
+    Ok(DevL1 { anvil, description, cache, mining, tasks })
 }
 
 impl DevL1 {
@@ -210,6 +211,10 @@ impl DevL1 {
 
     pub(crate) fn rpc(&self) -> &AnvilRpc {
         self.anvil.rpc()
+    }
+
+    pub(crate) fn cache(&self) -> &Path {
+        &self.cache
     }
 
     pub(crate) fn mining(&self) -> &Mutex<Mining> {
@@ -250,7 +255,7 @@ async fn describe(
 
 /// Converts the result of a contract call to `u64`, saturating on overflow. It is used for times and slot counts, which always
 /// fit in a correct deployment.
-fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
+pub(crate) fn saturate_to_u64(call: &'static str, answer: Result<U256, alloy::contract::Error>) -> Result<u64, DevL1Error> {
     answer.map(|number| number.saturating_to()).map_err(|source| DevL1Error::Contract { call, source: Box::new(source) })
 }
 

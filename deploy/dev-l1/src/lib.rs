@@ -11,7 +11,8 @@
 //! 4. `clock` makes anvil mine a block every second, with timestamps that match the wall clock. In the profile `real`,
 //!    `ethereum_pace` mines one every 12 s instead.
 //! 5. Once the current epoch has a committee, `BlobServer` starts to serve blobs over HTTP for the official blob client.
-//! 6. The caller gets a [`DevL1`], through which a test can pause mining, cause a reorg or slash an attester.
+//! 6. The caller gets a [`DevL1`], through which a test can pause mining, cause a reorg, slash an attester or deploy a
+//!    further rollup.
 //!
 //! Invariants:
 //! - The contracts are deployed once for each set of parameters and package versions, and cached outside the repository. A cached
@@ -32,6 +33,7 @@ mod deployment;
 mod dev_l1;
 mod error;
 mod ethereum_pace;
+mod next_rollup;
 mod packages;
 mod parameters;
 mod profile;
@@ -47,5 +49,6 @@ pub use account::DevAccount;
 pub use contracts::SentInboxMessage;
 pub use dev_l1::{DevL1, DevL1Info, Options, Prover, prepare, start};
 pub use error::DevL1Error;
+pub use next_rollup::{Circuits, NextRollup};
 pub use profile::{FundedAccounts, RollupProfile};
 pub use transaction::test_transaction;

@@ -67,7 +67,7 @@ impl DevL1 {
         IRollup::new(self.info().rollup, self.rpc().provider()).getStakingAsset().call().await.map_err(failed("getStakingAsset"))
     }
 
-    async fn send_as<C: SolCall>(&self, from: Address, to: Address, call: C) -> Result<(), DevL1Error> {
+    pub(crate) async fn send_as<C: SolCall>(&self, from: Address, to: Address, call: C) -> Result<(), DevL1Error> {
         // The gas limit is fixed, because an estimate is too low when the call appends a new entry to a history in the contract's
         // storage.
         let request = TransactionRequest::default().with_from(from).with_to(to).with_gas_limit(3_000_000);
@@ -79,6 +79,6 @@ impl DevL1 {
     }
 }
 
-fn failed(call: &'static str) -> impl Fn(alloy::contract::Error) -> DevL1Error {
+pub(crate) fn failed(call: &'static str) -> impl Fn(alloy::contract::Error) -> DevL1Error {
     move |source| DevL1Error::Contract { call, source: Box::new(source) }
 }

@@ -10,13 +10,15 @@ use alloy::eips::BlockNumberOrTag;
 use alloy::primitives::{Address, B256, U256, address};
 use alloy::providers::{Provider, RootProvider};
 use alloy::sol;
-use ollin_dev_l1::{DevL1Error, DevL1Info, Options, Prover, RollupProfile, start};
+use ollin_dev_l1::{DevL1Error, DevL1Info, NextRollup, Options, Prover, RollupProfile, start};
 
 sol! {
     #[sol(rpc)]
     interface Rollup {
         function getCommitteeAt(uint256 timestamp) external returns (address[] memory);
         function getEpochAt(uint256 timestamp) external view returns (uint256);
+        function getSlotDuration() external view returns (uint256);
+        function getActiveAttesterCount() external view returns (uint256);
         function archiveAt(uint256 checkpoint) external view returns (bytes32);
     }
     #[sol(rpc)]
@@ -48,6 +50,24 @@ fn process_exists(pid: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     // Zombies do not count as running. An exited orphan stays a zombie if PID 1 does not reap it, as in many containers.
     status.lines().any(|line| line.starts_with("State:") && !line.contains('Z'))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs anvil and the contracts from npm"]
+async fn further_rollups_become_canonical_on_request_and_take_over_the_validators() {
+    let l1 = start(Options::new(RollupProfile::Demo)).await.unwrap();
+    let provider: RootProvider = RootProvider::new_http(l1.info().rpc_url.clone());
+    let registry = Registry::new(l1.info().registry, &provider);
+    for _ in 0..2 {
+        let next = l1.deploy_rollup(NextRollup { slot_duration_s: Some(8), ..NextRollup::default() }).await.unwrap();
+        let rollup = Rollup::new(next.rollup, &provider);
+        assert_eq!(rollup.getSlotDuration().call().await.unwrap(), U256::from(8));
+        assert_ne!(registry.getCanonicalRollup().call().await.unwrap(), next.rollup);
+
+        l1.make_canonical(next.rollup).await.unwrap();
+        assert_eq!(registry.getCanonicalRollup().call().await.unwrap(), next.rollup);
+        assert_eq!(rollup.getActiveAttesterCount().call().await.unwrap(), U256::ONE);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

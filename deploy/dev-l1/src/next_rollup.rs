@@ -1,0 +1,94 @@
+//! Deploys a further rollup on the running L1 and makes it canonical, as a network's upgrade does.
+//!
+//! Source: npm @aztec/l1-artifacts 4.1.2, `script/deploy/DeployRollupForUpgrade.s.sol`,
+//! `src/periphery/RegisterNewRollupVersionPayload.sol`.
+
+use alloy::primitives::utils::Unit;
+use alloy::primitives::{Address, B256};
+use serde::Deserialize;
+
+use crate::contracts::{IRollup, IRollupList};
+use crate::deployment::Project;
+use crate::dev_l1::{DevL1, DevL1Info, saturate_to_u64};
+use crate::error::DevL1Error;
+use crate::packages::Packages;
+use crate::parameters::DeployParameters;
+use crate::staking::failed;
+
+/// The differences between a further rollup and the rollup of the L1's profile.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NextRollup {
+    /// The length of a slot, or `None` for that of the profile.
+    pub slot_duration_s: Option<u64>,
+    pub circuits: Circuits,
+}
+
+/// The circuits that a rollup names. Its contracts are those of Aztec 4.1.2 in either case.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Circuits {
+    /// The rollup names unknown circuits, so that Ollin treats it like a rollup of version 5 or 6.
+    #[default]
+    Later,
+    /// The rollup names the circuits of Aztec 4.1.2.
+    Of412,
+}
+
+/// The result that the upgrade script prints.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DeployedRollup {
+    rollup_address: Address,
+    inbox_address: Address,
+    rollup_version: u64,
+}
+
+impl DevL1 {
+    /// Deploys a rollup whose slot 0 begins now, and returns this L1's description with that rollup in place of the first. The
+    /// registry does not list the rollup yet. Calls must not overlap, because they send from the same account.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Forge`] if the upgrade script fails.
+    pub async fn deploy_rollup(&self, next: NextRollup) -> Result<DevL1Info, DevL1Error> {
+        let first = self.info();
+        let slot_duration = next.slot_duration_s.unwrap_or(first.slot_duration);
+        // A rollup's version is a hash of its parameters, and the registry takes each version only once.
+        let unique_mana_target = 100_000_000 + self.rpc().head().await?.number;
+        let mut parameters = DeployParameters::of(first.profile, first.funded)?;
+        parameters.variables.extend([
+            ("REGISTRY_ADDRESS", first.registry.to_string()),
+            ("INITIAL_VALIDATORS", "[]".to_owned()),
+            ("AZTEC_SLOT_DURATION", slot_duration.to_string()),
+            ("AZTEC_MANA_TARGET", unique_mana_target.to_string()),
+        ]);
+        if next.circuits == Circuits::Later {
+            parameters.variables.insert("VK_TREE_ROOT", B256::repeat_byte(5).to_string());
+        }
+        let project = Project::copy(&Packages::install(self.cache()).await?, &self.cache().join("dev-l1")).await?;
+        let result = project.run_script("DeployRollupForUpgrade", &parameters, &first.rpc_url).await?;
+        let deployed: DeployedRollup = result.map_err(|detail| DevL1Error::Forge { tries: 1, detail })?;
+        let genesis_time = IRollup::new(deployed.rollup_address, self.rpc().provider()).getGenesisTime().call().await;
+        Ok(DevL1Info {
+            rollup: deployed.rollup_address,
+            inbox: deployed.inbox_address,
+            rollup_version: deployed.rollup_version,
+            genesis_time: saturate_to_u64("getGenesisTime", genesis_time)?,
+            slot_duration,
+            ..first.clone()
+        })
+    }
+
+    /// Moves the validators' stake to `rollup` and makes it the registry's canonical rollup, by impersonating governance.
+    ///
+    /// # Errors
+    /// [`DevL1Error::Transaction`] if the registry already lists the rollup.
+    pub async fn make_canonical(&self, rollup: Address) -> Result<(), DevL1Error> {
+        let staking_escrow = IRollup::new(rollup, self.rpc().provider()).getGSE().call().await.map_err(failed("getGSE"))?;
+        for list in [staking_escrow, self.info().registry] {
+            let owner = IRollupList::new(list, self.rpc().provider()).owner().call().await.map_err(failed("owner"))?;
+            self.rpc().request::<_, ()>("anvil_impersonateAccount", (owner,)).await?;
+            self.set_balance(owner, Unit::ETHER.wei()).await?;
+            self.send_as(owner, list, IRollupList::addRollupCall { rollup }).await?;
+        }
+        Ok(())
+    }
+}
