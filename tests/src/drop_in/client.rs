@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::access::{HOST_NAME, NodeAccess};
 use super::duty::{TestDuty, TestDutyKind, TypedDataContracts, signer_of};
 use super::site::STEP_TIMEOUT;
-use super::statement;
+use super::statement::{self, Schema};
 use super::wire::{PgResult, PgRow, PgTestClient};
 
 /// The delays, in milliseconds, before the first, second and third retry of a duty's failed `INSERT`. They equal those of the
@@ -23,6 +23,8 @@ const BACKOFF_MS: [u64; 3] = [10, 20, 30];
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time after which the client stops waiting for another node to finish signing a duty.
 const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
+/// The age in milliseconds at which a node deletes a duty's row.
+const RETENTION_MS: &str = "86400000";
 
 /// A test client that imitates one official node's signer. Like the official connection pool, it connects on demand and drops a
 /// connection after an error.
@@ -30,8 +32,10 @@ const SIGNING_TIMEOUT: Duration = Duration::from_secs(3);
 /// All methods fail with either the server's error ([`super::wire::PgServerError`] from a database) or a connection error.
 #[derive(Debug)]
 pub struct SignerClient {
-    /// The family of official nodes whose SQL statements the client sends.
+    /// The family of official nodes whose messages the client signs.
     pub family: Family,
+    /// The schema whose SQL statements the client sends. It is that of the family unless a test changes it.
+    pub schema: Schema,
     /// The chain id and the contract addresses that go into the EIP-712 data that the client signs.
     pub rollup: TypedDataContracts,
     /// The id that the client states for itself. It is the database user unless a test changes it.
@@ -73,6 +77,7 @@ impl SignerClient {
             .build()?;
         Ok(Self {
             family,
+            schema: Schema::of(family),
             rollup,
             node_id: access.user.clone(),
             signer_path: access.secret.clone(),
@@ -85,14 +90,17 @@ impl SignerClient {
     /// Sends the SQL statements that an official node sends at start-up. These check the schema version and delete outdated
     /// duties. The deletions of every release in the client's family are sent.
     pub async fn start(&mut self) -> Result<()> {
-        let expected = if self.family == Family::V4 { "1" } else { "2" };
+        let expected = self.schema.version().to_string();
         let rows = self.query(statement::VERSION, &[]).await?.rows;
         ensure!(rows.len() == 1 && rows[0]["version"] == expected, "the schema has {rows:?}, expected version {expected}");
         self.query(statement::DELETE_OTHER_ROLLUPS, &[format!("{:#x}", self.rollup.address)]).await?;
         self.query(statement::DELETE_STUCK, &[self.node_id.clone(), "144000".into()]).await?;
-        self.query(statement::DELETE_OLD_SIGNED, &["86400000".into()]).await?;
+        self.query(statement::DELETE_OLD_SIGNED, &[RETENTION_MS.into()]).await?;
         if self.family == Family::V5 {
-            self.query(statement::DELETE_OLD, &["86400000".into()]).await?;
+            self.query(statement::DELETE_OLD, &[RETENTION_MS.into()]).await?;
+        }
+        if self.schema == Schema::WithExpiry {
+            self.query(statement::DELETE_EXPIRED, &[]).await?;
         }
         Ok(())
     }
@@ -143,7 +151,7 @@ impl SignerClient {
     /// Sends the insert statement for a duty once, and returns the new or existing row.
     pub async fn insert(&mut self, duty: &TestDuty, token: &str) -> Result<PgRow> {
         let parameters: Vec<String> = self.columns(duty, token).into_iter().map(|(_, value)| value).collect();
-        let mut rows = self.query(statement::insert(self.family), &parameters).await?.rows;
+        let mut rows = self.query(&self.schema.insert(), &parameters).await?.rows;
         ensure!(rows.len() == 1, "an insert gave {} rows", rows.len());
         Ok(rows.remove(0))
     }
@@ -154,7 +162,7 @@ impl SignerClient {
         let block = if matches!(duty.kind, TestDutyKind::Block(_)) { "7" } else { "0" };
         let mut columns =
             vec![("rollup_address", rollup), ("validator_address", attester), ("slot", slot), ("block_number", block.into())];
-        if self.family == Family::V5 {
+        if self.schema != Schema::First {
             let is_vote = matches!(duty.kind, TestDutyKind::SlashingVote | TestDutyKind::GovernanceVote);
             columns.push(("checkpoint_number", if is_vote { "0" } else { "5" }.into()));
         }
@@ -165,6 +173,9 @@ impl SignerClient {
             ("node_id", self.node_id.clone()),
             ("lock_token", token),
         ]);
+        if self.schema == Schema::WithExpiry {
+            columns.push(("expires_at", RETENTION_MS.into()));
+        }
         columns
     }
 

@@ -3,6 +3,7 @@
 
 use std::fs::Permissions;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -146,6 +147,28 @@ impl DropInCluster {
         Ok(Self { replicas, directory, hosts, database_port, signer_port, database, anchors })
     }
 
+    /// Sets an environment variable of all replicas, from their next start on.
+    pub fn set_env(&mut self, name: &str, value: &str) {
+        self.replicas.iter_mut().for_each(|replica| replica.set_env(name, value));
+    }
+
+    /// Returns the path of the keystore that the replicas share.
+    pub fn keystore_path(&self) -> PathBuf {
+        self.directory.join("keystore.json")
+    }
+
+    /// Replaces the replicas' keystore atomically.
+    pub fn write_keystore(&self, keystore: &Value) -> Result<()> {
+        write_private(&self.keystore_path(), &keystore.to_string())
+    }
+
+    /// Creates or replaces a file in the cluster's directory atomically, and returns its path.
+    pub fn write_file(&self, name: &str, text: &str) -> Result<PathBuf> {
+        let path = self.directory.join(name);
+        write_private(&path, text)?;
+        Ok(path)
+    }
+
     /// Starts any replica that is not running, and waits until all replicas serve their status.
     pub async fn start(&mut self) -> Result<()> {
         for replica in &mut self.replicas {
@@ -282,7 +305,7 @@ impl DropInCluster {
         let start = || L1Proxy::start(site.l1_info().rpc_url.as_str());
         let proxies = [start().await?, start().await?, start().await?];
         let urls = proxies.each_ref().map(|proxy| format!("http://{host}:{}", proxy.port())).join(",");
-        self.replicas.iter_mut().for_each(|replica| replica.set_env("ETHEREUM_HOSTS", &urls));
+        self.set_env("ETHEREUM_HOSTS", &urls);
         Ok(proxies)
     }
 
@@ -353,6 +376,11 @@ pub fn attester(number: usize) -> DevAccount {
     DevAccount { address: key.address(), private_key }
 }
 
+/// Derives the test attesters with these numbers.
+pub fn attesters(numbers: Range<usize>) -> Vec<DevAccount> {
+    numbers.map(attester).collect()
+}
+
 /// Returns a keystore in the official JSON format with these attesters' keys.
 pub fn keystore(keys: &[DevAccount]) -> Value {
     let keys: Vec<_> = keys.iter().map(|account| account.private_key).collect();
@@ -369,6 +397,8 @@ fn secret(node: &str) -> String {
 }
 
 fn write_private(path: &Path, text: &str) -> Result<()> {
-    std::fs::write(path, text)?;
-    Ok(std::fs::set_permissions(path, Permissions::from_mode(0o600))?)
+    let unfinished = path.with_extension("new");
+    std::fs::write(&unfinished, text)?;
+    std::fs::set_permissions(&unfinished, Permissions::from_mode(0o600))?;
+    Ok(std::fs::rename(unfinished, path)?)
 }

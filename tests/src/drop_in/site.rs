@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, Options, RollupProfile};
+use ollin_dev_l1::{DevL1, DevL1Info, FundedAccounts, NextRollup, Options, RollupProfile};
 
 use super::duty::TypedDataContracts;
+use super::rollup::TestRollup;
 use crate::chain::{L1RollupReader, LandedCheckpoint};
-use crate::clock::{SlotClock, now_ms};
+use crate::clock::SlotClock;
 use crate::wait::until;
 
 /// The timeout for any step of a drop-in test. An idle machine needs only seconds for each.
@@ -51,6 +52,29 @@ impl TestChain {
         self.l1.info()
     }
 
+    /// Returns the rollup with which L1 started.
+    pub fn first_rollup(&self) -> TestRollup {
+        TestRollup { contracts: self.rollup, clock: self.clock, version: self.l1_info().rollup_version }
+    }
+
+    /// Deploys a further rollup, which the registry does not list yet. Calls must not overlap.
+    ///
+    /// # Errors
+    /// When the deployment fails.
+    pub async fn deploy_rollup(&self, next: NextRollup) -> Result<TestRollup> {
+        let deployed = self.l1.deploy_rollup(next).await?;
+        let contracts = TypedDataContracts::read(&deployed).await?;
+        Ok(TestRollup { contracts, clock: SlotClock::of(&deployed), version: deployed.rollup_version })
+    }
+
+    /// Makes `rollup` the registry's canonical rollup, and moves the validators to it.
+    ///
+    /// # Errors
+    /// When the registry already lists the rollup.
+    pub async fn make_canonical(&self, rollup: &TestRollup) -> Result<()> {
+        Ok(self.l1.make_canonical(rollup.address()).await?)
+    }
+
     /// Returns all checkpoints on L1, keyed by slot.
     ///
     /// # Errors
@@ -82,7 +106,6 @@ impl TestChain {
     /// # Errors
     /// When the slot does not begin within [`STEP_TIMEOUT`].
     pub async fn wait_for_slot(&self, slot: u64) -> Result<()> {
-        let begun = || async { (now_ms() / 1000 >= self.clock.slot_start(slot)).then_some(()) };
-        Ok(until(format!("slot {slot}"), STEP_TIMEOUT, begun).await?)
+        self.first_rollup().wait_for_slot(slot).await
     }
 }

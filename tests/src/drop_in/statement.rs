@@ -16,6 +16,8 @@ pub const DELETE_OLD_SIGNED: &str = "DELETE FROM validator_duties WHERE status =
 /// The statement with which nodes of version 6 delete old duties, signed or not.
 pub const DELETE_OLD: &str =
     "DELETE FROM validator_duties WHERE started_at < CURRENT_TIMESTAMP - ($1 || ' milliseconds')::INTERVAL;";
+/// The statement with which nodes of [`Schema::WithExpiry`] delete old duties.
+pub const DELETE_EXPIRED: &str = "DELETE FROM validator_duties WHERE expires_at <= CURRENT_TIMESTAMP;";
 /// The statement that stores a duty's signature and marks the duty as `signed`.
 pub const UPDATE: &str = "UPDATE validator_duties SET status = 'signed', signature = $1, completed_at = CURRENT_TIMESTAMP
     WHERE rollup_address = $2 AND validator_address = $3 AND slot = $4 AND duty_type = $5 AND block_index_within_checkpoint = $6
@@ -49,6 +51,47 @@ const INSERT_5: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup
     message_hash, signature, node_id, '' as lock_token, started_at, completed_at, error_message, FALSE as is_new
     FROM validator_duties WHERE rollup_address = $1 AND validator_address = $2 AND slot = $3 AND duty_type = $7
     AND block_index_within_checkpoint = $6 AND NOT EXISTS (SELECT 1 FROM inserted);";
+
+/// The database schema that a release of the official node demands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Schema {
+    /// The schema of version 4.x.
+    First,
+    /// The schema of versions 5 and 6, which adds the column `checkpoint_number`.
+    Second,
+    /// A third schema, which adds the column `expires_at`. Aztec's development branch had it, and it stands for a future release.
+    WithExpiry,
+}
+
+impl Schema {
+    /// Returns the schema of the published releases of `family`.
+    pub const fn of(family: Family) -> Self {
+        match family {
+            Family::V4 => Self::First,
+            Family::V5 => Self::Second,
+        }
+    }
+
+    pub const fn version(self) -> u32 {
+        match self {
+            Self::First => 1,
+            Self::Second => 2,
+            Self::WithExpiry => 3,
+        }
+    }
+
+    /// Returns the statement that inserts a duty's row.
+    pub fn insert(self) -> String {
+        let with_expiry = "CURRENT_TIMESTAMP, CURRENT_TIMESTAMP + ($11::double precision * INTERVAL '1 millisecond'))";
+        match self {
+            Self::First => INSERT_4.to_owned(),
+            Self::Second => INSERT_5.to_owned(),
+            Self::WithExpiry => {
+                INSERT_5.replace("started_at )", "started_at, expires_at )").replace("CURRENT_TIMESTAMP)", with_expiry)
+            }
+        }
+    }
+}
 
 /// Returns the statement with which a node of `family` inserts a duty's row before signing it.
 pub const fn insert(family: Family) -> &'static str {
