@@ -6,7 +6,8 @@
 //! A request passes through these steps:
 //!
 //! 1. `database_port` or `signer_port` checks the node's secret and reads one complete request, without interpreting it.
-//! 2. `forwarder` sends the request to the preferred replica. `dispatch` decides when a copy goes to the next replica.
+//! 2. `forwarder` sends the request to the nearest healthy replica, which `ranking` determines. `dispatch` decides when a copy
+//!    goes to the next replica.
 //! 3. `replica` takes an idle connection from its `pool`, or opens a `database_connection` or a `signer_connection`.
 //! 4. The first final response goes to the node unchanged. Every response is final except "ask elsewhere", the error of an
 //!    unavailable replica.
@@ -33,6 +34,7 @@ mod frame;
 mod fuzz;
 mod latency;
 mod pool;
+mod ranking;
 mod replica;
 mod signer_connection;
 mod signer_port;

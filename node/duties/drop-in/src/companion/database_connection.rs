@@ -1,5 +1,7 @@
 //! A connection from the companion to a replica's database port.
 
+use std::time::{Duration, Instant};
+
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
@@ -29,6 +31,10 @@ pub(super) struct StatementResponse {
     pub(super) is_fatal: bool,
     /// The message of the first error in the response, if any.
     pub(super) error: Option<String>,
+    /// True if the response contains a notice. A replica sends one only to report that a standby node's claim has waited.
+    has_notice: bool,
+    /// The time from the request to the response, without the time to connect and log in.
+    pub(super) took: Duration,
 }
 
 impl ReplicaConnection for DatabaseConnection {
@@ -45,6 +51,7 @@ impl ReplicaConnection for DatabaseConnection {
     }
 
     async fn exchange(&mut self, request: Bytes) -> Result<StatementResponse, ForwardFailure> {
+        let sent = Instant::now();
         self.wire.write(&request).await?;
         let end = loop {
             match find_response(&self.wire.inbox).map_err(ForwardFailure::broken)? {
@@ -58,8 +65,18 @@ impl ReplicaConnection for DatabaseConnection {
             // Either the node's secret was removed from the replica's secrets file after the login, or the host is another
             // companion rather than a replica.
             Some(error) if [WRONG_PASSWORD, NOT_A_REPLICA].contains(&error.code.as_str()) => Err(refused_login(&error)),
-            error => Ok(StatementResponse { frames, is_fatal: end.is_fatal, error: error.map(|error| error.message) }),
+            error => Ok(StatementResponse {
+                frames,
+                is_fatal: end.is_fatal,
+                error: error.map(|error| error.message),
+                has_notice: end.has_notice,
+                took: sent.elapsed(),
+            }),
         }
+    }
+
+    fn is_delayed_on_purpose(answer: &StatementResponse) -> bool {
+        answer.has_notice
     }
 
     fn is_reusable(&mut self) -> bool {

@@ -4,7 +4,7 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -18,16 +18,13 @@ use super::dispatch::{CopyOutcome, Dispatch, DispatchAction, FORWARD_TIMEOUT};
 use super::failure::ForwardFailure;
 use super::latency::Latency;
 use super::pool::ReplicaConnection;
+use super::ranking::rank;
 use super::replica::ReplicaClient;
 use crate::secrets::{Login, Secrets};
 
 /// The companion's client for all replicas of the cluster. Each of its locks is held for a single read or update.
 pub(super) struct Forwarder {
     pub(super) replicas: Vec<Arc<ReplicaClient>>,
-    /// The index of the replica that is tried first, which is the replica whose response was used last.
-    ///
-    /// An official node's signer call therefore reaches the replica that cached the grant of the preceding `INSERT`.
-    preferred: AtomicUsize,
     latency: Mutex<Latency>,
     /// The tasks that read and discard responses that arrive after another replica has served the same request, so that their
     /// connections can be reused.
@@ -45,7 +42,7 @@ pub(super) struct NoFinalResponse {
 impl Forwarder {
     pub(super) fn new(replicas: Vec<ReplicaClient>) -> Self {
         let replicas = replicas.into_iter().map(Arc::new).collect();
-        Self { replicas, preferred: AtomicUsize::new(0), latency: Mutex::default(), late_copies: Mutex::default() }
+        Self { replicas, latency: Mutex::default(), late_copies: Mutex::default() }
     }
 
     /// Sends `request` to one replica after another, and returns the first response other than "this replica is unavailable".
@@ -55,7 +52,7 @@ impl Forwarder {
         request: Bytes,
     ) -> Result<C::Answer, NoFinalResponse> {
         let (order, started, answered) = (self.order(), Instant::now(), CancellationToken::new());
-        let mut dispatch = Dispatch::new(order.len(), self.latency.lock().copy_delay());
+        let mut dispatch = Dispatch::new(order.len(), self.copy_delay());
         let (mut copies, mut failures, mut answer) = (FuturesUnordered::new(), vec![None; order.len()], None);
         let mut is_first = true;
         loop {
@@ -95,24 +92,31 @@ impl Forwarder {
             let hosts = order.iter().map(|index| self.replicas[*index].endpoint.host.to_string());
             return Err(NoFinalResponse { failures: hosts.zip(failures).collect() });
         };
-        self.preferred.store(order[turn], Ordering::Relaxed);
-        self.latency.lock().record(sent, Instant::now());
+        // All replicas delay a standby node's claim alike, so it says nothing about them which one responds first.
+        let is_delayed = C::is_delayed_on_purpose(&answer);
+        for earlier in (0..turn).filter(|earlier| !is_delayed || failures[*earlier].is_some()) {
+            self.replicas[order[earlier]].rating.lock().record_fault();
+        }
+        if !is_delayed {
+            self.replicas[order[turn]].rating.lock().record_answer();
+            self.latency.lock().record(sent, Instant::now());
+        }
         Ok(answer)
     }
 
     /// Checks whether at least one replica passed its latest health probe.
     pub(super) fn has_healthy_replica(&self) -> bool {
-        self.replicas.iter().any(|replica| replica.health().serves == Some(true))
+        self.replicas.iter().any(|replica| replica.rating.lock().serves() == Some(true))
     }
 
     /// Returns the indexes of the replicas in the order in which a request tries them.
-    ///
-    /// The preferred replica comes first, and those whose latest probe failed come last.
     pub(super) fn order(&self) -> Vec<usize> {
-        let (preferred, count) = (self.preferred.load(Ordering::Relaxed), self.replicas.len());
-        let mut order: Vec<usize> = (0..count).map(|step| (preferred + step) % count).collect();
-        order.sort_by_cached_key(|index| self.replicas[*index].health().serves == Some(false));
-        order
+        rank(&self.replicas.iter().map(|replica| replica.rating.lock().clone()).collect::<Vec<_>>())
+    }
+
+    fn copy_delay(&self) -> Duration {
+        let farthest = self.replicas.iter().filter_map(|replica| replica.rating.lock().distance()).max();
+        self.latency.lock().copy_delay(farthest.unwrap_or_default())
     }
 
     pub(super) async fn probe_forever(&self, secrets: &Secrets) -> Infallible {

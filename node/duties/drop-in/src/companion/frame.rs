@@ -28,6 +28,8 @@ pub(super) struct ResponseEnd {
     pub(super) error: Option<ErrorFrame>,
     /// True if the response ends with a fatal error, after which the replica closes the connection.
     pub(super) is_fatal: bool,
+    /// True if the response contains a `NoticeResponse`.
+    pub(super) has_notice: bool,
 }
 
 /// The fields of an `ErrorResponse` that the companion reads.
@@ -99,14 +101,15 @@ pub(super) fn find_request(bytes: &[u8]) -> Result<RequestScan, SqlError> {
 /// Finds the end of the first response in the bytes received from a replica. A response ends with `ReadyForQuery` or a fatal
 /// error.
 pub(super) fn find_response(bytes: &[u8]) -> Result<Option<ResponseEnd>, SqlError> {
-    let (mut end, mut first_error) = (0, None);
+    let (mut end, mut first_error, mut has_notice) = (0, None, false);
     while let Some(frame) = PgFrame::at(bytes, end, MAX_RESPONSE_BYTES)? {
         end += frame.size();
         let error = (frame.kind == b'E').then(|| ErrorFrame::read(frame.body));
         let is_fatal = error.as_ref().is_some_and(|error| error.is_fatal);
+        has_notice |= frame.kind == b'N';
         first_error = first_error.or(error);
         if is_fatal || frame.kind == b'Z' {
-            return Ok(Some(ResponseEnd { bytes: end, error: first_error, is_fatal }));
+            return Ok(Some(ResponseEnd { bytes: end, error: first_error, is_fatal, has_notice }));
         }
     }
     Ok(None)

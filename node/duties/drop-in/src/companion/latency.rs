@@ -39,11 +39,14 @@ impl Latency {
 
     /// Returns how long to wait for a response before the request is also sent to the next replica. This is three times the
     /// median response time, within fixed limits.
-    pub(super) fn copy_delay(&self) -> Duration {
+    ///
+    /// Most requests need no quorum, so the median hides how long a claim takes. A claim at a follower takes one round trip to the
+    /// leader and one to a quorum. The delay leaves time for both, and estimates each as the round trip to the `farthest` replica.
+    pub(super) fn copy_delay(&self, farthest: Duration) -> Duration {
         let mut times = Vec::from(self.times.clone());
         times.sort_unstable();
         let usual = times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-        (usual * 3).clamp(SHORTEST_COPY_DELAY, LONGEST_COPY_DELAY)
+        (usual * 3).max(SHORTEST_COPY_DELAY + farthest * 2).min(LONGEST_COPY_DELAY)
     }
 }
 
@@ -60,13 +63,19 @@ mod tests {
             now += Duration::from_millis(*ms);
             (0..*requests).for_each(|_| latency.record(sent, now));
         }
-        latency.copy_delay().as_millis()
+        latency.copy_delay(Duration::ZERO).as_millis()
     }
 
     #[test]
     fn the_hedging_delay_tracks_recent_replica_latency_within_bounds() {
         assert_eq!([delay_ms(&[]), delay_ms(&[(1, 150), (1, 160), (1, 320)]), delay_ms(&[(1, 3000)])], [100, 480, 1500]);
         assert_eq!(delay_ms(&[[(1, 3000); MAX_SAMPLES], [(1, 2); MAX_SAMPLES]].concat()), 100);
+    }
+
+    #[test]
+    fn the_hedging_delay_leaves_time_for_a_claim_that_crosses_regions_twice() {
+        let delays_ms = [50, 3000].map(|farthest| Latency::default().copy_delay(Duration::from_millis(farthest)).as_millis());
+        assert_eq!(delays_ms, [200, 1500]);
     }
 
     #[test]

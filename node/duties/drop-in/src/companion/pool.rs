@@ -30,6 +30,11 @@ pub(super) trait ReplicaConnection: Sized + Send + 'static {
     /// too.
     fn exchange(&mut self, request: Bytes) -> impl Future<Output = Result<Self::Answer, ForwardFailure>> + Send;
 
+    /// Checks whether the replica reports that it has held `answer` back, as it does with the claim of a node on standby.
+    fn is_delayed_on_purpose(_answer: &Self::Answer) -> bool {
+        false
+    }
+
     /// Checks whether the connection is still open and has no unread data.
     fn is_reusable(&mut self) -> bool;
 }

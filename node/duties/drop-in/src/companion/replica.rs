@@ -17,6 +17,7 @@ use super::config::ReplicaHost;
 use super::database_connection::DatabaseConnection;
 use super::failure::ForwardFailure;
 use super::pool::{ConnectionPool, ReplicaConnection};
+use super::ranking::ReplicaRating;
 use super::signer_connection::SignerConnection;
 use crate::listener::set_socket_options;
 use crate::secrets::{Login, Secrets};
@@ -36,8 +37,10 @@ pub(super) struct ReplicaClient {
     /// True if the replica accepted the configured database name when its database port was last used. The name is derived from
     /// the cluster id, so this shows that the replica belongs to the right cluster.
     is_name_accepted: AtomicBool,
-    /// The replica's recent health. The lock is held for a single read or update.
-    health: Mutex<ReplicaHealth>,
+    /// The replica's health and distance. The lock is held for a single read or update.
+    pub(super) rating: Mutex<ReplicaRating>,
+    /// The latest failure of a probe or a request, and its time. The lock is held for a single read or update.
+    pub(super) last_error: Mutex<Option<(String, Instant)>>,
 }
 
 /// The address of a replica, with the database name and the TLS settings that verify its identity.
@@ -50,15 +53,6 @@ pub(super) struct ReplicaEndpoint {
     pub(super) tls: Option<TlsConnector>,
 }
 
-/// The results of a replica's latest probe and requests.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ReplicaHealth {
-    /// True if the latest health probe succeeded. `None` until the first probe has finished.
-    pub(super) serves: Option<bool>,
-    /// The latest failure of a probe or a request, and its time.
-    pub(super) last_error: Option<(String, Instant)>,
-}
-
 impl ReplicaClient {
     pub(super) fn new(endpoint: ReplicaEndpoint) -> Self {
         let is_name_accepted = AtomicBool::new(false);
@@ -67,12 +61,9 @@ impl ReplicaClient {
             database: ConnectionPool::new(),
             signer: ConnectionPool::new(),
             is_name_accepted,
-            health: Mutex::default(),
+            rating: Mutex::default(),
+            last_error: Mutex::default(),
         }
-    }
-
-    pub(super) fn health(&self) -> ReplicaHealth {
-        self.health.lock().clone()
     }
 
     /// Sends an official node's request to this replica, and returns the response.
@@ -113,28 +104,32 @@ impl ReplicaClient {
             let outcomes = join_all(logins.iter().map(|login| self.probe(login))).await;
             // One successful probe is enough. During a secret rotation, a replica may know only one of the two secrets.
             let revoked = || Err(ForwardFailure::misconfigured("this companion's OLLIN_PORTS_SECRET_FILE names no node"));
-            self.note_probe(outcomes.into_iter().reduce(Result::or).unwrap_or_else(revoked).err());
+            self.note_probe(outcomes.into_iter().reduce(Result::or).unwrap_or_else(revoked));
         }
     }
 
-    /// Checks that the replica's database port, and its signer port if configured, would serve a duty now.
-    async fn probe(&self, login: &Login) -> Result<(), ForwardFailure> {
-        self.probe_database(login).await?;
+    /// Checks that the replica's database port, and its signer port if configured, would serve a duty now. Returns the round trip
+    /// to the database port.
+    async fn probe(&self, login: &Login) -> Result<Duration, ForwardFailure> {
+        let round_trip = self.probe_database(login).await?;
         if self.endpoint.signer_port.is_none() {
-            return Ok(());
+            return Ok(round_trip);
         }
         match self.exchange::<SignerConnection>(login, SIGNER_PROBE, &CancellationToken::new()).await? {
             Some(answer) if !answer.status.is_success() => {
                 Err(self.note_failure::<SignerConnection>(ForwardFailure::broken(answer.status)))
             }
-            Some(_) | None => Ok(()),
+            Some(_) | None => Ok(round_trip),
         }
     }
 
-    async fn probe_database(&self, login: &Login) -> Result<(), ForwardFailure> {
+    async fn probe_database(&self, login: &Login) -> Result<Duration, ForwardFailure> {
         let answer = self.exchange::<DatabaseConnection>(login, DATABASE_PROBE, &CancellationToken::new()).await?;
-        let error = answer.and_then(|answer| answer.error);
-        error.map_or(Ok(()), |message| Err(self.note_failure::<DatabaseConnection>(ForwardFailure::ask_elsewhere(&message))))
+        let answer = answer.expect("nothing cancels a probe");
+        match answer.error {
+            Some(message) => Err(self.note_failure::<DatabaseConnection>(ForwardFailure::ask_elsewhere(&message))),
+            None => Ok(answer.took),
+        }
     }
 
     /// Verifies that the replica belongs to this cluster, by checking that its database port accepts the database name.
@@ -146,24 +141,27 @@ impl ReplicaClient {
         if is_accepted() {
             return Ok(());
         }
-        self.probe_database(login).await.or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
+        self.probe_database(login).await.map(drop).or_else(|failure| if is_accepted() { Ok(()) } else { Err(failure) })
     }
 
     /// Stores a failure as the replica's latest error, and returns it.
     fn note_failure<C: ReplicaConnection>(&self, failure: ForwardFailure) -> ForwardFailure {
-        self.health.lock().last_error = Some((format!("{} port: {failure}", C::PORT), Instant::now()));
+        *self.last_error.lock() = Some((format!("{} port: {failure}", C::PORT), Instant::now()));
         failure
     }
 
-    fn note_probe(&self, failure: Option<ForwardFailure>) {
-        let (replica, serves) = (self.endpoint.host.to_string(), failure.is_none());
+    fn note_probe(&self, outcome: Result<Duration, ForwardFailure>) {
+        let (replica, serves) = (self.endpoint.host.to_string(), outcome.is_ok());
         metrics::gauge!("ollin_companion_replica_serves", "replica" => replica.clone()).set(u8::from(serves));
-        if self.health.lock().serves.replace(serves) == Some(serves) {
-            return;
+        if self.rating.lock().serves() != Some(serves) {
+            match &outcome {
+                Err(failure) => tracing::warn!(replica, "a replica is unavailable: {failure}"),
+                Ok(_) => tracing::info!(replica, "a replica is available"),
+            }
         }
-        match failure {
-            Some(failure) => tracing::warn!(replica, "a replica is unavailable: {failure}"),
-            None => tracing::info!(replica, "a replica is available"),
+        match outcome {
+            Ok(round_trip) => self.rating.lock().record_passed_probe(round_trip),
+            Err(_) => self.rating.lock().record_failed_probe(),
         }
     }
 

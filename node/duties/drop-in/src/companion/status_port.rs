@@ -46,7 +46,13 @@ fn status(shared: &CompanionState) -> Response<Full<Bytes>> {
 }
 
 fn describe(replica: &ReplicaClient) -> Value {
-    let health = replica.health();
-    let last_error = health.last_error.map(|(message, at)| json!({"message": message, "ago_ms": at.elapsed().as_millis()}));
-    json!({"host": replica.endpoint.host.to_string(), "serves": health.serves == Some(true), "last_error": last_error})
+    let rating = replica.rating.lock().clone();
+    let last_error =
+        replica.last_error.lock().clone().map(|(message, at)| json!({"message": message, "ago_ms": at.elapsed().as_millis()}));
+    json!({
+        "host": replica.endpoint.host.to_string(),
+        "serves": rating.serves() == Some(true),
+        "round_trip_ms": rating.distance().map(|distance| distance.as_millis()),
+        "last_error": last_error,
+    })
 }

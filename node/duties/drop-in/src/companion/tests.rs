@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::frame::{ErrorFrame, PgFrame, RequestScan, find_request};
+use super::ranking::PROBES_TO_RECOVER;
 use super::replica::{ReplicaClient, ReplicaEndpoint};
 use super::*;
 use crate::database::{MAX_FRAME_BYTES, PgConnection};
@@ -96,6 +97,14 @@ impl CompanionFixture {
         self.node.wire.write(bytes).await.unwrap();
     }
 
+    /// Records that each replica has passed a probe with the given round trip, and returns the resulting order.
+    fn pass_probes(&self, round_trips_ms: [u64; 3]) -> Vec<usize> {
+        for (replica, ms) in self.shared.forwarder.replicas.iter().zip(round_trips_ms) {
+            replica.rating.lock().record_passed_probe(Duration::from_millis(ms));
+        }
+        self.shared.forwarder.order()
+    }
+
     async fn next_request(&mut self) -> Received {
         timeout(TEST_TIMEOUT, self.received.recv()).await.unwrap().unwrap()
     }
@@ -158,6 +167,27 @@ async fn the_companion_retries_a_request_unchanged_and_then_prefers_the_replica_
     });
     assert_eq!(answer.await, done("UPDATE 1"));
     assert_eq!(setup.shared.forwarder.order(), [2, 0, 1]);
+}
+
+#[tokio::test]
+async fn the_companion_leaves_the_nearest_replica_when_it_hangs_and_returns_when_it_passes_its_probes() {
+    let mut setup = CompanionFixture::new(3).await;
+    assert_eq!(setup.pass_probes([20, 10, 1]), [2, 1, 0]);
+    setup.send(&query("update")).await;
+    setup.answer(|received| (received.replica == 1).then(|| done("UPDATE 1"))).await;
+    for _ in 1..PROBES_TO_RECOVER {
+        assert_eq!(setup.pass_probes([20, 10, 1]), [1, 0, 2]);
+    }
+    assert_eq!(setup.pass_probes([20, 10, 1]), [2, 1, 0]);
+}
+
+#[tokio::test]
+async fn the_wait_of_a_node_on_standby_does_not_move_the_companion() {
+    let (mut setup, delayed) = (CompanionFixture::new(3).await, [frame(b'N', b"SNOTICE\0\0"), done("SELECT 1")].concat());
+    setup.pass_probes([20, 10, 1]);
+    setup.send(&query("insert")).await;
+    assert_eq!(setup.answer(|received| (received.replica == 0).then(|| delayed.clone())).await, delayed);
+    assert_eq!(setup.shared.forwarder.order(), [2, 1, 0]);
 }
 
 #[tokio::test]
