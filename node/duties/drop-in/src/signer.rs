@@ -30,7 +30,7 @@ pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl
 impl SignerBackend for SigningService {
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let (id, call) = call::read(&body);
-        if let (ClientKind::Companion, Ok(SignerCall::Accounts)) = (caller.kind, &call)
+        if let (ClientKind::Companion, Ok(SignerCall::Accounts | SignerCall::Probe)) = (caller.kind, &call)
             && let Err(error) = self.require_some_key()
         {
             // A companion probes with this call every second. A failed probe does not affect any duty, so it is not counted as a
@@ -70,6 +70,7 @@ impl SignerBackend for SigningService {
 
 async fn execute(service: &SigningService, call: SignerCall) -> Result<Value, SignerCallError> {
     let signature = match call {
+        SignerCall::Probe => return Ok(json!([])),
         SignerCall::Accounts => return Ok(service.accounts().iter().map(|address| format!("{address:#x}")).collect()),
         SignerCall::Sign(attester, hash) => service.sign(attester, MessageToSign::Prefixed(hash), None).await?,
         SignerCall::SignTypedData(attester, text) => service.sign(attester, domains(service)?.read(&text)?, Some(&text)).await?,

@@ -28,7 +28,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The PostgreSQL message for the simple query `SELECT 1`, which the companion sends as a health probe.
 const DATABASE_PROBE: Bytes = Bytes::from_static(b"Q\0\0\0\x0dSELECT 1\0");
-const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":[]}"#);
+/// The health probe of the signer port. Its parameter asks the replica to leave out the accounts, and older replicas ignore it.
+const SIGNER_PROBE: Bytes = Bytes::from_static(br#"{"jsonrpc":"2.0","id":1,"method":"eth_accounts","params":["probe"]}"#);
 
 pub(super) struct ReplicaClient {
     pub(super) endpoint: ReplicaEndpoint,

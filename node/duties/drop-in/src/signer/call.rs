@@ -18,6 +18,8 @@ pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SignerCall {
     Accounts,
+    /// A companion's health probe, which is `eth_accounts` without the need for the list.
+    Probe,
     Sign(Address, B256),
     SignTypedData(Address, String),
 }
@@ -98,6 +100,7 @@ fn call(request: &Value) -> Result<SignerCall, SignerCallError> {
         Some(_) | None => None,
     };
     match request["method"].as_str().ok_or(SignerCallError::NoMethod)? {
+        "eth_accounts" if request["params"][0] == "probe" => Ok(SignerCall::Probe),
         "eth_accounts" => Ok(SignerCall::Accounts),
         "eth_sign" => pair
             .and_then(|(address, hash)| Some(SignerCall::Sign(address, hash.parse().ok()?)))

@@ -90,7 +90,8 @@ impl SigningService {
         let attesters = self.parts.log.attesters().into_iter();
         let in_use =
             attesters.filter(|(_, attester_entry)| attester_entry.usage == Usage::DropIn && attester_entry.released.is_none());
-        in_use.map(|(address, _)| self.keystore(address).map(drop)).reduce(Result::or).unwrap_or(Ok(()))
+        let mut keys = in_use.map(|(address, _)| self.keystore(address).map(drop));
+        keys.next().unwrap_or(Ok(())).or_else(|missing| keys.find(Result::is_ok).unwrap_or(Err(missing)))
     }
 
     /// Checks whether this replica has keys of drop-in attesters and all of them are failing, for example because the operator's
