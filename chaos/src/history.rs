@@ -85,6 +85,7 @@ impl OutletHistory {
                     match event {
                         OutletEvent::Emitted(emitted) => self.emissions.push(Emission { origin, emitted }),
                         OutletEvent::Gossiped(signature) => self.gossip.push(GossipLine { origin, signature }),
+                        OutletEvent::NodeTransaction => {}
                     }
                 }
                 Err(_) if content.is_empty() => {}

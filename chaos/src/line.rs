@@ -32,14 +32,17 @@ pub(crate) enum OutletEvent {
     Emitted(Emitted),
     /// A signature was published or forwarded on the p2p network.
     Gossiped(EmittedSignature),
+    /// An L1 transaction was signed for an official node. It has no attempt in the log, so the oracles leave it out.
+    NodeTransaction,
 }
 
 #[derive(Deserialize)]
-#[serde(tag = "outlet", rename_all = "lowercase")]
+#[serde(tag = "outlet", rename_all = "snake_case")]
 enum WireLine {
     Keystore(WireSignature),
     Gossip(WireSignature),
     L1(WireTransaction),
+    NodeTransaction { time_ms: u64, replica: u64 },
 }
 
 #[derive(Deserialize)]
@@ -92,6 +95,9 @@ impl OutletLine {
             WireLine::Keystore(wire) => wire.parse(|signature| OutletEvent::Emitted(Emitted::Signature(signature))),
             WireLine::Gossip(wire) => wire.parse(OutletEvent::Gossiped),
             WireLine::L1(wire) => Ok(wire.parse()),
+            WireLine::NodeTransaction { time_ms, replica } => {
+                Ok(Self { time_ms, replica: ReplicaId::new(replica), event: OutletEvent::NodeTransaction })
+            }
         }
     }
 }

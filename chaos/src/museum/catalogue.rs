@@ -441,6 +441,15 @@ pub(crate) const CATALOGUE: &[Exhibit] = &[
     Exhibit { fault: Switch(Fault::AnyTarget), rule: "R27", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected", "on an `Ok` value: Blob("),
     ] },
+    Exhibit { fault: Switch(Fault::PublisherTargetUnchecked), rule: "R35", place: "node/duties/keystore/src/transaction/official/senders.rs", catchers: &[
+        Test(Keystore, "transaction::official::tests::a_nodes_transaction_is_signed_exactly_if_the_model_permits_it", "signed despite a forbidden target or value"),
+    ] },
+    Exhibit { fault: Switch(Fault::AttesterSendsTransaction), rule: "R35", place: "node/duties/keystore/src/transaction/official/senders.rs", catchers: &[
+        Test(Keystore, "transaction::official::tests::a_nodes_transaction_is_signed_exactly_if_the_model_permits_it", "signed despite a forbidden sender"),
+    ] },
+    Exhibit { fault: Switch(Fault::DailyLimitIgnored), rule: "R35", place: "node/duties/keystore/src/transaction/official/spending.rs", catchers: &[
+        Test(Keystore, "transaction::official::tests::a_nodes_transaction_is_signed_exactly_if_the_model_permits_it", "signed despite more than a day's"),
+    ] },
     Exhibit { fault: Switch(Fault::OtherBundleSent), rule: "R23", place: "node/duties/keystore/src/transaction.rs", catchers: &[
         Test(Keystore, "transaction::tests::bundle_transaction_parts_that_differ_from_the_signing_log_are_rejected", "on an `Ok` value: Blob("),
     ] },

@@ -19,7 +19,6 @@ pub(crate) struct KeySet {
 /// A `fundingAccount` of the keystore, from which official nodes send ether to their publishers.
 #[derive(Debug)]
 pub(crate) struct Funder {
-    #[allow(dead_code, reason = "no transaction is signed with it")]
     pub(crate) key: Key,
     /// The publishers that this account may pay.
     pub(crate) publishers: BTreeSet<Address>,

@@ -15,6 +15,8 @@
 //! - A guarded key can be used only with a [`ollin_consensus::Grant`], a [`ollin_consensus::AttemptGrant`] or a
 //!   [`ollin_consensus::NonDutyGrant`]. No function signs a root that could belong to a duty unless that root was claimed (safety
 //!   rules R26, R27).
+//! - An official node's L1 transaction needs no grant. [`Keystore::sign_for_node`] builds it from its fields, limits its target and
+//!   cost, and never uses the key of an attester or of a native publisher (R35).
 //! - The keystore recomputes the root before signing, and recovers the signer afterwards (R18).
 //! - The same grant always yields the same bytes. A local key signs deterministically (RFC 6979), and for a remote signer only
 //!   the first signature recorded in the log is ever returned (R18).
@@ -49,4 +51,7 @@ pub use file::{BlsSource, KeystorePurpose, KeystoreWarning, KeystoreWarningCode,
 pub use keystore::{Keystore, SignError, SignedDuty};
 pub use outlet::{OutletError, OutletRecord};
 pub use reload::{KeystoreReloader, ReloadStatus};
+pub use transaction::official::{
+    NodeBlobs, NodeTransaction, NodeTransactionError, SpendingLedger, SpendingLimits, SpendingRefusal,
+};
 pub use transaction::{CallParts, SignedTransaction, TransactionError, TransactionParts};

@@ -169,6 +169,18 @@ struct TransactionLine<'a> {
     root: Option<&'a SigningRoot>,
 }
 
+/// A line of the outlet record for an L1 transaction that is about to be returned to an official node.
+#[derive(Serialize)]
+struct NodeTransactionLine {
+    time_ms: u64,
+    outlet: &'static str,
+    replica: ReplicaId,
+    chain_id: u64,
+    sender: Address,
+    nonce: u64,
+    transaction: B256,
+}
+
 /// The fields that identify a transaction's recorded attempt in the signing log.
 pub(crate) struct AttemptIdentity<'a> {
     pub(crate) publisher: Address,
@@ -208,6 +220,21 @@ impl OutletWriter {
             slot: duty.slot,
             root,
             signature: signature.to_string(),
+        })
+    }
+
+    /// Writes a line for an official node's signed L1 transaction.
+    pub(crate) fn node_transaction(&self, sender: Address, nonce: u64, transaction: B256) -> Result<(), OutletError> {
+        let Some(record) = &self.record else { return Ok(()) };
+        let OutletContext { replica, chain_id, .. } = self.context;
+        record.append(&NodeTransactionLine {
+            time_ms: now_ms(),
+            outlet: "node_transaction",
+            replica,
+            chain_id,
+            sender,
+            nonce,
+            transaction,
         })
     }
 

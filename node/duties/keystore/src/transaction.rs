@@ -2,6 +2,7 @@
 //! from bytes that a caller chose (safety rules R20, R27).
 
 mod calls;
+pub(crate) mod official;
 
 use std::sync::Arc;
 
@@ -165,19 +166,21 @@ impl UnsignedTransaction {
     }
 
     pub(crate) fn signed(self, signature: &Signature, attempt: &RecordedAttempt) -> SignedTransaction {
-        let [r, s] = [signature.r(), signature.s()].map(|half| U256::from_be_bytes(half.0));
-        let signature = AlloySignature::new(r, s, signature.v() == 28);
-        let (hash, envelope) = match self {
-            Self::Blob(transaction) => {
-                let signed = transaction.into_signed(signature);
-                (*signed.hash(), SignedEnvelope::Blob(signed))
-            }
-            Self::Plain(transaction) => {
-                let signed = transaction.into_signed(signature);
-                (*signed.hash(), SignedEnvelope::Plain(signed))
-            }
+        let envelope = self.into_envelope(signature);
+        let hash = match &envelope {
+            SignedEnvelope::Blob(signed) => *signed.hash(),
+            SignedEnvelope::Plain(signed) => *signed.hash(),
         };
         SignedTransaction { envelope, hash, publisher: attempt.request.publisher, nonce: attempt.request.nonce }
+    }
+
+    fn into_envelope(self, signature: &Signature) -> SignedEnvelope {
+        let [r, s] = [signature.r(), signature.s()].map(|half| U256::from_be_bytes(half.0));
+        let signature = AlloySignature::new(r, s, signature.v() == 28);
+        match self {
+            Self::Blob(transaction) => SignedEnvelope::Blob(transaction.into_signed(signature)),
+            Self::Plain(transaction) => SignedEnvelope::Plain(transaction.into_signed(signature)),
+        }
     }
 }
 

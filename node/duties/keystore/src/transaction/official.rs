@@ -1,0 +1,136 @@
+//! Signs the L1 transactions of official nodes, so that a node needs no key (safety rule R35).
+//!
+//! The transaction is built here from its fields and the cluster's chain id, so no caller chooses the bytes that are signed.
+//! `senders` decides which account may send what, and `spending` caps the cost. The nonce is the node's, and the signing log
+//! records nothing, because L1 mines at most one transaction for each nonce.
+
+mod error;
+mod funding;
+mod senders;
+mod spending;
+#[cfg(test)]
+mod tests;
+
+use std::time::Instant;
+
+use alloy::consensus::{TxEip1559, TxEip4844};
+use alloy::eips::eip4844::DATA_GAS_PER_BLOB;
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use ollin_consensus::SigningLog;
+
+pub use self::error::NodeTransactionError;
+use self::senders::{LoggedAccounts, NodeSenders};
+use self::spending::Cost;
+pub use self::spending::{SpendingLedger, SpendingLimits, SpendingRefusal};
+use super::{SignedEnvelope, UnsignedTransaction, encode};
+use crate::keystore::Keystore;
+
+/// The fields of an L1 transaction that an official node wants signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeTransaction {
+    pub from: Address,
+    pub to: Address,
+    pub calldata: Bytes,
+    pub value_wei: u128,
+    pub nonce: u64,
+    pub gas_limit: u64,
+    pub max_fee_per_gas: u128,
+    pub max_priority_fee_per_gas: u128,
+    /// The blobs of an EIP-4844 transaction, or `None` for an EIP-1559 transaction.
+    pub blobs: Option<NodeBlobs>,
+    /// The chain id that the caller expects. Official nodes state none.
+    pub stated_chain_id: Option<u64>,
+}
+
+/// The part of a transaction's blobs that its signature covers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeBlobs {
+    pub hashes: Vec<B256>,
+    pub max_fee_per_blob_gas: u128,
+}
+
+impl Keystore {
+    /// Returns the publishers and funding accounts that sign for official nodes, in ascending order.
+    pub fn node_senders(&self, log: &SigningLog) -> Vec<Address> {
+        NodeSenders::new(&self.keys(), &LoggedAccounts::of(log)).addresses()
+    }
+
+    /// Signs an official node's transaction, and counts its cost in `ledger`. Returns it in the encoding of EIP-2718, without
+    /// blobs. Repeating a request gives the same bytes, and costs nothing more.
+    ///
+    /// # Errors
+    /// [`NodeTransactionError`], in which case no transaction has been released.
+    pub fn sign_for_node(
+        &self,
+        transaction: &NodeTransaction,
+        log: &SigningLog,
+        ledger: &SpendingLedger,
+    ) -> Result<Bytes, NodeTransactionError> {
+        self.sign_for_node_at(transaction, &LoggedAccounts::of(log), ledger, Instant::now())
+    }
+
+    fn sign_for_node_at(
+        &self,
+        transaction: &NodeTransaction,
+        logged: &LoggedAccounts,
+        ledger: &SpendingLedger,
+        now: Instant,
+    ) -> Result<Bytes, NodeTransactionError> {
+        let (keys, chain_id) = (self.keys(), self.outlets.context.chain_id);
+        if let Some(found) = transaction.stated_chain_id.filter(|stated| *stated != chain_id) {
+            return Err(NodeTransactionError::OtherChain { found, expected: chain_id });
+        }
+        let key = NodeSenders::new(&keys, logged).key_for(transaction)?;
+        ledger.charge(transaction.from, transaction.nonce, transaction.highest_cost(), now)?;
+        let unsigned = transaction.build(chain_id);
+        let signature = key.sign(&unsigned.root()).map_err(|_| NodeTransactionError::KeyFailed(transaction.from))?;
+        let raw = match unsigned.into_envelope(&signature) {
+            SignedEnvelope::Blob(signed) => encode(&signed),
+            SignedEnvelope::Plain(signed) => encode(&signed),
+        };
+        self.outlets.node_transaction(transaction.from, transaction.nonce, keccak256(&raw))?;
+        Ok(raw.into())
+    }
+}
+
+impl NodeTransaction {
+    /// Returns the most that the transaction can take from its sender.
+    fn highest_cost(&self) -> Cost {
+        let of_blobs = self.blobs.as_ref().map_or(0, |blobs| {
+            blobs.max_fee_per_blob_gas.saturating_mul(u128::from(DATA_GAS_PER_BLOB) * blobs.hashes.len() as u128)
+        });
+        let fee_wei = self.max_fee_per_gas.saturating_mul(self.gas_limit.into()).saturating_add(of_blobs);
+        Cost { fee_wei, value_wei: self.value_wei }
+    }
+
+    fn build(&self, chain_id: u64) -> UnsignedTransaction {
+        let Self { to, nonce, gas_limit, max_fee_per_gas, max_priority_fee_per_gas, .. } = *self;
+        let (value, input, access_list) = (U256::from(self.value_wei), self.calldata.clone(), Default::default());
+        match &self.blobs {
+            Some(blobs) => UnsignedTransaction::Blob(TxEip4844 {
+                chain_id,
+                nonce,
+                gas_limit,
+                max_fee_per_gas,
+                max_priority_fee_per_gas,
+                to,
+                value,
+                access_list,
+                input,
+                blob_versioned_hashes: blobs.hashes.clone(),
+                max_fee_per_blob_gas: blobs.max_fee_per_blob_gas,
+            }),
+            None => UnsignedTransaction::Plain(TxEip1559 {
+                chain_id,
+                nonce,
+                gas_limit,
+                max_fee_per_gas,
+                max_priority_fee_per_gas,
+                to: to.into(),
+                value,
+                access_list,
+                input,
+            }),
+        }
+    }
+}
