@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ollin_drop_in::{Ports, PortsContext};
+use ollin_keystore::SpendingLedger;
 use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle};
 use tokio::sync::{oneshot, watch};
@@ -40,6 +41,7 @@ impl Engines<'_> {
         let parts = PortsContext {
             log: self.log.clone(),
             timers: self.config.cluster.timers,
+            spending: SpendingLedger::new(self.config.spending),
             keystore: self.config.keystore_path.as_ref().map(|_| Arc::clone(&chain.keystore)),
             schedule: chain.rollup.schedule(),
             vote_contracts,

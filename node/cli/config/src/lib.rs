@@ -71,6 +71,8 @@ pub struct NodeConfig {
     pub auto_admit: bool,
     /// The settings of the database port and the signer port for official nodes. `None` if neither port is set.
     pub ports: Option<ollin_drop_in::PortsConfig>,
+    /// The caps on the L1 transactions that the signer port signs.
+    pub spending: ollin_drop_in::SpendingLimits,
     pub log: LogConfig,
     pub rpc: RpcConfig,
     /// The L1 endpoints and contracts. `None` on a witness without L1 settings, which votes and stores the log but never reads
@@ -165,6 +167,7 @@ impl NodeConfig {
             Some(reader.optional("keystore.path", parse::path))
         };
         let ports = ports::read(&mut reader, rpc.as_ref(), cluster.as_ref());
+        let spending = ports::read_spending(&mut reader);
         if !modules.sequencer && !is_witness && ports.is_none() {
             notes.push(
                 "neither --sequencer nor OLLIN_DATABASE_PORT is given: this replica keeps the log, and serves no duty".to_owned(),
@@ -186,7 +189,8 @@ impl NodeConfig {
         let planted = reader.optional("planted", parse::planted);
         let rules = reader.optional("next_rules", parse::next_rules).unwrap_or_default();
 
-        let complete = (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster, archive_cache_mib);
+        let complete =
+            (data_directory, keystore_path, log, rpc, l1, sequencer, pool, publishing, cluster, archive_cache_mib, spending);
         let (
             Some(data_directory),
             Some(keystore_path),
@@ -198,6 +202,7 @@ impl NodeConfig {
             Some(publishing),
             Some(cluster),
             Some(archive_cache_mib),
+            Some(spending),
         ) = complete
         else {
             return Err(ConfigError { faults });
@@ -212,6 +217,7 @@ impl NodeConfig {
             signs_only: !modules.sequencer,
             auto_admit,
             ports,
+            spending,
             log,
             rpc,
             l1,

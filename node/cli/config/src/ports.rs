@@ -1,7 +1,7 @@
 //! Reads the settings of the database port and the signer port, which serve official nodes. The files that they name, and the
 //! requirements for a non-loopback address, are checked later, when the ports are opened.
 
-use ollin_drop_in::PortsConfig;
+use ollin_drop_in::{PortsConfig, SpendingLimits};
 
 use crate::fault::ExpectedValue;
 use crate::parse;
@@ -40,4 +40,11 @@ pub(crate) fn read(
     }
     database_port.or(signer_port)?;
     Some(PortsConfig { listen: listen?, database_port, signer_port, secret_file, schema_file, certificate, key })
+}
+
+/// Reads the caps on the L1 transactions that the signer port signs.
+pub(crate) fn read_spending(reader: &mut SettingsReader<'_>) -> Option<SpendingLimits> {
+    let keys = ["ports.max_transaction_fee_ether", "ports.max_daily_fees_ether", "ports.max_daily_funding_ether"];
+    let [transaction, fees, funding] = keys.map(|key| reader.required(key, parse::ether));
+    Some(SpendingLimits { transaction_fee_wei: transaction?, daily_fees_wei: fees?, daily_funding_wei: funding? })
 }

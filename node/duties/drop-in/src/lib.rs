@@ -48,6 +48,7 @@ pub use database::{
     CheckedStatement, ReleaseCheck, SchemaFileError, StatementMeaning, database_name, family_of_schema, is_known_column,
 };
 pub use drain::DRAIN_TIMEOUT;
+pub use ollin_keystore::SpendingLimits;
 pub use ports::Ports;
 pub use secrets::signer_token;
 pub use signing_service::PortsContext;

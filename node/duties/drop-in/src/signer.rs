@@ -1,10 +1,13 @@
 //! Implements a replica's signer port, which serves Web3Signer's JSON-RPC over HTTP. A node authenticates by using its signer
 //! token, or its secret, as the URL path.
 
+mod body;
 mod call;
 #[cfg(test)]
 mod fuzz;
 mod http;
+mod publishing;
+mod transaction;
 mod typed_data;
 
 use std::sync::Arc;
@@ -17,6 +20,7 @@ use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
 use crate::listener::{AcceptedConnection, AccessControl};
 use crate::signing_service::{MessageToSign, SignRequestError, SigningService};
+pub(crate) use body::CallScope;
 pub(crate) use call::{ASK_ELSEWHERE, call_id, error_body};
 use call::{SignerCall, SignerCallError};
 pub(crate) use http::{Caller, JSON, MAX_HEADER_BYTES, SignerBackend, TEXT, response, serve_http};
@@ -28,6 +32,8 @@ pub(crate) async fn serve(arrival: AcceptedConnection, access: Arc<AccessControl
 }
 
 impl SignerBackend for SigningService {
+    const TOKEN_SCOPE: CallScope = CallScope::Messages;
+
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let (id, call) = call::read(&body);
         if let (ClientKind::Companion, Ok(SignerCall::Accounts | SignerCall::Probe)) = (caller.kind, &call)
@@ -37,7 +43,7 @@ impl SignerBackend for SigningService {
             // refusal.
             return (StatusCode::OK, error_body(&id, ASK_ELSEWHERE, &error.to_string()));
         }
-        let answer = match async { execute(self, call?).await }.await {
+        let answer = match async { execute(self, caller, call?).await }.await {
             Ok(result) => json!({"jsonrpc": "2.0", "id": id, "result": result}).to_string().into(),
             Err(error) => http::refuse(&self.activity, caller, &id, &error),
         };
@@ -68,10 +74,16 @@ impl SignerBackend for SigningService {
     }
 }
 
-async fn execute(service: &SigningService, call: SignerCall) -> Result<Value, SignerCallError> {
+async fn execute(service: &SigningService, caller: &Caller, call: SignerCall) -> Result<Value, SignerCallError> {
     let signature = match call {
         SignerCall::Probe => return Ok(json!([])),
-        SignerCall::Accounts => return Ok(service.accounts().iter().map(|address| format!("{address:#x}")).collect()),
+        SignerCall::Accounts => {
+            let accounts = service.accounts().into_iter().chain(publishing::senders(service));
+            return Ok(accounts.map(|address| format!("{address:#x}")).collect());
+        }
+        SignerCall::SignTransaction(transaction) => {
+            return Ok(publishing::sign(service, caller, &transaction)?.to_string().into());
+        }
         SignerCall::Sign(attester, hash) => service.sign(attester, MessageToSign::Prefixed(hash), None).await?,
         SignerCall::SignTypedData(attester, text) => service.sign(attester, domains(service)?.read(&text)?, Some(&text)).await?,
     };

@@ -17,7 +17,7 @@ use ollin_consensus::{
     DropIn, Duty, DutyRecord, Grant, HoldError, HoldRefusal, HolderToken, LogError, LoginName, NodeId, NotReadyReason,
     RaftTimers, Refusal, SigningLog, UnrecordedSignature,
 };
-use ollin_keystore::Keystore;
+use ollin_keystore::{Keystore, SpendingLedger};
 use ollin_l1::VoteContracts;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::signature::Signature;
@@ -45,6 +45,8 @@ pub struct PortsContext {
     pub log: SigningLog,
     /// Raft's timers, which determine how long the ports wait for a leader.
     pub timers: RaftTimers,
+    /// The caps on the official nodes' L1 transactions, and what those have cost so far.
+    pub spending: SpendingLedger,
     /// This replica's keystore, or `None` if the keys stay on the official nodes.
     pub keystore: Option<Arc<Keystore>>,
     pub schedule: Schedule,

@@ -11,7 +11,8 @@ use ollin_schema::view::{OfficialNode, OfficialNodesSection, OfficialRefusal, St
 
 /// The codes of the refusals of official nodes' duties that recur until an operator acts, and therefore cause a status warning.
 /// Other refusals are temporary, have their own warning, or can be triggered by anyone who connects.
-const PERSISTENT_REFUSALS: [&str; 12] = [
+const PERSISTENT_REFUSALS: [&str; 13] = [
+    "transaction",
     "unbound",
     "native",
     "released",

@@ -10,7 +10,7 @@ use super::signer_connection::SignerConnection;
 use crate::activity::PortActivity;
 use crate::client_kind::ClientKind;
 use crate::listener::AcceptedConnection;
-use crate::signer::{self, ASK_ELSEWHERE, Caller, SignerBackend};
+use crate::signer::{self, ASK_ELSEWHERE, CallScope, Caller, SignerBackend};
 
 /// Serves a connection until the node closes it.
 pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionState>) {
@@ -18,6 +18,9 @@ pub(super) async fn serve(arrival: AcceptedConnection, shared: Arc<CompanionStat
 }
 
 impl SignerBackend for CompanionState {
+    /// The token suffices here, because only the node's host reaches this port. The companion adds the secret.
+    const TOKEN_SCOPE: CallScope = CallScope::MessagesAndTransactions;
+
     async fn answer(&self, caller: &Caller, body: Bytes) -> (StatusCode, Bytes) {
         let Some(login) = &caller.login else { return (StatusCode::NOT_FOUND, Bytes::new()) };
         self.last_use.touch();

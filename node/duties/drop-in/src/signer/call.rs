@@ -4,14 +4,19 @@
 
 use alloy_primitives::{Address, B256};
 use bytes::Bytes;
+use ollin_keystore::{NodeTransaction, NodeTransactionError};
 use serde_json::{Value, json};
 
+use super::transaction::{self, TransactionFieldError};
 use super::typed_data::TypedDataError;
 use crate::activity::excerpt;
 use crate::client_kind::ClientKind;
 use crate::signing_service::SignRequestError;
 
+/// The maximum size of any call but `eth_signTransaction`.
 pub(super) const MAX_BODY_BYTES: usize = 64 << 10;
+/// The advice for a node that asks a replica for a transaction with only the token, which the node writes to its log.
+const NEEDS_SECRET: &str = "a transaction needs the node's secret, and the URL has only its token: sign through the companion";
 /// The JSON-RPC error code that signals to a companion that this replica is unavailable, so that it may try another replica.
 pub(crate) const ASK_ELSEWHERE: i32 = -32002;
 
@@ -22,25 +27,34 @@ pub(super) enum SignerCall {
     Probe,
     Sign(Address, B256),
     SignTypedData(Address, String),
+    SignTransaction(Box<NodeTransaction>),
 }
 
 /// An error from parsing or executing a call at the signer port.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SignerCallError {
-    #[error("the body is over 64 KiB: if it is a transaction, give the node a publisher key of its own")]
+    #[error("the body is over 64 KiB, and is not a call of eth_signTransaction of at most 4 MiB")]
     TooLarge,
+    #[error("the body is over 64 KiB, which only a transaction may be; {NEEDS_SECRET}")]
+    TooLargeForToken,
+    #[error("the body has not arrived completely")]
+    Incomplete,
     #[error(transparent)]
     Encoding(#[from] ollin_http::DecodeError),
     #[error("the body is not JSON: {0}")]
     Json(#[from] serde_json::Error),
     #[error("expected one object with a method")]
     NoMethod,
-    #[error("there is no method {0}: only eth_accounts, eth_sign and eth_signTypedData")]
+    #[error("there is no method {0}: only eth_accounts, eth_sign, eth_signTypedData and eth_signTransaction")]
     Method(String),
     #[error("wrong parameters: expected {0}")]
     Parameters(&'static str),
-    #[error("no transaction is signed here: give each official node a publisher key of its own")]
-    Transaction,
+    #[error("{NEEDS_SECRET}")]
+    TransactionWithToken,
+    #[error(transparent)]
+    TransactionField(#[from] TransactionFieldError),
+    #[error(transparent)]
+    Transaction(#[from] NodeTransactionError),
     #[error(transparent)]
     TypedData(#[from] TypedDataError),
     #[error(transparent)]
@@ -52,16 +66,20 @@ impl SignerCallError {
     pub(super) fn code(&self, client: ClientKind) -> i32 {
         match self {
             Self::NotSigned(error) if client == ClientKind::Companion && error.is_unavailability() => ASK_ELSEWHERE,
+            Self::Transaction(error) if client == ClientKind::Companion && error.is_failure() => ASK_ELSEWHERE,
             Self::Json(_) => -32700,
-            Self::TooLarge | Self::Encoding(_) | Self::NoMethod => -32600,
+            Self::TooLarge | Self::TooLargeForToken | Self::Incomplete | Self::Encoding(_) | Self::NoMethod => -32600,
             Self::Method(_) => -32601,
-            Self::Parameters(_) | Self::TypedData(_) => -32602,
-            Self::Transaction | Self::NotSigned(_) => -32000,
+            Self::Parameters(_) | Self::TypedData(_) | Self::TransactionField(_) => -32602,
+            Self::TransactionWithToken | Self::Transaction(_) | Self::NotSigned(_) => -32000,
         }
     }
 
     /// Returns the short reason code under which the status and the metrics count this error.
     pub(super) const fn reason(&self) -> &'static str {
+        if let Self::Transaction(_) | Self::TransactionField(_) | Self::TransactionWithToken | Self::TooLargeForToken = self {
+            return "transaction";
+        }
         let Self::NotSigned(not_signed) = self else { return "call" };
         match not_signed {
             SignRequestError::Unavailable(_) | SignRequestError::DropIn(_) | SignRequestError::Log(_) => "unavailable",
@@ -75,7 +93,11 @@ impl SignerCallError {
 
 /// Parses a request body. Returns the JSON-RPC id to echo in the response, and the call.
 pub(super) fn read(body: &[u8]) -> (Value, Result<SignerCall, SignerCallError>) {
-    match serde_json::from_slice::<Value>(body) {
+    let request = serde_json::from_slice::<Value>(body);
+    if body.len() > MAX_BODY_BYTES && !request.as_ref().is_ok_and(|request| request["method"] == "eth_signTransaction") {
+        return (Value::Null, Err(SignerCallError::TooLarge));
+    }
+    match request {
         Ok(request) => (id(&request), call(&request)),
         Err(error) => (Value::Null, Err(error.into())),
     }
@@ -91,7 +113,11 @@ pub(crate) fn error_body(id: &Value, code: i32, message: &str) -> Bytes {
 }
 
 fn id(request: &Value) -> Value {
-    request.get("id").filter(|id| id.is_number() || id.is_string()).cloned().unwrap_or_default()
+    request
+        .get("id")
+        .filter(|id| id.is_number() || id.as_str().is_some_and(|id| id.len() <= MAX_BODY_BYTES))
+        .cloned()
+        .unwrap_or_default()
 }
 
 fn call(request: &Value) -> Result<SignerCall, SignerCallError> {
@@ -108,7 +134,10 @@ fn call(request: &Value) -> Result<SignerCall, SignerCallError> {
         "eth_signTypedData" => pair
             .map(|(address, text)| SignerCall::SignTypedData(address, text.clone()))
             .ok_or(SignerCallError::Parameters("an address and typed data as a string")),
-        "eth_signTransaction" => Err(SignerCallError::Transaction),
+        "eth_signTransaction" => match request["params"].as_array().map(Vec::as_slice) {
+            Some([Value::Object(fields)]) => Ok(SignerCall::SignTransaction(Box::new(transaction::read(fields)?))),
+            Some(_) | None => Err(SignerCallError::Parameters("one transaction object")),
+        },
         other => Err(SignerCallError::Method(excerpt(other))),
     }
 }

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, USER_AGENT};
 use hyper::server::conn::http1::Builder;
@@ -19,7 +19,8 @@ use serde_json::Value;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
 
-use super::call::{MAX_BODY_BYTES, SignerCallError, error_body};
+use super::body::{CallBody, CallScope};
+use super::call::{SignerCallError, error_body};
 use crate::activity::PortActivity;
 use crate::client_kind::{ClientKind, EXPOSED_SECRET_HEADER};
 use crate::listener::{AcceptedConnection, AccessControl, ByteStream};
@@ -33,6 +34,9 @@ pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
 /// The handler behind a signer port. A replica's handler signs, and a companion's handler forwards the call to the replicas.
 pub(crate) trait SignerBackend: Sync {
+    /// The calls that are open to a caller who has only the token, which an official node writes to its log.
+    const TOKEN_SCOPE: CallScope;
+
     /// Handles the body of a JSON-RPC call, and returns the HTTP status and the response body.
     fn answer(&self, caller: &Caller, body: Bytes) -> impl Future<Output = (StatusCode, Bytes)> + Send;
 
@@ -56,6 +60,7 @@ pub(crate) struct Caller {
     /// The entry of the secrets file with which the caller authenticated, or `None` if no secrets file is configured.
     pub(crate) login: Option<Login>,
     pub(crate) kind: ClientKind,
+    pub(crate) scope: CallScope,
 }
 
 struct HttpConnection<'a, B> {
@@ -116,16 +121,14 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
         }
         let encoding = ContentEncoding::of(request.headers());
         let mut body = request.into_body();
-        let (status, answer) = match timeout(BODY_TIMEOUT, Limited::new(&mut body, MAX_BODY_BYTES).collect()).await {
-            Ok(Ok(whole)) => match encoding.and_then(|encoding| encoding.decode(whole.to_bytes().into(), MAX_BODY_BYTES)) {
-                Ok(plain) => self.backend.answer(&caller, plain.into()).await,
-                Err(error) => (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &error.into())),
-            },
-            Ok(Err(_)) => {
-                // Read the rest of the oversized body first. A client that is still sending would otherwise see a connection
-                // reset instead of the error.
+        let reading = async { CallBody::read(&mut body, encoding?, caller.scope).await };
+        let (status, answer) = match timeout(BODY_TIMEOUT, reading).await {
+            Ok(Ok(call)) => self.backend.answer(&caller, call.bytes.clone()).await,
+            Ok(Err(error)) => {
+                // Read the rest of the body first. A client that is still sending would otherwise see a connection reset instead
+                // of the error.
                 drop(timeout(BODY_TIMEOUT, async { while let Some(Ok(_)) = body.frame().await {} }).await);
-                (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &SignerCallError::TooLarge))
+                (StatusCode::OK, refuse(self.backend.activity(), &caller, &Value::Null, &error))
             }
             Err(_) => return refusal(StatusCode::REQUEST_TIMEOUT),
         };
@@ -143,6 +146,7 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
                 name: self.peer.to_string(),
                 login: None,
                 kind,
+                scope: CallScope::MessagesAndTransactions,
             });
         };
         let credential = path.split('/').nth(1)?;
@@ -151,8 +155,9 @@ impl<B: SignerBackend> HttpConnection<'_, B> {
                 login.mark_exposed();
             }
         });
+        let scope = if by_secret.is_some() { CallScope::MessagesAndTransactions } else { B::TOKEN_SCOPE };
         let login = by_secret.or_else(|| secrets.login_with_token(credential))?;
-        Some(Caller { name: login.name().to_owned(), login: Some(login), kind })
+        Some(Caller { name: login.name().to_owned(), login: Some(login), kind, scope })
     }
 }
 

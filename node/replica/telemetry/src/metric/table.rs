@@ -108,6 +108,7 @@ pub static REPLICA: &[MetricSpec] = &[
     ),
     counter("ollin_official_refusals_total{reason}", "Requests that were refused at the database port or the signer port."),
     counter("ollin_official_signatures_total", "Signatures that the signer port returned."),
+    counter("ollin_official_transactions_total", "L1 transactions that the signer port signed."),
     gauge("ollin_p2p_peers", "The number of connected peers."),
     gauge(
         "ollin_p2p_mesh_peers{topic}",
