@@ -137,6 +137,15 @@ impl CompanionProcess {
         self.wait_for_status("replicas that all serve", all_serve).await.map(drop)
     }
 
+    /// Waits until the companion tries the replica at `host` first.
+    ///
+    /// # Errors
+    /// When [`Self::wait_for_status`] times out.
+    pub async fn wait_until_preferred(&self, host: Ipv4Addr) -> Result<()> {
+        let host = host.to_string();
+        self.wait_for_status(&format!("a preference for {host}"), |status| status["preferred"] == host).await.map(drop)
+    }
+
     /// Returns the address of the replica that the companion currently tries first.
     ///
     /// # Errors

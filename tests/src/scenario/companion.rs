@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod failures;
+mod nearest;
 mod settings;
 
 use anyhow::{Result, ensure};
@@ -39,6 +40,7 @@ pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
     whole_slot(&mut setup).await?;
     settings::run_scenario(&mut setup).await?;
     bad_input::run_scenario(&mut setup).await?;
+    nearest::run_scenario(&mut setup).await?;
     failures::run_scenario(&mut setup).await?;
     setup.no_line_shows_a_secret()?;
     for row in ManualSection::read_from("companion.md", "Errors")?.rows() {
@@ -89,6 +91,7 @@ impl CompanionScenario<'_> {
             &self.next_directory(),
         )
         .await?;
+        companion.wait_until_preferred(self.cluster.host(first)).await?;
         let mut node = self.node(&companion)?;
         node.start().await?;
         Ok((companion, node))
