@@ -44,6 +44,16 @@ impl SigningSetup {
         manual::node_setup("Set up the nodes", companion, attesters, publisher)
     }
 
+    /// Returns the configuration of [`Self::on_companion`] for a node that does not hold its publisher's key either.
+    ///
+    /// # Errors
+    /// When the manual's section or its settings are missing.
+    pub fn without_keys(companion: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Result<Self> {
+        let mut setup = Self::on_companion(companion, attesters, publisher)?;
+        setup.keystore["validators"][0]["publisher"] = json!([publisher.address]);
+        Ok(setup)
+    }
+
     /// Returns the manual's configuration for a node that holds no attester keys and connects to the replicas directly.
     ///
     /// # Errors

@@ -49,6 +49,7 @@ mod prune;
 mod random_kills;
 mod rates;
 mod real;
+mod remote_publisher;
 mod reorg;
 mod restored_stores;
 mod rolling;

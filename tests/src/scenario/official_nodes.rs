@@ -1,11 +1,11 @@
 //! Runs a committee of four attesters on three official nodes.
 //!
 //! Two of the nodes are a high-availability (HA) pair with companions. They sign for two attesters whose keys are only in our
-//! cluster, so no checkpoint can get its three signatures without the cluster.
+//! cluster, so no checkpoint can get its three signatures without the cluster. The cluster also holds the pair's publisher keys.
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use ollin_dev_l1::test_transaction;
 use ollin_protocol::official::Family;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::RunLength;
 use crate::drop_in::manual::ManualSection;
 use crate::drop_in::wire::PgTestClient;
-use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SigningSetup, TestChain, statement};
+use crate::drop_in::{CompanionProcess, DropInCluster, NodeAccess, STEP_TIMEOUT, SigningSetup, TestChain, keystore, statement};
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
 use crate::postgres::PostgresServer;
 use crate::report::ScenarioOutcome;
@@ -27,6 +27,8 @@ const PAIR: [&str; 2] = ["node-1", "node-2"];
 /// The maximum number of extra slots to wait until each of the two high-availability nodes has signed a duty. The nodes race for
 /// every duty, so the slower node may need several slots to win once.
 const MAX_EXTRA_SLOTS: usize = 4;
+/// The number of checkpoints among which one must come from the high-availability pair.
+const MAX_CHECKPOINTS_OF_OTHERS: usize = 24;
 
 struct OfficialCommittee<'a> {
     site: &'a TestChain,
@@ -40,6 +42,9 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let (facts, slots) = (site.l1_info(), form.pick(3, 20));
     let (own, shared) = facts.validators.split_at(2);
     let mut cluster = DropInCluster::prepare(site, "cluster", shared).await?;
+    let mut keys = keystore(shared);
+    keys["validators"][0]["publisher"] = json!([0, 1].map(|index| facts.publisher_keys[index].private_key));
+    cluster.write_keystore(&keys)?;
     cluster.start().await?;
     if form == RunLength::Push {
         cluster.create(Family::V4, shared).await?;
@@ -55,8 +60,9 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
     let companions =
         try_join_all(access.iter().zip(&directories).map(|(access, at)| CompanionProcess::start(access, at))).await?;
     committee
-        .start_pair(|index| SigningSetup::on_companion(&companions[index].access, shared, &facts.publisher_keys[index]))
+        .start_pair(|index| SigningSetup::without_keys(&companions[index].access, shared, &facts.publisher_keys[index]))
         .await?;
+    let first_slot_on_ollin = site.clock.slot_now();
     let landed = committee.watch("on Ollin", slots).await?;
     if let Some(on_postgres) = on_postgres {
         committee.outcome.check(format!("{landed} of {slots} slots land, {on_postgres} on PostgreSQL"), landed >= on_postgres);
@@ -83,6 +89,7 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
             tokio::try_join!(cluster.restart(id), committee.watch(&what, 2))?;
         }
     }
+    committee.pair_publishes(first_slot_on_ollin).await?;
     committee.transactions_landed().await?;
     committee.no_offences().await;
     let status = cluster.wait_for_status(cluster.leader().await?, "its status", Value::is_object).await?;
@@ -168,6 +175,21 @@ impl OfficialCommittee<'_> {
         self.outcome.optional_check(format!("both nodes sign: {signers:?}"), PAIR.iter().all(|node| signers.contains(*node)));
         ensure!(!signers.is_empty(), "the cluster has recorded no signature");
         Ok(())
+    }
+
+    /// Waits for a checkpoint that the pair has published without holding a key. Each slot is the pair's with a chance of one half.
+    async fn pair_publishes(&mut self, from_slot: u64) -> Result<()> {
+        let publishers = &self.site.l1_info().publisher_keys[..PAIR.len()];
+        let mut slot = from_slot;
+        for _ in 0..MAX_CHECKPOINTS_OF_OTHERS {
+            let landed = self.site.wait_for_checkpoint(slot).await?;
+            if publishers.iter().any(|publisher| publisher.address == landed.publisher) {
+                self.outcome.check(format!("a node without any key publishes slot {}", landed.slot()), true);
+                return Ok(());
+            }
+            slot = landed.slot() + 1;
+        }
+        bail!("the pair has published none of {MAX_CHECKPOINTS_OF_OTHERS} checkpoints")
     }
 
     async fn transactions_landed(&mut self) -> Result<()> {

@@ -1,0 +1,145 @@
+//! Tests that the signer port signs the L1 transactions of a node without keys, and only those that safety rule R35 permits. The
+//! official remote signer and transaction monitor of 4.1.2 send them through a companion to the development L1.
+
+use alloy::primitives::{Address, U256};
+use anyhow::{Context, Result, ensure};
+use ollin_dev_l1::DevAccount;
+use ollin_protocol::multicall::MULTICALL3;
+use ollin_protocol::official::Family;
+use serde_json::{Value, json};
+
+use crate::child::{ProcessSpec, run};
+use crate::drop_in::{CompanionProcess, DropInCluster, STEP_TIMEOUT, SignerClient, SigningSetup, TestChain, attester, keystore};
+use crate::official::launcher_path;
+use crate::report::ScenarioOutcome;
+use crate::world::last_json;
+
+const STRANGER: Address = Address::repeat_byte(0x77);
+
+struct PublisherScenario<'a> {
+    site: &'a TestChain,
+    cluster: DropInCluster,
+    attesters: [DevAccount; 1],
+    /// The publisher that the official classes use, and the one whose caps the test client uses up.
+    publishers: [DevAccount; 2],
+    funder: Address,
+    outcome: ScenarioOutcome,
+}
+
+pub(super) async fn run_scenario(site: &TestChain) -> Result<ScenarioOutcome> {
+    let (attesters, publishers, funder) = ([attester(0)], [attester(1), attester(2)], &site.l1_info().publisher_keys[0]);
+    let mut cluster = DropInCluster::prepare(site, "cluster", &attesters).await?;
+    let mut keys = keystore(&attesters);
+    keys["validators"][0]["publisher"] = json!(publishers.each_ref().map(|account| account.private_key));
+    keys["fundingAccount"] = json!(funder.private_key);
+    cluster.write_keystore(&keys)?;
+    cluster.start().await?;
+    cluster.create(Family::V4, &attesters).await?;
+    let outcome = ScenarioOutcome::new("remote-publisher", &[]);
+    let mut scenario = PublisherScenario { site, cluster, attesters, publishers, funder: funder.address, outcome };
+    scenario.check_access().await?;
+    scenario.check_caps().await?;
+    scenario.check_official_classes().await?;
+    Ok(scenario.outcome)
+}
+
+impl PublisherScenario<'_> {
+    async fn check_access(&mut self) -> Result<()> {
+        let mut node = self.node_at(1)?;
+        let (small, mut large) = (self.transaction(0, 1), self.transaction(0, 1));
+        large[0]["data"] = json!(format!("0x{}", "00".repeat(64 << 10)));
+        let oversized = json!(["0".repeat(4 << 20)]);
+        self.check_refused("a body over 4 MiB", &node, oversized, "at most 4 MiB").await?;
+        node.signer_path = self.cluster.access("node-1", &[1]).signer_token();
+        self.check_refused("the token at a replica", &node, small, "needs the node's secret").await?;
+        self.check_refused("a large body with the token", &node, large, "needs the node's secret").await
+    }
+
+    /// Checks the default caps, and that each replica counts by itself and from its start, as the manual says.
+    async fn check_caps(&mut self) -> Result<()> {
+        let node = self.node_at(1)?;
+        self.check_refused("too high a fee", &node, self.transaction(0, 251), "OLLIN_MAX_TRANSACTION_FEE_ETH is 0.25").await?;
+        for nonce in 0..8 {
+            node.call("eth_signTransaction", self.transaction(nonce, 250)).await?;
+        }
+        self.check_refused("the daily fees", &node, self.transaction(8, 1), "OLLIN_MAX_DAILY_FEES_ETH is 2").await?;
+        let warnings = self.cluster.status(1).await["warnings"].to_string();
+        self.outcome.check("the status warns of that refusal", warnings.contains("OLLIN_MAX_DAILY_FEES_ETH"));
+        let lines = std::fs::read_to_string(self.cluster.replica(1).outlet_path())?.matches("\"node_transaction\"").count();
+        self.outcome.check(format!("the outlet record has {lines} of 8 transactions"), lines == 8);
+        drop(node);
+
+        let elsewhere = self.node_at(2)?.call("eth_signTransaction", self.transaction(8, 1)).await?;
+        self.cluster.restart(1).await?;
+        let restarted = self.node_at(1)?.call("eth_signTransaction", self.transaction(8, 1)).await?;
+        self.outcome.check("another replica and the restarted one sign it, with the same bytes", elsewhere == restarted);
+        Ok(())
+    }
+
+    async fn check_official_classes(&mut self) -> Result<()> {
+        let (results, publisher) = (self.run_official_classes().await?, self.publishers[0].address);
+        for (what, from, to, blobs, replaced) in [
+            ("a payment to the publisher", self.funder, MULTICALL3, 0, 0),
+            ("a call without blobs", publisher, MULTICALL3, 0, 0),
+            ("a call with six blobs", publisher, MULTICALL3, 6, 0),
+            ("a raised fee", publisher, MULTICALL3, 1, 1),
+            ("a cancellation", publisher, publisher, 1, 1),
+        ] {
+            let expected = json!({"status": "success", "from": from, "to": to, "blobs": blobs, "replaced": replaced});
+            self.outcome.check(format!("{what} is mined: {}", results[what]), results[what] == expected);
+        }
+        for (what, words) in [
+            ("a transfer", "may send no value"),
+            ("another target", "may only call Multicall3"),
+            ("an attester as sender", "is an attester"),
+            ("a payment to a stranger", "may only pay its publishers"),
+            ("a payment above the daily cap", "OLLIN_MAX_DAILY_FUNDING_ETH is 2"),
+        ] {
+            self.outcome.check(format!("{what} is refused: {}", results[what]), results[what].to_string().contains(words));
+        }
+        Ok(())
+    }
+
+    /// Runs `publish.mjs` with the manual's keystore, and returns its results. It leaves L1 paused.
+    async fn run_official_classes(&self) -> Result<Value> {
+        let (facts, directory) = (self.site.l1_info(), self.site.directory.join("node"));
+        let companion = CompanionProcess::start(&self.cluster.access("node-1", &[1, 2, 3]), &directory.join("companion")).await?;
+        let setup = SigningSetup::without_keys(&companion.access, &self.attesters, &self.publishers[0])?;
+        let settings = json!({
+            "l1": facts.rpc_url.as_str(), "chainId": facts.chain_id, "multicall": MULTICALL3,
+            "signerUrl": setup.keystore["remoteSigner"], "funder": self.funder, "stranger": STRANGER,
+        });
+        let script = directory.join("publish.mjs");
+        std::fs::write(&script, include_str!("remote_publisher/publish.mjs"))?;
+        let process = ProcessSpec {
+            name: "official publisher".into(),
+            program: launcher_path()?,
+            arguments: vec!["script".into(), script.into(), settings.to_string().into()],
+            environment: setup.with("LOG_LEVEL", "silent").install(&directory)?,
+            log: directory.join("log"),
+        };
+        self.site.l1.pause_mining().await?;
+        let (status, output) = run(process, 2 * STEP_TIMEOUT).await?;
+        ensure!(status.success(), "the official publisher ended with {status}: {output:.4000}");
+        last_json(&output).context("the official publisher printed no results")
+    }
+
+    fn node_at(&self, replica: u64) -> Result<SignerClient> {
+        SignerClient::new(self.cluster.access("node-1", &[replica]), Family::V4, self.site.rollup)
+    }
+
+    /// Returns the parameters of a call of Multicall3 that can cost this many thousandths of an ether.
+    fn transaction(&self, nonce: u64, fee_milliether: u64) -> Value {
+        json!([{
+            "from": self.publishers[1].address, "to": MULTICALL3, "nonce": U256::from(nonce), "gas": U256::from(1_000_000),
+            "maxFeePerGas": U256::from(fee_milliether * 1_000_000_000), "maxPriorityFeePerGas": "0x1",
+        }])
+    }
+
+    async fn check_refused(&mut self, what: &str, node: &SignerClient, parameters: Value, words: &str) -> Result<()> {
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_signTransaction", "params": parameters});
+        let error = node.post(call.to_string()).await?.json::<Value>().await?["error"].to_string();
+        self.outcome.check(format!("{what}: {error}"), error.contains(words));
+        Ok(())
+    }
+}
