@@ -33,9 +33,9 @@ const signers = [];
 async function add({ signerUrl, ...settings }) {
   await runMigrations(settings.databaseUrl);
   const { signer } = await createHASigner({
+    nodeId: 'bench',
     ...settings,
     haSigningEnabled: true,
-    nodeId: 'bench',
     l1Contracts: { rollupAddress: EthAddress.fromString(rollup) },
     pollingIntervalMs: 100,
     signingTimeoutMs: 3000,
@@ -45,7 +45,8 @@ async function add({ signerUrl, ...settings }) {
   return signers.push({ signer, sign }) - 1;
 }
 
-// A cluster grants only the present slot, so its many duties are blocks, numbered anew in each slot.
+// A cluster grants only the present slot, so its many duties are blocks, numbered anew in each slot. They start at 1, because a
+// node that builds block 0 and never finishes its slot is put on standby.
 function useChain(chain) {
   attesters = chain.keys.map(key => new Secp256k1Signer(Buffer32.fromString(key)));
   rollup = chain.rollup;
@@ -55,7 +56,7 @@ function useChain(chain) {
   contextOf = round => {
     const slot = Math.floor((Date.now() / 1000 - chain.genesis) / chain.seconds);
     firstRounds[slot] ??= round;
-    return { slot, blockNumber: round, blockIndexWithinCheckpoint: round - firstRounds[slot], dutyType: DutyType.BLOCK_PROPOSAL };
+    return { slot, blockNumber: round, blockIndexWithinCheckpoint: 1 + round - firstRounds[slot], dutyType: DutyType.BLOCK_PROPOSAL };
   };
   return null;
 }

@@ -17,6 +17,7 @@
 
 #![allow(clippy::print_stdout, reason = "a program that prints figures")]
 
+mod drop_in;
 mod fleet;
 mod lower_bound;
 mod peer;

@@ -24,7 +24,12 @@ pub(crate) struct DelayProxy {
 impl DelayProxy {
     /// Starts a proxy on `port`, or on any free port if that is 0. Data is delayed by `delay` in each direction.
     pub(crate) fn start(port: u16, target: SocketAddr, delay: Duration) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).context("a port for a proxy")?;
+        Self::start_at((Ipv4Addr::LOCALHOST, port).into(), target, delay)
+    }
+
+    /// Starts a proxy like [`Self::start`], on any loopback address.
+    pub(crate) fn start_at(address: SocketAddr, target: SocketAddr, delay: Duration) -> Result<Self> {
+        let listener = TcpListener::bind(address).context("a port for a proxy")?;
         let address = listener.local_addr()?;
         let carried = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&carried);

@@ -9,7 +9,9 @@ mod footprint;
 mod fsync;
 mod growth;
 mod history;
+mod many_keys;
 mod official_nodes;
+mod regions;
 mod round_trips;
 mod slot;
 mod start;
@@ -48,6 +50,10 @@ pub(crate) enum Benchmark {
     Avm,
     /// The latency of the official signer with three replicas as its database, compared with PostgreSQL.
     OfficialNodes,
+    /// The latency of the official signer across three regions, compared with PostgreSQL and a synchronous standby.
+    Regions,
+    /// The latency of a duty and the memory of a replica with 1,500 keys on three rollups, compared with one key.
+    ManyKeys,
     /// The time from a proposal to its attestation, compared with an official validator.
     Attestations,
     /// Throughput of transfers from `sendTx` to L1, compared with an official sequencer.
@@ -72,6 +78,8 @@ impl Benchmark {
             Self::History => history::answer(setting),
             Self::Avm => avm::answer(setting),
             Self::OfficialNodes => official_nodes::answer(setting),
+            Self::Regions => regions::answer(setting),
+            Self::ManyKeys => many_keys::answer(setting),
             Self::Attestations => attestations::answer(setting),
             Self::Throughput => throughput::answer(setting),
             Self::Growth => growth::answer(setting),

@@ -41,7 +41,7 @@ impl Figures {
 }
 
 impl Quantiles {
-    fn of(mut calls_us: Vec<u32>) -> Option<Self> {
+    pub(crate) fn of(mut calls_us: Vec<u32>) -> Option<Self> {
         calls_us.sort_unstable();
         let of = |permille| quantile(&calls_us, permille);
         Some(Self { p50_us: of(500)?, p99_us: of(990)?, p999_us: of(999)? })

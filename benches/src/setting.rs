@@ -74,10 +74,10 @@ impl BenchSettings {
     /// `round_trip` is added to each round trip between signer and database. Returns `None` if this run measures only Ollin.
     pub(crate) fn official(&self, name: &str, round_trip: Duration) -> Result<Option<SignerWithDatabases>> {
         let Some(peers) = &self.peers else { return Ok(None) };
-        let start = |kind, with_standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), with_standby);
-        let databases = [start("alone", false)?, start("with-standby", true)?];
+        let start = |kind, standby| SignerDatabase::start(&self.path(&format!("{name}-{kind}")), standby);
+        let databases = [start("alone", None)?, start("with-standby", Some(Duration::ZERO))?];
         let urls = [databases[0].url(round_trip)?, databases[1].url(round_trip)?];
-        let signer = OfficialSignerProcess::start(&self.directory, &peers.driver, &peers.modules, urls)?;
+        let signer = OfficialSignerProcess::start(&self.directory, &peers.driver, &peers.modules, &urls)?;
         Ok(Some(SignerWithDatabases { signer, _databases: databases }))
     }
 }

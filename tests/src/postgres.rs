@@ -57,12 +57,13 @@ impl PostgresServer {
     /// Starts an independent server from a fresh backup of this server. The copy receives no later writes, so tests also use it
     /// to simulate a failover to a PostgreSQL standby that lags behind.
     pub async fn copy(&self) -> Result<Self> {
-        self.start_from_backup(&[]).await
+        self.start_from_backup(self.port, &[]).await
     }
 
-    /// Starts a standby server, and returns it once this server replicates to it synchronously.
-    pub async fn add_synchronous_standby(&self) -> Result<Self> {
-        let standby = self.start_from_backup(&["--write-recovery-conf"]).await?;
+    /// Starts a standby server, and returns it once this server replicates to it synchronously. The standby connects to
+    /// `port`, which is this server's or that of a proxy in front of it.
+    pub async fn add_synchronous_standby(&self, port: u16) -> Result<Self> {
+        let standby = self.start_from_backup(port, &["--write-recovery-conf"]).await?;
         self.execute("ALTER SYSTEM SET synchronous_standby_names = '*'").await?;
         self.execute("SELECT pg_reload_conf()").await?;
         let is_synchronous = "DO $$ BEGIN ASSERT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync'); END $$";
@@ -70,8 +71,8 @@ impl PostgresServer {
         Ok(standby)
     }
 
-    async fn start_from_backup(&self, options: &[&str]) -> Result<Self> {
-        let source = self.superuser().url();
+    async fn start_from_backup(&self, port: u16, options: &[&str]) -> Result<Self> {
+        let source = NodeAccess { database_port: port, ..self.superuser() }.url();
         let arguments = [&["--checkpoint=fast", "--dbname", &source], options].concat();
         let mut copy = Self::init_with("pg_basebackup", &arguments, self.durable_in.as_deref()).await?;
         copy.serve().await?;

@@ -3,22 +3,19 @@
 
 use std::time::Duration;
 
-use alloy_primitives::B256;
 use anyhow::{Context, Result};
 use ollin_dev_l1::RollupProfile;
 use ollin_protocol::official::Family;
 use ollin_tests::drop_in::{CompanionProcess, DropInCluster, NodeAccess, TestChain, attester};
 use serde_json::json;
 
+use crate::drop_in::{self, PAUSE};
 use crate::peer::{OfficialSignerProcess, SignerInstance};
 use crate::report::{ReportSection, ms, ratio};
 use crate::request::Load;
 use crate::rounds::Rounds;
 use crate::setting::BenchSettings;
 
-/// The pause between two duties of one caller in the load test. It imitates a real node, whose duties are at least this far
-/// apart. A database connection with an idle timeout of 1 ms is therefore closed after each duty.
-const PAUSE: Duration = Duration::from_millis(20);
 /// The number of concurrent callers in the burst test. They sign without a pause, like a node that holds the keys of a whole
 /// committee.
 const BURST: usize = 48;
@@ -44,33 +41,27 @@ enum Keys {
 }
 
 pub(super) fn answer(setting: &BenchSettings) -> Result<ReportSection> {
-    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
-    drop(rustls::crypto::ring::default_provider().install_default());
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(setting))
-}
-
-async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
     let mut section = ReportSection::new("official-nodes");
     let Some(mut official) = setting.official("postgres", Duration::ZERO)? else {
         section.line("Not measured: it needs the official signer.");
         return Ok(section);
     };
+    drop_in::block_on(measure(setting, &mut official.signer, &mut section))?;
+    Ok(section)
+}
+
+async fn measure(setting: &BenchSettings, official: &mut OfficialSignerProcess, section: &mut ReportSection) -> Result<()> {
     let site = TestChain::start(RollupProfile::Failover, &setting.path("ours")).await?;
     let attesters: Vec<_> = (0..500).map(attester).collect();
-    let mut cluster = DropInCluster::prepare(&site, "cluster", &attesters).await?;
-    for replica in &mut cluster.replicas {
-        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
-    }
+    let mut cluster = drop_in::prepare(&site, "cluster", &attesters).await?;
     cluster.start().await?;
     site.wait_for_slot(cluster.create(Family::V4, &attesters).await? + 1).await?;
 
     let direct = cluster.access("node-1", &DropInCluster::ids_starting_with(cluster.leader().await?));
     let companion = CompanionProcess::start(&direct, &setting.path("companion")).await?;
-    let keys: Vec<B256> = attesters.iter().map(|account| account.private_key).collect();
-    let (genesis, seconds) = (site.clock.genesis_time, site.clock.slot_duration);
-    let chain = json!({"rollup": site.rollup.address, "genesis": genesis, "seconds": seconds, "keys": keys, "authority": direct.authority});
-    official.signer.use_chain(&chain)?;
-    let subjects = subjects(&mut official.signer, &direct, &companion.access)?;
+    companion.wait_until_preferred(direct.hosts[0]).await?;
+    official.use_chain(&drop_in::describe_chain(&site, &cluster, &attesters))?;
+    let subjects = subjects(official, &direct, &companion.access)?;
 
     let mut rounds = Rounds::default();
     // The bursts run last, because a burst can make the companion switch away from the replica that the direct connections
@@ -79,7 +70,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
         let load = setting.load(callers);
         let load = Load { millis: load.millis * 2, ..load };
         for subject in (0..setting.rounds()).flat_map(|_| &subjects) {
-            rounds.add(&subject.name(), callers, &official.signer.load_with_pauses(subject.database, load, pause)?)?;
+            rounds.add(&subject.name(), callers, &official.load_with_pauses(subject.database, load, pause)?)?;
         }
         if callers == 1 {
             let is_at_leader =
@@ -87,8 +78,7 @@ async fn measure(setting: &BenchSettings) -> Result<ReportSection> {
             anyhow::ensure!(is_at_leader, "the leader or the companion has moved while it was measured: use an idle machine");
         }
     }
-    tables(&subjects, &rounds, &mut section)?;
-    Ok(section)
+    tables(&subjects, &rounds, section)
 }
 
 fn subjects(official: &mut OfficialSignerProcess, direct: &NodeAccess, companion: &NodeAccess) -> Result<Vec<Subject>> {

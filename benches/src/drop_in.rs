@@ -1,0 +1,39 @@
+//! The setup that the benchmarks of drop-in mode share.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use ollin_dev_l1::DevAccount;
+use ollin_tests::drop_in::{DropInCluster, TestChain};
+use serde_json::{Value, json};
+
+/// The pause between two duties of one caller. It imitates a real node, whose duties are at least this far apart. A database
+/// connection with an idle timeout of 1 ms is therefore closed after each duty.
+pub(crate) const PAUSE: Duration = Duration::from_millis(20);
+
+/// Runs a measurement that uses the scenario tests' clusters and clients.
+pub(crate) fn block_on<T>(measurement: impl Future<Output = Result<T>>) -> Result<T> {
+    // An earlier benchmark may have installed the TLS crypto provider already, so the error is ignored.
+    drop(rustls::crypto::ring::default_provider().install_default());
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measurement)
+}
+
+/// Writes the files of a cluster that holds `keys`, without the settings that only tests use.
+pub(crate) async fn prepare(site: &TestChain, name: &str, keys: &[DevAccount]) -> Result<DropInCluster> {
+    let mut cluster = DropInCluster::prepare(site, name, keys).await?;
+    for replica in &mut cluster.replicas {
+        ["OLLIN_FAILPOINTS", "OLLIN_OUTLET_RECORD"].into_iter().for_each(|name| replica.unset_env(name));
+    }
+    Ok(cluster)
+}
+
+/// Returns what the official signer's script must know to make duties that `cluster` grants.
+pub(crate) fn describe_chain(site: &TestChain, cluster: &DropInCluster, keys: &[DevAccount]) -> Value {
+    json!({
+        "rollup": site.rollup.address,
+        "genesis": site.clock.genesis_time,
+        "seconds": site.clock.slot_duration,
+        "keys": keys.iter().map(|account| account.private_key).collect::<Vec<_>>(),
+        "authority": cluster.access("node-1", &[]).authority,
+    })
+}
