@@ -74,8 +74,9 @@ impl L1 {
     /// to validate the constants.
     ///
     /// # Errors
-    /// [`L1Error::Setup`], [`L1Error::NoContract`], [`L1Error::NotARegistry`] or [`L1Error::NoSuchRollup`] if the configuration
-    /// is wrong. [`L1Error::StillSyncing`] while the endpoint is far behind. Any other error from reading L1.
+    /// [`L1Error::Setup`], [`L1Error::OtherChain`], [`L1Error::NoContract`], [`L1Error::NotARegistry`] or
+    /// [`L1Error::NoSuchRollup`] if the configuration is wrong. [`L1Error::StillSyncing`] while the endpoint is far behind.
+    /// Any other error from reading L1.
     pub async fn connect(config: L1ClientConfig) -> Result<Self, L1Error> {
         Self::from_basics(RollupBasics::connect(config, None).await?).await
     }

@@ -44,6 +44,9 @@ pub enum L1Error {
     /// The registry has no rollup with the configured version or index.
     #[error("the registry at {registry} has no rollup of version or index {version}; check ROLLUP_VERSION")]
     NoSuchRollup { registry: Address, version: u64 },
+    /// The endpoints serve another chain than the settings name.
+    #[error("L1_CHAIN_ID is {expected}, but ETHEREUM_HOSTS serves chain {found}: set both to the same network")]
+    OtherChain { found: u64, expected: u64 },
     /// The configured chain and registry do not have the rollup that the cluster is bound to.
     #[error(
         "the cluster is bound to rollup {bound} on chain {bound_chain_id}, which the registry at {registry} on chain {chain_id} does not \
@@ -83,6 +86,7 @@ impl L1Error {
             | Self::NoContract { .. }
             | Self::NotARegistry { .. }
             | Self::NoSuchRollup { .. }
+            | Self::OtherChain { .. }
             | Self::OtherRollup { .. }
             | Self::StillSyncing { .. }
             | Self::Setup { .. } => None,

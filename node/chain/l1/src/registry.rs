@@ -27,6 +27,9 @@ pub(crate) async fn find(
     named: Option<Address>,
 ) -> Result<RollupId, L1Error> {
     let (registry, chain_id) = (config.registry, reader.chain_id().await?);
+    if let Some(expected) = config.expected_chain_id.filter(|expected| *expected != chain_id) {
+        return Err(L1Error::OtherChain { found: chain_id, expected });
+    }
     reader.require_code("the registry of rollups", registry, chain_id).await?;
     let named = named.map(|address| RollupId { chain_id, address });
     if let Some(named) = named.filter(|named| bound.is_none_or(|bound| bound == *named)) {
@@ -97,6 +100,7 @@ fn not_a_registry(registry: Address, error: L1Error) -> L1Error {
         | L1Error::NoContract { .. }
         | L1Error::NotARegistry { .. }
         | L1Error::NoSuchRollup { .. }
+        | L1Error::OtherChain { .. }
         | L1Error::OtherRollup { .. }
         | L1Error::StillSyncing { .. }
         | L1Error::Setup { .. } => error,

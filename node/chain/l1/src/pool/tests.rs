@@ -13,6 +13,7 @@ use crate::config::L1ClientConfig;
 use crate::endpoint::ChainIdCheck;
 use crate::error::L1Error;
 use crate::probe::probe_due;
+use crate::{RollupBasics, RollupId};
 
 /// The behaviour of a mock endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,10 +129,8 @@ fn pool_of(urls: Vec<Url>, chain_id: Option<u64>) -> (EndpointPool, RootProvider
     (pool, provider)
 }
 
-#[tokio::test]
-async fn an_l1_node_at_block_zero_is_reported_as_still_syncing() {
-    let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
-    let config = L1ClientConfig {
+fn config_of(server: &Server) -> L1ClientConfig {
+    L1ClientConfig {
         rpc_urls: vec![server.url.clone()],
         consensus_urls: Vec::new(),
         blob_file_store_urls: Vec::new(),
@@ -141,8 +140,25 @@ async fn an_l1_node_at_block_zero_is_reported_as_still_syncing() {
         expected_chain_id: Some(1),
         ethereum_slot_duration: 12,
         request_timeout: Duration::from_secs(5),
-    };
-    let error = L1::connect(config).await.unwrap_err();
+    }
+}
+
+#[tokio::test]
+async fn no_rollup_is_selected_on_another_chain_than_the_settings_name() {
+    let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
+    let address = Address::repeat_byte(1);
+    let bound = RollupId { chain_id: 1, address };
+    for (bound, named) in [(None, None), (None, Some(address)), (Some(bound), None), (Some(bound), Some(address))] {
+        let config = L1ClientConfig { expected_chain_id: Some(11_155_111), ..config_of(&server) };
+        let error = RollupBasics::connect_to(config, bound, named).await.unwrap_err();
+        assert!(matches!(error, L1Error::OtherChain { found: 1, expected: 11_155_111 }), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_l1_node_at_block_zero_is_reported_as_still_syncing() {
+    let server = Server::start(ServerBehavior::Answers { head: 0 }).await;
+    let error = L1::connect(config_of(&server)).await.unwrap_err();
     assert!(matches!(error, L1Error::StillSyncing { head: 0, .. }), "{error}");
 }
 
