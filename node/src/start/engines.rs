@@ -14,7 +14,7 @@ use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
 use ollin_keystore::{OutletRecord, UnboundKeystore};
-use ollin_l1::L1;
+use ollin_l1::{L1, ServedRollup, ServedRollups};
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
 use ollin_rollup_connector::{ConnectedRollup, RollupSource};
@@ -81,8 +81,10 @@ impl Engines<'_> {
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, basics.rollup().chain_id, basics.rollup().address, outlets));
+        let (_, rollups) = tokio::sync::watch::channel(vec![ServedRollup { l1: basics.clone(), votes: reached.votes }]);
         Ok(ChainHandles {
             rollup: basics,
+            rollups: ServedRollups::new(rollups),
             head,
             horizon,
             l1: Arc::new(SetOnce::new_with(l1)),

@@ -9,8 +9,9 @@ use tokio::time::Instant;
 use crate::client::{Inner, L1};
 use crate::endpoint::PoolEndpoint;
 use crate::error::L1Error;
+use crate::pool::EndpointPool;
 use crate::reader::ContractReader;
-use crate::rollup_basics::{SYNCED_WITHIN_HOURS, age_hours};
+use crate::rollup_basics::{RollupBasics, SYNCED_WITHIN_HOURS, age_hours};
 
 /// The result of a query to one specific endpoint, made without failover.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,26 +30,7 @@ impl L1 {
     where
         F: Future<Output = Result<T, L1Error>>,
     {
-        let now = Instant::now();
-        let asked = self.inner.reader.pool.endpoints().iter().map(|endpoint| {
-            let asked = {
-                let health = endpoint.health.lock();
-                // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
-                // contradict the other endpoints for days.
-                let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
-                health.is_due(now) && !health.is_wrong_chain() && is_synced
-            };
-            let asked = asked.then(|| question(self.with_only_endpoint(endpoint)));
-            async move {
-                let said = |error: &L1Error| tracing::debug!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed a query sent to each endpoint");
-                let answer = match asked {
-                    Some(asked) => asked.await.inspect_err(said).ok(),
-                    None => None,
-                };
-                EndpointResponse { url_redacted: endpoint.redacted.clone(), answer }
-            }
-        });
-        join_all(asked).await
+        query_each(&self.inner.reader.pool, |endpoint| question(self.with_only_endpoint(endpoint))).await
     }
 
     /// Returns a handle to the same rollup that sends all requests to `endpoint` only.
@@ -68,4 +50,45 @@ impl L1 {
         };
         Self { inner: Arc::new(inner) }
     }
+}
+
+impl RollupBasics {
+    /// Runs `question` against every configured endpoint concurrently, like [`L1::query_each_endpoint`].
+    pub async fn query_each_endpoint<T, F>(&self, question: impl Fn(Self) -> F) -> Vec<EndpointResponse<T>>
+    where
+        F: Future<Output = Result<T, L1Error>>,
+    {
+        query_each(&self.reader.pool, |endpoint| {
+            let mut alone = self.clone();
+            alone.reader = ContractReader::new(self.reader.pool.only(endpoint));
+            question(alone)
+        })
+        .await
+    }
+}
+
+async fn query_each<T, F>(pool: &EndpointPool, question: impl Fn(&Arc<PoolEndpoint>) -> F) -> Vec<EndpointResponse<T>>
+where
+    F: Future<Output = Result<T, L1Error>>,
+{
+    let now = Instant::now();
+    let asked = pool.endpoints().iter().map(|endpoint| {
+        let asked = {
+            let health = endpoint.health.lock();
+            // Skip an endpoint whose head is hours old, such as a node in its initial sync. Its stale responses would
+            // contradict the other endpoints for days.
+            let is_synced = health.head().is_none_or(|head| age_hours(head.timestamp) < SYNCED_WITHIN_HOURS);
+            health.is_due(now) && !health.is_wrong_chain() && is_synced
+        };
+        let asked = asked.then(|| question(endpoint));
+        async move {
+            let said = |error: &L1Error| tracing::debug!(endpoint = %endpoint.redacted, %error, "L1 endpoint failed a query sent to each endpoint");
+            let answer = match asked {
+                Some(asked) => asked.await.inspect_err(said).ok(),
+                None => None,
+            };
+            EndpointResponse { url_redacted: endpoint.redacted.clone(), answer }
+        }
+    });
+    join_all(asked).await
 }

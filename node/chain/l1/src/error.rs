@@ -50,8 +50,8 @@ pub enum L1Error {
     /// The configured chain and registry do not have the rollup that the cluster is bound to.
     #[error(
         "the cluster is bound to rollup {bound} on chain {bound_chain_id}, which the registry at {registry} on chain {chain_id} does not \
-         list; check ETHEREUM_HOSTS, L1_CHAIN_ID, REGISTRY_CONTRACT_ADDRESS and ROLLUP_CONTRACT_ADDRESS. Another rollup needs \
-         a cluster of its own"
+         list; check ETHEREUM_HOSTS, L1_CHAIN_ID, REGISTRY_CONTRACT_ADDRESS and ROLLUP_CONTRACT_ADDRESS. They must lead \
+         to the cluster's first rollup, even if it serves later ones"
     )]
     OtherRollup {
         /// The address of the rollup that the cluster is bound to.

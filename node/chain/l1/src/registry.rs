@@ -2,6 +2,7 @@
 //!
 //! Source: npm @aztec/ethereum 4.1.2, `src/contracts/registry.ts`.
 
+use alloy::eips::BlockId;
 use alloy::primitives::{Address, U256};
 
 use crate::config::L1ClientConfig;
@@ -69,6 +70,31 @@ async fn is_registered(reader: &ContractReader, config: &L1ClientConfig, rollup:
 pub(crate) async fn canonical(reader: &ContractReader, registry: Address) -> Result<Address, L1Error> {
     let answer = reader.call("Registry.getCanonicalRollup", registry, IRegistry::getCanonicalRollupCall {}).await;
     answer.map_err(|error| not_a_registry(registry, error))
+}
+
+/// Returns the canonical rollup if the registry lists one of `earlier`. All calls read the same block. Otherwise a rollup that is
+/// listed between two calls would seem to have come before its predecessor.
+pub(crate) async fn canonical_after(
+    reader: &ContractReader,
+    registry: Address,
+    earlier: &[Address],
+    block: BlockId,
+) -> Result<Option<Address>, L1Error> {
+    for rollup in earlier {
+        let listed = async {
+            let version = reader.call_at("Rollup.getVersion", *rollup, IRollup::getVersionCall {}, block).await?;
+            reader.call_at("Registry.getRollup", registry, IRegistry::getRollupCall { version }, block).await
+        };
+        match listed.await {
+            Ok(listed) if listed == *rollup => {
+                let call = IRegistry::getCanonicalRollupCall {};
+                return reader.call_at("Registry.getCanonicalRollup", registry, call, block).await.map(Some);
+            }
+            Err(error) if !error.is_revert_or_missing_contract() => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(None)
 }
 
 /// Looks a rollup up in the registry by version. If there is no such version, the number is used as an index into the registry's

@@ -65,12 +65,26 @@ impl RollupBasics {
         let reader = ContractReader::new(pool.clone());
         require_synced(pool.best_head())?;
         let rollup = registry::find(&reader, &config, bound, named).await?;
-        let (schedule, vk_tree_root, protocol_contracts_hash) = futures::try_join!(
-            schedule(&reader, rollup.address, config.ethereum_slot_duration),
-            read_storage_word(&reader, rollup.address, 3),
-            read_storage_word(&reader, rollup.address, 4),
-        )?;
-        Ok(Self::assemble(config, (http, reader), rollup, (schedule, [vk_tree_root, protocol_contracts_hash])))
+        let found = read_schedule_and_circuits(&reader, rollup.address, config.ethereum_slot_duration).await?;
+        Ok(Self::assemble(config, (http, reader), rollup, found))
+    }
+
+    /// Returns a handle for another rollup on the same chain. The two handles share the endpoints and their health.
+    pub fn for_rollup(&self, address: Address, schedule: Schedule, circuits: [B256; 2]) -> Self {
+        Self { rollup: RollupId { address, ..self.rollup }, schedule, circuits, ..self.clone() }
+    }
+
+    /// Reads the schedule and the circuits of the rollup at `address`. Returns `None` if there is no contract, or if the contract
+    /// does not answer like a rollup.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn read_rollup(&self, address: Address) -> Result<Option<(Schedule, [B256; 2])>, L1Error> {
+        match read_schedule_and_circuits(&self.reader, address, self.config.ethereum_slot_duration).await {
+            // A call to an address without code succeeds, and returns no bytes.
+            Err(error) if error.is_revert_or_missing_contract() || matches!(error, L1Error::Malformed { .. }) => Ok(None),
+            found => found.map(Some),
+        }
     }
 
     /// Creates a handle for a rollup whose schedule and circuits are already known, without waiting for L1.
@@ -132,6 +146,15 @@ impl RollupBasics {
     /// [`L1Error`] if L1 cannot be read.
     pub async fn canonical_rollup(&self) -> Result<Address, L1Error> {
         registry::canonical(&self.reader, self.config.registry).await
+    }
+
+    /// Returns the canonical rollup at the L1 block `block`, provided that the registry lists one of the rollups `earlier` in that
+    /// block. The canonical rollup is always the one that was listed last.
+    ///
+    /// # Errors
+    /// [`L1Error`] if L1 cannot be read.
+    pub async fn canonical_after(&self, earlier: &[Address], block: B256) -> Result<Option<Address>, L1Error> {
+        registry::canonical_after(&self.reader, self.config.registry, earlier, BlockId::hash(block)).await
     }
 
     /// Returns the family of official nodes that runs this rollup, or `None` if that is not known for certain.
@@ -197,6 +220,19 @@ fn open_pool(config: &L1ClientConfig) -> Result<(reqwest::Client, EndpointPool),
     let http = http_client().map_err(|error| L1Error::Setup { reason: error.to_string() })?;
     let pool = EndpointPool::new(config.rpc_urls.clone(), http.clone(), config.request_timeout, config.expected_chain_id);
     Ok((http, pool))
+}
+
+async fn read_schedule_and_circuits(
+    reader: &ContractReader,
+    rollup: Address,
+    ethereum_slot_duration: u64,
+) -> Result<(Schedule, [B256; 2]), L1Error> {
+    let (schedule, vk_tree_root, protocol_contracts_hash) = futures::try_join!(
+        schedule(reader, rollup, ethereum_slot_duration),
+        read_storage_word(reader, rollup, 3),
+        read_storage_word(reader, rollup, 4),
+    )?;
+    Ok((schedule, [vk_tree_root, protocol_contracts_hash]))
 }
 
 async fn schedule(reader: &ContractReader, rollup: Address, ethereum_slot_duration: u64) -> Result<Schedule, L1Error> {

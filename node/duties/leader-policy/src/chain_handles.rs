@@ -6,14 +6,17 @@ use std::sync::Arc;
 use ollin_archiver::ArchiverHandle;
 use ollin_clock::{HeadFeed, HorizonUpdater};
 use ollin_keystore::Keystore;
-use ollin_l1::{L1, RollupBasics};
+use ollin_l1::{L1, RollupBasics, ServedRollups};
 use tokio::sync::{SetOnce, watch};
 
 /// A replica's handles to L1, to the data synced from L1, and to its signing keys.
 #[derive(Clone)]
 pub struct ChainHandles {
-    /// The L1 client that works with any rollup release. It provides the endpoints, the rollup's address and its slot schedule.
+    /// The L1 client that works with any rollup release. It provides the endpoints, and the address and slot schedule of the
+    /// cluster's first rollup. That rollup's slots are the cluster's unit of time (safety rule R31).
     pub rollup: RollupBasics,
+    /// All rollups that the cluster serves, including the first.
+    pub rollups: ServedRollups,
     /// The latest L1 block that this replica has seen.
     pub head: HeadFeed,
     /// The source of the current time, verified against L1. It also sets the log's horizon.
