@@ -238,9 +238,8 @@ impl Keystore {
         typed_data: Option<&str>,
         deadline: Instant,
     ) -> Result<Signature, SignError> {
-        let TargetRollup { chain_id, rollup } = self.target_rollup();
         let message @ (NonDutyMessage::Authentication(hash) | NonDutyMessage::Transactions(hash)) = non_duty_grant.message();
-        let root = message.root(chain_id, rollup);
+        let root = message.root(self.target_rollup().chain_id, non_duty_grant.rollup());
         match signer(&self.keys(), non_duty_grant.attester())? {
             Signer::Deterministic(key) => key.sign(&root).map_err(|error| local_sign_error(key, &error)),
             Signer::Varying(remote) => {
@@ -359,7 +358,7 @@ impl Keystore {
     /// Writes the signature to the outlet record and then returns it, so that no signature leaves the keystore unrecorded.
     fn release(&self, grant: &Grant, signature: Signature) -> Result<SignedDuty, SignError> {
         let (duty, root) = (*grant.duty(), *grant.root());
-        let recorded = self.outlets.signature(&duty, &root, &signature);
+        let recorded = self.outlets.signature(grant, &signature);
         recorded.or_else(|error| if planted(Fault::OutletUnrecorded) { Ok(()) } else { Err(error) })?;
         Ok(SignedDuty { duty, root, signature, payload: Arc::clone(grant.payload()) })
     }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alloy_primitives::{Address, B256};
-use ollin_consensus::{AccountedSignature, Duty, DutyKind};
+use ollin_consensus::{AccountedSignature, Duty, DutyKind, Grant};
 use ollin_protocol::signature::Signature;
 use ollin_protocol::units::{ReplicaId, SigningRoot, Slot};
 use parking_lot::Mutex;
@@ -124,7 +124,8 @@ fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     Ok(fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (open.dev(), open.ino())))
 }
 
-/// The replica, chain and rollup that this process names in every line that it writes to the outlet record.
+/// The replica, chain and rollup that a line of the outlet record names. The rollup is the cluster's first, unless the line is for
+/// a grant of a later rollup.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct OutletContext {
     pub(crate) replica: ReplicaId,
@@ -192,19 +193,19 @@ pub(crate) struct AttemptIdentity<'a> {
 
 impl OutletWriter {
     /// Writes a line for a signature that the keystore is about to return.
-    pub(crate) fn signature(&self, duty: &Duty, root: &SigningRoot, signature: &Signature) -> Result<(), OutletError> {
-        self.signature_at("keystore", duty, root, signature)
+    pub(crate) fn signature(&self, grant: &Grant, signature: &Signature) -> Result<(), OutletError> {
+        self.signature_at("keystore", (grant.rollup(), grant.duty()), grant.root(), signature)
     }
 
     /// Writes a line for a signature that is about to be gossiped.
     pub(crate) fn gossip(&self, accounted: &AccountedSignature) -> Result<(), OutletError> {
-        self.signature_at("gossip", accounted.duty(), accounted.root(), &accounted.signature())
+        self.signature_at("gossip", (self.context.rollup, accounted.duty()), accounted.root(), &accounted.signature())
     }
 
     fn signature_at(
         &self,
         outlet: &'static str,
-        duty: &Duty,
+        (rollup, duty): (Address, &Duty),
         root: &SigningRoot,
         signature: &Signature,
     ) -> Result<(), OutletError> {
@@ -213,7 +214,7 @@ impl OutletWriter {
         record.append(&SignatureLine {
             time_ms: now_ms(),
             outlet,
-            context: self.context,
+            context: OutletContext { rollup, ..self.context },
             attester: duty.attester,
             kind,
             index,
