@@ -20,7 +20,6 @@ use ollin_drop_in::Ports;
 use ollin_duty_monitor::audit_file::AuditFiles;
 use ollin_duty_monitor::missed::DutyFeeds;
 use ollin_keystore::{Keystore, KeystoreError, KeystorePurpose, OutletRecord, UnboundKeystore};
-use ollin_l1::VoteContracts;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderPolicy, LeaderPolicyHandle, LeaderPolicyParts, check_timers};
 use ollin_protocol::blob;
 use ollin_rollup_connector::{ConnectedRollup, RollupConnector, RollupSource};
@@ -185,11 +184,11 @@ impl ReplicaRuntime {
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let votes = building.as_ref().map(|building| building.votes.clone());
         let (transactions, draft_sender) = building.map(|building| (building.transactions, building.draft_sender)).unzip();
-        let (new_vote_contracts, vote_contracts) = watch::channel(reached.map(|reached| reached.votes).unwrap_or_default());
+        let (_, vote_contracts) = watch::channel(reached.map(|reached| reached.votes).unwrap_or_default());
         let serving =
             ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, vote_contracts, &leading));
         let archive_copy = self.engines().spawn_archive_copy(chain.as_ref());
-        let to_start_anew = self.watch_for_restart(chain.clone(), new_vote_contracts, archive_copy.clone());
+        let to_start_anew = self.watch_for_restart(chain.clone(), archive_copy.clone());
 
         let Self { config, log, tasks, shutdown } = self;
         let status = StatusFeed::start(ollin_status::StatusSources {
@@ -248,18 +247,17 @@ impl ReplicaRuntime {
     }
 
     /// Spawns a task that detects when the process must restart itself (see [`ShutdownReason::Restart`]), and returns a channel
-    /// whose value then becomes true. The task also updates `vote_contracts` if L1 answers only after the start.
+    /// whose value then becomes true.
     fn watch_for_restart(
         &mut self,
         chain: Option<ChainHandles>,
-        vote_contracts: watch::Sender<VoteContracts>,
         mut archive_copy: watch::Receiver<CopyStatus>,
     ) -> watch::Receiver<bool> {
         let (search, log, mut admitted) = (RollupConnector::of(&self.config), self.log.clone(), self.log.admitted());
         let (anew, to_start_anew) = watch::channel(false);
         let outdated = async move {
             match search {
-                Some(search) => search.wait_until_restart_needed(&log, chain.as_ref(), &vote_contracts).await,
+                Some(search) => search.wait_until_restart_needed(&log, chain.as_ref()).await,
                 None => std::future::pending().await,
             }
         };

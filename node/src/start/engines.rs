@@ -14,10 +14,10 @@ use ollin_drop_in::PortActivity;
 use ollin_duty_monitor::missed::{self, DutyFeeds};
 use ollin_gossip::Gossip;
 use ollin_keystore::{OutletRecord, UnboundKeystore};
-use ollin_l1::{L1, ServedRollup, ServedRollups};
+use ollin_l1::L1;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
-use ollin_rollup_connector::{ConnectedRollup, RollupSource};
+use ollin_rollup_connector::{ConnectedRollup, RollupSource, ServedRollupsUpdater};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
 use ollin_verifier::Verifier;
@@ -81,10 +81,12 @@ impl Engines<'_> {
         spawn(tasks, "slot's clock", ok(horizon.clone().run(shutdown.clone())));
         let keystore =
             Arc::new(keystore.bind(config.cluster.replica, basics.rollup().chain_id, basics.rollup().address, outlets));
-        let (_, rollups) = tokio::sync::watch::channel(vec![ServedRollup { l1: basics.clone(), votes: reached.votes }]);
+        let served = ServedRollupsUpdater::new(config, log.clone(), reached);
+        let rollups = served.rollups();
+        spawn(tasks, "list of rollups", ok(shutdown.clone().run_until_cancelled_owned(served.run(horizon.clone()))));
         Ok(ChainHandles {
             rollup: basics,
-            rollups: ServedRollups::new(rollups),
+            rollups,
             head,
             horizon,
             l1: Arc::new(SetOnce::new_with(l1)),
@@ -114,7 +116,7 @@ impl Engines<'_> {
         };
         let (recorder, reports, missed) = missed::MissedDutyRecorder::open(sources, &config.data_directory)?;
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
-        spawn(tasks, "retention of records", ok(Retention::new(log.clone(), chain.rollup.clone()).run(shutdown.clone())));
+        spawn(tasks, "retention of records", ok(Retention::run_for_all(log.clone(), chain.rollups.clone(), shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));
         if !chain.rollup.is_readable() {
             tracing::warn!(

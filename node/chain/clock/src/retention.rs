@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{CommandError, SetupPhase, SigningLog};
-use ollin_l1::RollupBasics;
+use ollin_l1::{RollupBasics, ServedRollups};
 use ollin_protocol::units::Slot;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +17,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// many slots of records.
 const WATERMARK_STEP: u64 = 32;
 
-/// A task that drops old payloads and raises the watermark while this replica is the active leader.
+/// A task that drops one rollup's old payloads and raises its watermark while this replica is the active leader.
 pub struct Retention {
     log: SigningLog,
     l1: RollupBasics,
@@ -28,13 +28,16 @@ pub struct Retention {
 }
 
 impl Retention {
-    pub const fn new(log: SigningLog, l1: RollupBasics) -> Self {
-        Self { log, l1, dropped: None, raised: None }
+    /// Runs one task for each rollup, until `shutdown` is cancelled.
+    pub async fn run_for_all(log: SigningLog, rollups: ServedRollups, shutdown: CancellationToken) {
+        let tasks = rollups.for_each(|l1| Self { log: log.clone(), l1, dropped: None, raised: None }.run());
+        shutdown.run_until_cancelled(tasks).await;
     }
 
-    /// Runs the task until `shutdown` is cancelled.
-    pub async fn run(mut self, shutdown: CancellationToken) {
-        while shutdown.run_until_cancelled(self.poll()).await.is_some() {}
+    async fn run(mut self) {
+        loop {
+            self.poll().await;
+        }
     }
 
     async fn poll(&mut self) {
@@ -56,13 +59,14 @@ impl Retention {
     }
 
     async fn drop_finalized(&mut self, final_slot: Slot) -> Result<(), CommandError> {
+        let Some(rollup) = self.log.on_rollup(self.l1.rollup().address) else { return Ok(()) };
         let line = self.last_droppable_slot(final_slot);
         if self.dropped < Some(line) {
-            self.log.drop_payloads(line, Instant::now() + MIN_POLL_INTERVAL).await?;
+            rollup.drop_payloads(line, Instant::now() + MIN_POLL_INTERVAL).await?;
             self.dropped = Some(line);
         }
         if self.raised.is_none_or(|raised| final_slot >= raised.saturating_add(WATERMARK_STEP)) {
-            self.log.raise_watermark(final_slot, Instant::now() + MIN_POLL_INTERVAL).await?;
+            rollup.raise_watermark(final_slot, Instant::now() + MIN_POLL_INTERVAL).await?;
             self.raised = Some(final_slot);
         }
         Ok(())
@@ -73,6 +77,10 @@ impl Retention {
     /// because it serves a node's requests until one slot after the slot ends.
     fn last_droppable_slot(&self, final_slot: Slot) -> Slot {
         let served = final_slot.saturating_sub(self.log.drop_in().family().map_or(0, |_| 1));
+        // Ollin's own sequencer publishes only on the first rollup, so the slots of all attempts are that rollup's.
+        if self.log.first_rollup().view().is_some_and(|first| first.address != self.l1.rollup().address) {
+            return served;
+        }
         let states = self.log.publishers().into_iter().map(|publisher| self.log.publisher_state(publisher));
         let attempts =
             states.flat_map(|state| state.open.into_iter().chain(state.mined.into_iter().flat_map(|mined| mined.attempts)));

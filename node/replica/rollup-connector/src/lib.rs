@@ -1,27 +1,32 @@
-//! Connects to L1 and selects the rollup to read. The settings name the rollup until the signing log is bound to one, and from
-//! then on the log's binding decides.
+//! Connects to L1 and selects the rollups to read. The settings name the first rollup until the signing log is bound to one,
+//! and from then on the log's binding decides.
 //!
-//! [`RollupConnector::reach`] makes the first attempt, and returns a [`ConnectedRollup`]. A process never changes its rollup, so
-//! [`RollupConnector::wait_until_restart_needed`] tells the caller when to restart.
+//! [`RollupConnector::reach`] makes the first attempt, and returns a [`ConnectedRollup`]. A process never changes its first
+//! rollup, so [`RollupConnector::wait_until_restart_needed`] tells the caller when to restart.
+//!
+//! Later rollups need no restart. [`ServedRollupsUpdater`] gives each rollup in the log a client for L1.
 
 mod error;
+mod served;
 mod stored;
 
 use std::time::{Duration, Instant};
 
 use ollin_config::{L1Config, NodeConfig, is_public_chain};
-use ollin_consensus::{SigningLog, Usage, format_error_chain};
+use ollin_consensus::{RaftId, SigningLog, Usage, format_error_chain};
 use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContracts};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
-use tokio::sync::watch;
 
 pub use error::RollupConnectError;
 use error::reading;
+pub use served::ServedRollupsUpdater;
 
 /// The time allowed for one attempt to connect to L1 at startup. It is limited so that an unreachable L1 does not keep this
 /// replica from voting, which the other replicas may need for a quorum.
 const L1_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time for which a replica that has just joined a cluster waits for the log's binding, before it selects a rollup by itself.
+const BINDING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between attempts to connect to an L1 that was unreachable at startup.
 const L1_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of consecutive successful connections to L1 after which a replica that started without L1 restarts itself.
@@ -63,12 +68,11 @@ pub enum RollupSource {
 impl RollupConnector {
     /// Takes the L1 settings from `config`. Returns `None` on a witness that has none.
     pub fn of(config: &NodeConfig) -> Option<Self> {
-        let has_signer_port = config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some());
         Some(Self {
             config: config.l1.clone()?,
             signs_only: config.signs_only,
             is_witness: config.cluster.witness,
-            has_signer_port,
+            has_signer_port: has_signer_port(config),
         })
     }
 
@@ -82,6 +86,11 @@ impl RollupConnector {
     /// Returns the errors that waiting cannot fix, such as a wrong setting.
     pub async fn reach(config: &NodeConfig, log: Option<&SigningLog>) -> Result<Option<ConnectedRollup>, RollupConnectError> {
         let Some(search) = Self::of(config) else { return Ok(None) };
+        // A replica that has joined a cluster receives the binding in a moment. Without it, the replica would select the canonical
+        // rollup, which need not be the cluster's first, and would have to restart.
+        if let Some(log) = log.filter(|log| log.view().raft_id != RaftId::of_founder(log.replica())) {
+            let _ = tokio::time::timeout(BINDING_TIMEOUT, wait_for_binding(log)).await;
+        }
         let reason = match search.try_to_reach(log).await? {
             Ok(connected) => return Ok(Some(connected)),
             Err(reason) => reason,
@@ -113,28 +122,22 @@ impl RollupConnector {
     /// `chain` holds the rollup that it selected, and is `None` if it has none. With `None`, this returns once L1 is usable.
     /// Otherwise it returns only if that rollup turns out to differ from the log's binding or from L1.
     ///
-    /// Meanwhile it keeps the rollup's parameters in the log, and replaces `votes` once L1 has confirmed stored parameters.
-    pub async fn wait_until_restart_needed(
-        &self,
-        log: &SigningLog,
-        chain: Option<&ChainHandles>,
-        votes: &watch::Sender<VoteContracts>,
-    ) {
+    /// Meanwhile it keeps the rollups' parameters in the log.
+    pub async fn wait_until_restart_needed(&self, log: &SigningLog, chain: Option<&ChainHandles>) {
         let Some(chain) = chain else {
             self.until_l1_answers(log, L1_SUCCESSES_BEFORE_RESTART).await;
             return tracing::info!("L1 is usable now: restarting to use it");
         };
         // Wait for the binding, because a replica that joins a cluster receives it only through replication.
-        let (mut applied, read) = (log.applied(), chain.rollup.rollup());
-        while bound(log).is_none() && applied.changed().await.is_ok() {}
+        wait_for_binding(log).await;
+        let read = chain.rollup.rollup();
         if let Some(bound) = bound(log).filter(|bound| *bound != read) {
             return tracing::warn!(bound = %bound.address, read = %read.address, "the cluster is bound to another rollup: restarting to read it");
         }
-        if !chain.horizon.is_schedule_confirmed() && !self.confirm_stored(log, chain, votes).await {
+        if !chain.horizon.is_schedule_confirmed() && !self.confirm_stored(log, chain).await {
             return tracing::warn!("L1 contradicts the rollup's parameters in the signing log: restarting to use those of L1");
         }
-        let votes = self.has_signer_port.then(|| *votes.borrow());
-        match stored::keep_recorded(log, &chain.rollup, votes).await {}
+        match self.keep_recorded(log, &chain.rollups).await {}
     }
 
     /// Waits until connecting to L1 has succeeded `successes` times in a row, and returns the last connection.
@@ -211,6 +214,15 @@ impl RollupConnector {
         l1.check_compatibility(&genesis)?;
         Ok((genesis, l1.related_contracts().await.map_err(reading("the contracts around the rollup"))?))
     }
+}
+
+fn has_signer_port(config: &NodeConfig) -> bool {
+    config.ports.as_ref().is_some_and(|ports| ports.signer_port.is_some())
+}
+
+async fn wait_for_binding(log: &SigningLog) {
+    let mut applied = log.applied();
+    while bound(log).is_none() && applied.changed().await.is_ok() {}
 }
 
 fn bound(log: &SigningLog) -> Option<RollupId> {

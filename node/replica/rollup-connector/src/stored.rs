@@ -7,10 +7,8 @@ use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
 use ollin_consensus::{RollupParameters, SigningLog};
-use ollin_l1::{L1, RollupBasics, VoteContracts};
+use ollin_l1::{L1, RollupBasics, ServedRollups, VoteContracts};
 use ollin_leader_policy::ChainHandles;
-use ollin_protocol::schedule::Schedule;
-use tokio::sync::watch;
 
 use crate::error::{RollupConnectError, reading};
 use crate::{ConnectedRollup, RollupConnector, RollupSource, bound};
@@ -24,33 +22,22 @@ impl RollupConnector {
     pub(crate) fn read_stored(&self, log: &SigningLog) -> Result<Option<ConnectedRollup>, RollupConnectError> {
         let rollup = bound(log).filter(|rollup| self.signs_only && rollup.chain_id == self.config.chain_id);
         let Some((rollup, stored)) = rollup.zip(log.rollup_parameters()) else { return Ok(None) };
-        let schedule = Schedule {
-            genesis_time: stored.genesis_time,
-            slot_duration: stored.slot_duration.get(),
-            epoch_duration: stored.epoch_duration.get(),
-            ethereum_slot_duration: self.config.slot_duration_s,
-        };
+        let schedule = stored.schedule(self.config.slot_duration_s);
         self.check_slot_duration(schedule.slot_duration)?;
         let basics =
             RollupBasics::of_known_rollup(self.config.client(), rollup, schedule, stored.circuits).map_err(reading("L1"))?;
-        let votes = VoteContracts { governance: stored.governance_proposer, slashing: stored.slashing_proposer };
+        let votes = recorded_votes(&stored);
         Ok(Some(ConnectedRollup { basics, l1: None, to_build: None, votes, source: RollupSource::Log }))
     }
 
     /// Waits until L1 answers, and completes the start that `read_stored` has begun. Returns false if L1 reports other parameters.
-    pub(crate) async fn confirm_stored(
-        &self,
-        log: &SigningLog,
-        chain: &ChainHandles,
-        votes: &watch::Sender<VoteContracts>,
-    ) -> bool {
+    pub(crate) async fn confirm_stored(&self, log: &SigningLog, chain: &ChainHandles) -> bool {
         let stored = &chain.rollup;
         loop {
             let connected = self.until_l1_answers(log, 1).await;
             if (connected.basics.schedule(), connected.basics.circuits()) != (stored.schedule(), stored.circuits()) {
                 return false;
             }
-            votes.send_replace(connected.votes);
             if stored.is_readable() {
                 // Extend the running client, because it knows which endpoints to pass over.
                 let Ok(l1) = L1::from_basics(stored.clone()).await else { continue };
@@ -62,31 +49,33 @@ impl RollupConnector {
             return true;
         }
     }
-}
 
-/// Records the parameters of `rollup` whenever this replica leads and the log holds none or others. `votes` is `None` if this
-/// replica has not read the vote contracts, and the recorded contracts then stay.
-pub(crate) async fn keep_recorded(log: &SigningLog, rollup: &RollupBasics, votes: Option<VoteContracts>) -> Infallible {
-    loop {
-        let is_leader = log.role().borrow().active_term().is_some();
-        if is_leader
-            && let Some(parameters) = parameters(rollup, votes, log.rollup_parameters())
-            && let Err(error) = log.record_rollup_parameters(parameters, Instant::now() + RECORD_INTERVAL).await
-        {
-            tracing::debug!(%error, "cannot record the rollup's parameters, will retry");
+    /// Records the parameters of each rollup whenever this replica leads and the log holds none or others. A replica without a
+    /// signer port does not read the vote contracts, so it leaves those as they are recorded.
+    pub(crate) async fn keep_recorded(&self, log: &SigningLog, rollups: &ServedRollups) -> Infallible {
+        loop {
+            let is_leader = log.role().borrow().active_term().is_some();
+            for rollup in rollups.all().into_iter().filter(|_| is_leader) {
+                let Some(log) = log.on_rollup(rollup.address()) else { continue };
+                let recorded = log.view().and_then(|view| view.parameters).filter(|_| !self.has_signer_port);
+                if let Some(parameters) = parameters(&rollup.l1, recorded.as_ref().map_or(rollup.votes, recorded_votes))
+                    && let Err(error) = log.record_parameters(parameters, Instant::now() + RECORD_INTERVAL).await
+                {
+                    tracing::debug!(%error, "cannot record the rollup's parameters, will retry");
+                }
+            }
+            tokio::time::sleep(RECORD_INTERVAL).await;
         }
-        tokio::time::sleep(RECORD_INTERVAL).await;
     }
 }
 
-fn parameters(
-    rollup: &RollupBasics,
-    votes: Option<VoteContracts>,
-    recorded: Option<RollupParameters>,
-) -> Option<RollupParameters> {
-    let recorded =
-        recorded.map(|known| VoteContracts { governance: known.governance_proposer, slashing: known.slashing_proposer });
-    let (schedule, votes) = (rollup.schedule(), votes.or(recorded).unwrap_or_default());
+pub(crate) const fn recorded_votes(parameters: &RollupParameters) -> VoteContracts {
+    VoteContracts { governance: parameters.governance_proposer, slashing: parameters.slashing_proposer }
+}
+
+/// Returns the record of `rollup` for the signing log, or `None` if its slots or epochs are empty.
+pub(crate) fn parameters(rollup: &RollupBasics, votes: VoteContracts) -> Option<RollupParameters> {
+    let schedule = rollup.schedule();
     Some(RollupParameters {
         genesis_time: schedule.genesis_time,
         slot_duration: NonZeroU64::new(schedule.slot_duration)?,

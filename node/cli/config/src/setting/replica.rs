@@ -485,7 +485,7 @@ pub(crate) static SETTINGS: SettingsTable = &[
         "ports.signer_port",
         "OLLIN_SIGNER_PORT",
         "The port that official nodes use as their remote signer. It needs a keystore. The replica looks up the two L1 \
-         contracts that count votes only when it starts, so restart it if governance replaces one.",
+         contracts that count votes in every slot, because governance can replace them.",
     )
     .number()
     .when_unset("off"),

@@ -1,0 +1,97 @@
+//! Keeps the list of served rollups equal to the signing log's, and rereads each rollup's vote contracts.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ollin_clock::HorizonUpdater;
+use ollin_config::NodeConfig;
+use ollin_consensus::SigningLog;
+use ollin_l1::{RollupBasics, ServedRollup, ServedRollups, VoteContracts};
+use tokio::sync::watch;
+
+use crate::stored::recorded_votes;
+use crate::{ConnectedRollup, has_signer_port};
+
+/// The interval at which the signing log is checked for a new rollup.
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The task that updates [`ServedRollups`]. Later rollups come from the signing log, so the list is complete while L1 is down.
+pub struct ServedRollupsUpdater {
+    log: SigningLog,
+    first: RollupBasics,
+    has_signer_port: bool,
+    list: watch::Sender<Vec<ServedRollup>>,
+}
+
+impl ServedRollupsUpdater {
+    /// Creates the task. Its list already holds every rollup that `log` has applied.
+    pub fn new(config: &NodeConfig, log: SigningLog, first: &ConnectedRollup) -> Self {
+        let list = watch::Sender::new(vec![ServedRollup { l1: first.basics.clone(), votes: first.votes }]);
+        let updater = Self { log, first: first.basics.clone(), has_signer_port: has_signer_port(config), list };
+        updater.append_new_rollups();
+        updater
+    }
+
+    pub fn rollups(&self) -> ServedRollups {
+        ServedRollups::new(self.list.subscribe())
+    }
+
+    /// Updates the list forever. `clock` tells whether L1 has been usable since the start.
+    pub async fn run(self, clock: HorizonUpdater) -> Infallible {
+        let follow_log = async {
+            loop {
+                tokio::time::sleep(LOG_POLL_INTERVAL).await;
+                self.append_new_rollups();
+            }
+        };
+        let rollups = self.rollups();
+        tokio::select! {
+            never = follow_log => never,
+            never = rollups.for_each(|l1| self.reread_votes(l1, &clock)), if self.has_signer_port => never,
+        }
+    }
+
+    fn append_new_rollups(&self) {
+        let in_log = self.log.rollups();
+        // A process that has selected another first rollup than the log's is about to restart.
+        if in_log.first().is_none_or(|first| first.address != self.first.rollup().address) {
+            return;
+        }
+        let known = self.list.borrow().len();
+        for (address, parameters) in in_log.iter().skip(known).map_while(|rollup| Some((rollup.address, rollup.parameters?))) {
+            let schedule = parameters.schedule(self.first.schedule().ethereum_slot_duration);
+            let l1 = self.first.for_rollup(address, schedule, parameters.circuits);
+            self.list.send_modify(|list| list.push(ServedRollup { l1, votes: recorded_votes(&parameters) }));
+            tracing::info!(rollup = %address, "this replica serves a further rollup");
+        }
+    }
+
+    /// Reads a rollup's vote contracts once per slot, forever. While L1 fails, it takes those that the leader has recorded.
+    async fn reread_votes(&self, l1: RollupBasics, clock: &HorizonUpdater) {
+        let address = l1.rollup().address;
+        loop {
+            tokio::time::sleep(Duration::from_secs(l1.schedule().slot_duration)).await;
+            let on_l1 = if clock.is_schedule_confirmed() { l1.vote_contracts().await.ok() } else { None };
+            if let Some(votes) = on_l1.or_else(|| self.votes_in_log(address)) {
+                self.set_votes(address, votes);
+            }
+        }
+    }
+
+    /// Returns the recorded vote contracts. A leader without a signer port records none.
+    fn votes_in_log(&self, rollup: Address) -> Option<VoteContracts> {
+        let parameters = self.log.on_rollup(rollup)?.view()?.parameters?;
+        Some(recorded_votes(&parameters)).filter(|votes| *votes != VoteContracts::default())
+    }
+
+    fn set_votes(&self, address: Address, votes: VoteContracts) {
+        let has_changed = self.list.send_if_modified(|list| {
+            let rollup = list.iter_mut().find(|rollup| rollup.address() == address);
+            rollup.is_some_and(|rollup| std::mem::replace(&mut rollup.votes, votes) != votes)
+        });
+        if has_changed {
+            tracing::info!(rollup = %address, "the contracts that count votes have changed");
+        }
+    }
+}
