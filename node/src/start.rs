@@ -187,6 +187,7 @@ impl ReplicaRuntime {
         let (_, vote_contracts) = watch::channel(reached.map(|reached| reached.votes).unwrap_or_default());
         let serving =
             ports.zip(chain.as_ref()).map(|(ports, chain)| self.engines().serve(ports, chain, vote_contracts, &leading));
+        let canonical = self.engines().follow_registry(chain.as_ref());
         let archive_copy = self.engines().spawn_archive_copy(chain.as_ref());
         let to_start_anew = self.watch_for_restart(chain.clone(), archive_copy.clone());
 
@@ -194,6 +195,7 @@ impl ReplicaRuntime {
         let status = StatusFeed::start(ollin_status::StatusSources {
             log: log.clone(),
             chain: chain.clone(),
+            canonical,
             archive_copy,
             transactions: transactions.as_ref().map(transactions::Transactions::view),
             draft_sender,

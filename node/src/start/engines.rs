@@ -17,12 +17,12 @@ use ollin_keystore::{OutletRecord, UnboundKeystore};
 use ollin_l1::L1;
 use ollin_leader_policy::{ChainHandles, LeaderPolicyHandle, signers};
 use ollin_publisher::{Publisher, PublisherConfig};
-use ollin_rollup_connector::{ConnectedRollup, RollupSource, ServedRollupsUpdater};
+use ollin_rollup_connector::{CanonicalRollup, ConnectedRollup, RegistryFollower, RollupSource, ServedRollupsUpdater};
 use ollin_sequencer::{DraftExecutor, DraftSender, ProposerConfig, Sequencer};
 use ollin_validator::{AttestationSigner, Validator};
 use ollin_verifier::Verifier;
 use ollin_votes::Votes;
-use tokio::sync::SetOnce;
+use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::p2p::P2pResources;
@@ -95,6 +95,16 @@ impl Engines<'_> {
             is_witness: config.cluster.witness,
             peers: p2p.map(P2pResources::peers),
         })
+    }
+
+    /// Starts following the registry, if this replica reads L1. Returns the channel with the network's current rollup.
+    pub(super) fn follow_registry(&mut self, chain: Option<&ChainHandles>) -> watch::Receiver<Option<CanonicalRollup>> {
+        let (canonical, feed) = watch::channel(None);
+        if let Some(chain) = chain.cloned() {
+            let follower = RegistryFollower { log: self.log.clone(), chain, auto_admit: self.config.auto_admit, canonical };
+            spawn(self.tasks, "watch of the registry", ok(self.shutdown.clone().run_until_cancelled_owned(follower.run())));
+        }
+        feed
     }
 
     /// Starts the tasks that record missed duties, drop old records, watch remote signers and scan L1 for foreign signatures. On

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use ollin_schema::view::{
     AttestationTally, ClusterStatus, DutyName, DutyState, L2Tips, LeaderChange, LeadershipSection, MemberStatus,
-    OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName, TransactionsSection,
+    OfficialNodesSection, P2pSection, ProtectionName, ReleasedSlot, RoleName, RollupSummary, TransactionsSection,
 };
 use ollin_stake::display::date;
 
@@ -49,6 +49,8 @@ pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: Colour
         text.line("closed", &format!("slot {closed}"));
     }
     text.line("watermark", &format!("slot {}", number(status.watermark.map(|slot| slot.get()))));
+    let rollups: Vec<_> = status.rollups.iter().map(rollup_row).collect();
+    text.table("rollups", &["address", "canonical", "slot length", "slot", "floor", "closed", "watermark"], &rollups);
 
     let members: Vec<_> = status.members.iter().map(|member| member_row(member, status)).collect();
     text.table("members", &["id", "Raft id", "role", "reachable", "behind", "address"], &members);
@@ -89,6 +91,13 @@ pub(crate) fn render(status: &ClusterStatus, health: &ClusterHealth, ink: Colour
     p2p(&mut text, &status.p2p);
     text.line("version", or_dash(&status.version));
     text.0
+}
+
+fn rollup_row(rollup: &RollupSummary) -> Vec<String> {
+    let canonical = rollup.canonical.map_or("-", |canonical| if canonical { "yes" } else { "no" });
+    let length = rollup.slot_duration_s.map_or("-".to_owned(), |seconds| format!("{seconds} s"));
+    let slots = [rollup.slot, rollup.floor, rollup.closed, rollup.watermark].map(|slot| number(slot.map(|slot| slot.get())));
+    [rollup.address.to_string(), canonical.to_owned(), length].into_iter().chain(slots).collect()
 }
 
 fn tips(text: &mut StatusTextBuilder, tips: &L2Tips) {

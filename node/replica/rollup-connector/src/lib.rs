@@ -4,9 +4,15 @@
 //! [`RollupConnector::reach`] makes the first attempt, and returns a [`ConnectedRollup`]. A process never changes its first
 //! rollup, so [`RollupConnector::wait_until_restart_needed`] tells the caller when to restart.
 //!
-//! Later rollups need no restart. [`ServedRollupsUpdater`] gives each rollup in the log a client for L1.
+//! Later rollups need no restart:
+//!
+//! 1. [`RegistryFollower`] notices that the network has moved, or an operator names a rollup.
+//! 2. [`RollupAdmission`] checks that rollup against every endpoint, and the leader adds it to the log.
+//! 3. [`ServedRollupsUpdater`] finds it in the log of each replica, and gives it a client for L1.
 
+mod admission;
 mod error;
+mod registry;
 mod served;
 mod stored;
 
@@ -18,8 +24,10 @@ use ollin_l1::{L1, L1Error, RelatedContracts, RollupBasics, RollupId, VoteContra
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::genesis::{Genesis, GenesisSettings};
 
+pub use admission::{CheckedRollup, RollupAdmission, RollupAdmissionError};
 pub use error::RollupConnectError;
 use error::reading;
+pub use registry::{CanonicalRollup, NotServed, RegistryFollower};
 pub use served::ServedRollupsUpdater;
 
 /// The time allowed for one attempt to connect to L1 at startup. It is limited so that an unreachable L1 does not keep this

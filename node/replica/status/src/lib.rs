@@ -9,6 +9,7 @@
 mod catch_up;
 mod certificates;
 mod clock;
+mod committee;
 mod failover;
 mod gauges;
 mod members;
@@ -34,6 +35,7 @@ use ollin_duty_monitor::streak::StreakFeed;
 use ollin_l1::L1Block;
 use ollin_leader_policy::{ChainHandles, HealthReports, LeaderHistory, Stragglers};
 use ollin_protocol::units::{L1BlockNumber, Slot};
+use ollin_rollup_connector::CanonicalRollup;
 use ollin_schema::view::{
     ClusterStatus, DutyName, DutyState, FrozenAttester, L1Endpoint, L1Section, L2Tips, LeadershipSection, LogPosition,
     MemberStatus, P2pSection, ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName,
@@ -66,6 +68,8 @@ pub struct StatusSources {
     /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the
     /// start.
     pub chain: Option<ChainHandles>,
+    /// The network's current rollup. The value is `None` until this replica has read the registry.
+    pub canonical: watch::Receiver<Option<CanonicalRollup>>,
     pub archive_copy: watch::Receiver<CopyStatus>,
     /// The transaction pool and the executor. `None` unless this replica builds blocks.
     pub transactions: Option<TransactionsView>,
@@ -119,7 +123,7 @@ pub struct StatusFeed {
     stragglers: Stragglers,
     failover: FailoverWarnings,
     listed: watch::Sender<Option<ClusterFile>>,
-    rollup_warnings: watch::Sender<Vec<StatusWarning>>,
+    committee_warning: watch::Sender<Option<StatusWarning>>,
 }
 
 impl StatusFeed {
@@ -147,7 +151,7 @@ impl StatusFeed {
             stragglers: Stragglers::default(),
             failover: FailoverWarnings::default(),
             listed: watch::Sender::default(),
-            rollup_warnings: watch::Sender::default(),
+            committee_warning: watch::Sender::default(),
         };
         feed.gather();
         StartedStatusFeed { feed, views: Feeds { l2_tips: l2_tips_view, cluster: cluster_view, ready: ready_view, gauges } }
@@ -158,12 +162,12 @@ impl StatusFeed {
         let balances = read_balances(self.sources.chain.clone(), self.balances.clone());
         let listed = members::read_cluster_file(self.sources.cluster_file.clone(), self.listed.clone());
         let StatusSources { chain, log, wants_p2p, .. } = &self.sources;
-        let rollup = rollup::watch(chain.clone(), log.clone(), *wants_p2p, self.rollup_warnings.clone());
+        let committee = committee::watch(chain.clone(), log.clone(), *wants_p2p, self.committee_warning.clone());
         // Run the loops concurrently, so that an unresponsive L1 does not delay the status.
         tokio::select! {
             () = balances => {}
             () = listed => {}
-            () = rollup => {}
+            () = committee => {}
             () = self.gather_until(shutdown) => {}
         }
     }
@@ -204,7 +208,8 @@ impl StatusFeed {
         let failover = self.failover.poll(&status, self.sources.reports.is_unreached(), Instant::now());
         status.warnings.extend(failover);
         status.warnings.extend(members::warnings(&view, &mut self.stragglers, self.listed.borrow().as_ref()));
-        status.warnings.extend(self.rollup_warnings.borrow().iter().cloned());
+        status.warnings.extend(rollup::warning(&self.sources, &self.cluster.borrow().warnings));
+        status.warnings.extend(self.committee_warning.borrow().clone());
         status.warnings.extend(self.sources.peering.iter().flat_map(|peering| peering.warnings(&view)));
         status.warnings.extend(self.sources.votes.iter().flat_map(|votes| votes.warnings(view.phase)));
         if let Some(section) =
@@ -280,6 +285,7 @@ impl StatusFeed {
             floor: view.floor,
             closed: view.closed,
             watermark: view.watermark,
+            rollups: rollup::summaries(&self.sources),
             members: members(view, leads),
             attesters: self.attesters(),
             warnings: self.warnings(view, archiver, &l1),

@@ -1,65 +1,47 @@
-//! The warnings about the rollup for which a replica signs. They need calls to L1, so a task of their own computes them.
+//! The status of the rollups that the cluster serves, and the warning that the canonical rollup is not among them.
 
-use std::time::Duration;
+use ollin_consensus::RollupView;
+use ollin_l1::ServedRollup;
+use ollin_rollup_connector::CanonicalRollup;
+use ollin_schema::view::{RollupSummary, StatusWarning, WarningCode};
+use ollin_text::comma_separated;
 
-use ollin_consensus::{SigningLog, Usage};
-use ollin_doppelganger::check::DEVELOPMENT_CHAIN;
-use ollin_l1::{L1, L1Error};
-use ollin_leader_policy::ChainHandles;
-use ollin_schema::view::{StatusWarning, WarningCode};
-use tokio::sync::watch;
+use crate::StatusSources;
 
-/// Checks the rollup once per slot, forever, and logs each new warning. Does nothing on a replica without L1.
-pub(crate) async fn watch(
-    chain: Option<ChainHandles>,
-    log: SigningLog,
-    has_p2p: bool,
-    warnings: watch::Sender<Vec<StatusWarning>>,
-) {
-    let Some(chain) = &chain else { return std::future::pending().await };
-    // Tests and demonstrations on the development chain run without p2p on purpose, and no stake is at risk there.
-    let lacks_p2p =
-        chain.archiver.is_some() && !has_p2p && !chain.is_witness && chain.rollup.rollup().chain_id != DEVELOPMENT_CHAIN;
-    loop {
-        let committee = async {
-            let Some(l1) = chain.l1.get().filter(|_| lacks_p2p) else { return Ok(None) };
-            committee_warning(l1, &log).await
-        };
-        // While L1 fails, the earlier warnings stay. The warning `l1_endpoint` reports that failure.
-        if let Ok((canonical, committee)) = tokio::try_join!(canonical_warning(chain), committee) {
-            let found: Vec<StatusWarning> = canonical.into_iter().chain(committee).collect();
-            let earlier = warnings.send_replace(found.clone());
-            for warning in found.iter().filter(|warning| earlier.iter().all(|known| known.code != warning.code)) {
-                tracing::warn!(code = warning.code.as_str(), "{}", warning.message);
-            }
+pub(crate) fn summaries(sources: &StatusSources) -> Vec<RollupSummary> {
+    let canonical = sources.canonical.borrow().as_ref().map(|canonical| canonical.address);
+    let summary = |RollupView { address, parameters, floor, closed, watermark, .. }| {
+        // Older rules record no schedule, and a witness may have no L1. The length of an L1 slot plays no part here.
+        let on_l1 = || Some(sources.chain.as_ref()?.rollups.get(address)?.schedule());
+        let schedule = parameters.map(|parameters| parameters.schedule(0)).or_else(on_l1);
+        RollupSummary {
+            address,
+            canonical: canonical.map(|canonical| canonical == address),
+            genesis_time: schedule.map(|schedule| schedule.genesis_time),
+            slot_duration_s: schedule.map(|schedule| schedule.slot_duration),
+            slot: schedule.as_ref().and_then(ollin_clock::current_slot),
+            floor,
+            closed,
+            watermark,
         }
-        tokio::time::sleep(Duration::from_secs(chain.rollup.schedule().slot_duration)).await;
+    };
+    sources.log.rollups().into_iter().map(summary).collect()
+}
+
+/// Returns the warning `not_canonical`, and logs it unless it is among the `earlier` warnings.
+pub(crate) fn warning(sources: &StatusSources, earlier: &[StatusWarning]) -> Option<StatusWarning> {
+    let canonical = sources.canonical.borrow();
+    let CanonicalRollup { address, obstacle } = canonical.as_ref()?;
+    // The registry is read once per slot, and the rollup may have been added since.
+    let obstacle = obstacle.as_ref().filter(|_| sources.log.on_rollup(*address).is_none())?;
+    let served = comma_separated(sources.chain.as_ref()?.rollups.all().iter().map(ServedRollup::address));
+    let message = format!(
+        "the network's current rollup is {address}, but this cluster works only on {served}. Stake on the current rollup can be \
+         slashed for missing its duties: check with `ollin sequencer status`. {obstacle}"
+    );
+    let warning = StatusWarning { code: WarningCode::NotCanonical, message };
+    if !earlier.contains(&warning) {
+        tracing::warn!(code = warning.code.as_str(), "{}", warning.message);
     }
-}
-
-async fn canonical_warning(chain: &ChainHandles) -> Result<Option<StatusWarning>, L1Error> {
-    let (ours, canonical) = (chain.rollup.rollup().address, chain.rollup.canonical_rollup().await?);
-    Ok((ours != canonical).then(|| StatusWarning {
-        code: WarningCode::NotCanonical,
-        message: format!(
-            "this cluster works on the rollup {ours}, but the network has moved to {canonical}. Stake that has moved with it \
-             has duties there, and can be slashed for missing them: check with `ollin sequencer status`, and serve that rollup \
-             with another cluster"
-        ),
-    }))
-}
-
-async fn committee_warning(l1: &L1, log: &SigningLog) -> Result<Option<StatusWarning>, L1Error> {
-    let ours: Vec<_> = log.attesters().into_iter().filter(|(_, state)| state.released.is_none()).collect();
-    let slot = l1.schedule().slot_at(ollin_clock::now().as_secs());
-    let Some(slot) = slot.filter(|_| ours.iter().any(|(_, state)| state.usage == Usage::Native)) else { return Ok(None) };
-    let is_native = |member| ours.iter().any(|(attester, state)| *attester == member && state.usage == Usage::Native);
-    let others = l1.committee(slot).await?.into_iter().filter(|member| !is_native(*member)).count();
-    Ok((others > 0).then(|| StatusWarning {
-        code: WarningCode::P2pOff,
-        message: format!(
-            "p2p is off, and other nodes sign for {others} of the committee's members. This cluster cannot attest to their \
-             checkpoints, and can be slashed for inactivity: set P2P_ENABLED=true"
-        ),
-    }))
+    Some(warning)
 }

@@ -10,6 +10,7 @@ use super::decimal;
 use super::l2_tips::L2Tips;
 use super::leadership::LeadershipSection;
 use super::official_nodes::OfficialNodesSection;
+use super::rollup::RollupSummary;
 use super::transactions::TransactionsSection;
 use super::votes::VotesSection;
 use super::warning_code::WarningCode;
@@ -47,6 +48,10 @@ pub struct ClusterStatus {
     pub closed: Option<Slot>,
     /// The watermark. Every claim at or below this slot is refused.
     pub watermark: Option<Slot>,
+    /// The rollups that the cluster serves, in the order in which they were added. Every slot elsewhere in the status belongs to
+    /// the first.
+    #[serde(default)]
+    pub rollups: Vec<RollupSummary>,
     /// All members of the cluster, including this replica.
     pub members: Vec<MemberStatus>,
     /// The attesters that this cluster signs for.

@@ -12,6 +12,7 @@ mod node_description;
 mod official_nodes;
 mod p2p;
 mod quorum;
+mod rollup;
 mod transactions;
 mod votes;
 mod warning_code;
@@ -31,6 +32,7 @@ pub use node_description::{L1ContractAddresses, NodeInfo, ProtocolContractAddres
 pub use official_nodes::{OfficialNode, OfficialNodesSection, OfficialRefusal};
 pub use p2p::{AttestationTally, P2pSection};
 pub use quorum::{MEMBER_TIMEOUT_MS, QuorumLoss};
+pub use rollup::{RollupAdded, RollupSummary};
 pub use transactions::{LastBlock, LastExecuted, PoolSection, ProofsSection, StateSection, TransactionsSection};
 pub use votes::{SignalState, VotesSection};
 pub use warning_code::WarningCode;

@@ -123,9 +123,9 @@ warning_codes! {
     Verifier = "verifier",
     /// The verifier has refused twenty proofs and accepted none since the start. Check that wallets make real proofs of 4.1.2.
     ProofsRefused = "proofs_refused",
-    /// The network has moved to a new rollup, and the cluster is still bound to the old one. Check with `ollin sequencer status`
-    /// whether your stake has moved. If it has, serve the new rollup with another cluster, which may have to
-    /// [sign for official nodes](official-nodes.md).
+    /// The cluster does not serve the network's current rollup, and the message says why. Check with `ollin sequencer status`
+    /// whether your stake is there. A cluster for [official nodes](official-nodes.md) of 5 and 6 takes the rollup with
+    /// `ollin rollup add`. Any other cluster needs a second cluster beside it.
     NotCanonical = "not_canonical",
     /// The committee has members that other nodes sign for, and this replica cannot attest to their checkpoints.
     /// [Switch p2p on](peers.md#switch-it-on). This warning is not shown on the development chain.

@@ -1,0 +1,140 @@
+//! Checks a further rollup against every L1 endpoint, and adds it to the signing log with a floor.
+//!
+//! The log converts every closing and release with the recorded schedule, and never replaces that schedule (safety rule R31). One
+//! endpoint's word is therefore not enough.
+
+mod error;
+
+use std::time::{Duration, Instant};
+
+use alloy_primitives::Address;
+use ollin_consensus::{RollupParameters, SigningLog, Usage};
+use ollin_l1::{L1Block, L1Error, RollupBasics, ServedRollup};
+use ollin_leader_policy::ChainHandles;
+use ollin_protocol::schedule::Schedule;
+
+use crate::stored::parameters;
+pub use error::RollupAdmissionError;
+
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+/// The age of an endpoint's newest block, in slots of the first rollup, beyond which the endpoint counts as not answering. A
+/// stalled endpoint does not know a new rollup, and would otherwise contradict the others for hours.
+const MAX_HEAD_AGE_SLOTS: u64 = 2;
+/// The limit on a slot's length, and on the time until slot 0. Every later release of an attester waits for the end of a slot on
+/// each rollup, and a rollup cannot be removed.
+const MAX_WAIT_S: u64 = 3600;
+
+/// The steps by which a rollup joins a cluster, on an operator's command or automatically.
+pub struct RollupAdmission<'a> {
+    pub log: &'a SigningLog,
+    pub chain: &'a ChainHandles,
+}
+
+/// A rollup on whose schedule and circuits all answering endpoints have agreed.
+#[derive(Debug)]
+pub struct CheckedRollup {
+    address: Address,
+    parameters: RollupParameters,
+}
+
+impl RollupAdmission<'_> {
+    /// Reads the rollup at `address` from every endpoint, and checks that the cluster can serve it. Writes nothing.
+    ///
+    /// # Errors
+    /// [`RollupAdmissionError`] with the first obstacle found.
+    pub async fn check(&self, address: Address) -> Result<CheckedRollup, RollupAdmissionError> {
+        let found =
+            self.agreed("the rollup's schedule or circuits", |l1, _| async move { l1.read_rollup(address).await }).await?;
+        let (schedule, circuits) = found.ok_or(RollupAdmissionError::NotARollup { address })?;
+        check_schedule(&schedule, ollin_clock::now().as_secs())?;
+        let l1 = self.chain.rollup.for_rollup(address, schedule, circuits);
+        // The vote contracts are read again in every slot, so a failure here need not keep the rollup out.
+        let votes = l1.vote_contracts().await.unwrap_or_default();
+        let parameters = parameters(&l1, votes).ok_or(RollupAdmissionError::NotARollup { address })?;
+        self.log.check_new_rollup(address, &parameters).map_err(|refusal| RollupAdmissionError::Log(refusal.into()))?;
+        Ok(CheckedRollup { address, parameters })
+    }
+
+    /// Adds `rollup` to the log, with a floor past every slot that may have begun (safety rule R7). Only the leader can.
+    ///
+    /// # Errors
+    /// [`RollupAdmissionError::Clock`], or the log's error.
+    pub async fn admit(&self, rollup: CheckedRollup) -> Result<(), RollupAdmissionError> {
+        let now = self.chain.horizon.read().undisputed_time().map(|now| now.as_secs());
+        let begun = now.and_then(|now| ollin_clock::last_begun_slot(&self.chain.rollup.schedule(), now, now));
+        let floor = self.log.with_lookahead(begun.ok_or(RollupAdmissionError::Clock)?, Usage::DropIn);
+        self.log.add_rollup(rollup.address, rollup.parameters, floor, Instant::now() + COMMAND_TIMEOUT).await?;
+        tracing::warn!(rollup = %rollup.address, "rollup added");
+        Ok(())
+    }
+
+    /// Returns the canonical rollup, or `None` if the registry lists no rollup that the cluster serves.
+    pub(crate) async fn canonical_successor(&self) -> Result<Option<Address>, RollupAdmissionError> {
+        let served: &Vec<_> = &self.chain.rollups.all().iter().map(ServedRollup::address).collect();
+        self.agreed("the canonical rollup", |l1, head| async move { l1.canonical_after(served, head.hash).await }).await
+    }
+
+    /// Asks every endpoint that is up to date about `subject`, and returns their common answer.
+    async fn agreed<T: PartialEq, F: Future<Output = Result<T, L1Error>>>(
+        &self,
+        subject: &'static str,
+        question: impl Fn(RollupBasics, L1Block) -> F,
+    ) -> Result<T, RollupAdmissionError> {
+        let (first, question) = (&self.chain.rollup, &question);
+        let max_age_s = first.schedule().slot_duration.saturating_mul(MAX_HEAD_AGE_SLOTS);
+        let oldest = ollin_clock::now().as_secs().saturating_sub(max_age_s);
+        let responses = first.query_each_endpoint(|l1| async move {
+            let head = l1.head().await?;
+            if head.timestamp < oldest { Ok(None) } else { question(l1, head).await.map(Some) }
+        });
+        unanimous(subject, responses.await.into_iter().map(|response| response.answer.flatten()))
+    }
+}
+
+/// Returns the answer that all answering endpoints have given. `answers` is in the order of `ETHEREUM_HOSTS`.
+fn unanimous<T: PartialEq>(
+    subject: &'static str,
+    answers: impl IntoIterator<Item = Option<T>>,
+) -> Result<T, RollupAdmissionError> {
+    let mut answers = (1..).zip(answers).filter_map(|(position, answer)| Some((position, answer?)));
+    let (one, expected) = answers.next().ok_or(RollupAdmissionError::NoAnswer)?;
+    match answers.find(|(_, answer)| *answer != expected) {
+        Some((other, _)) => Err(RollupAdmissionError::Disagreement { subject, one, other }),
+        None => Ok(expected),
+    }
+}
+
+fn check_schedule(schedule: &Schedule, now: u64) -> Result<(), RollupAdmissionError> {
+    let Schedule { genesis_time, slot_duration: slot_s, ethereum_slot_duration: l1_slot_s, .. } = *schedule;
+    if slot_s > MAX_WAIT_S || !slot_s.is_multiple_of(l1_slot_s) {
+        return Err(RollupAdmissionError::SlotDuration { slot_s, l1_slot_s });
+    }
+    match genesis_time.saturating_sub(now) {
+        0..=MAX_WAIT_S => Ok(()),
+        wait_s => Err(RollupAdmissionError::NotBegun { wait_s }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_dissenting_endpoint_prevents_agreement_and_a_silent_one_does_not() {
+        let agreed = |answers: [Option<u8>; 3]| unanimous("it", answers);
+        assert!(matches!(agreed([None, Some(7), Some(7)]), Ok(7)));
+        assert!(matches!(agreed([None; 3]), Err(RollupAdmissionError::NoAnswer)));
+        assert!(matches!(agreed([Some(7), Some(7), Some(8)]), Err(RollupAdmissionError::Disagreement { one: 1, other: 3, .. })));
+        assert!(matches!(agreed([None, Some(8), Some(7)]), Err(RollupAdmissionError::Disagreement { one: 2, other: 3, .. })));
+    }
+
+    #[test]
+    fn a_schedule_is_refused_if_it_does_not_fit_l1_or_would_delay_every_release() {
+        let passes = |(genesis_time, slot_duration)| {
+            check_schedule(&Schedule { genesis_time, slot_duration, epoch_duration: 32, ethereum_slot_duration: 12 }, 1000)
+                .is_ok()
+        };
+        assert_eq!([(0, 72), (1000, 12), (4600, 3600)].map(passes), [true; 3]);
+        assert_eq!([(0, 70), (0, 3612), (4601, 72), (u64::MAX, 72), (0, u64::MAX)].map(passes), [false; 5]);
+    }
+}

@@ -1,0 +1,113 @@
+//! Follows the registry's canonical rollup. If the operator allows it, the leader admits the next rollup by itself.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ollin_consensus::{SetupPhase, SigningLog};
+use ollin_leader_policy::ChainHandles;
+use ollin_protocol::official::Family;
+use tokio::sync::watch;
+
+use crate::admission::{RollupAdmission, RollupAdmissionError};
+
+/// The number of polls for which automatic admission may fail before an obstacle is reported. The endpoints and the leader learn
+/// of a new rollup at slightly different times.
+const QUIET_POLLS: u32 = 2;
+
+/// The task that reads the registry once per slot, on every replica.
+pub struct RegistryFollower {
+    pub log: SigningLog,
+    pub chain: ChainHandles,
+    /// The value of `OLLIN_AUTO_ADMIT`. Without it, another cluster may already serve the new rollup with the same keys.
+    pub auto_admit: bool,
+    /// The channel for the latest result, which stays while L1 fails.
+    pub canonical: watch::Sender<Option<CanonicalRollup>>,
+}
+
+/// The network's current rollup, as this replica has last read it.
+#[derive(Debug)]
+pub struct CanonicalRollup {
+    pub address: Address,
+    /// The reason why the cluster does not serve the rollup. `None` if it does, or is about to.
+    pub obstacle: Option<NotServed>,
+}
+
+/// The reason why a cluster does not serve the canonical rollup.
+#[derive(Debug, thiserror::Error)]
+pub enum NotServed {
+    #[error(
+        "The cluster is not created yet. To create it for the canonical rollup, start the replicas again without \
+         ROLLUP_CONTRACT_ADDRESS and ROLLUP_VERSION, and before any import"
+    )]
+    NotCreated,
+    #[error("Only a cluster for official nodes of 5/6 can serve several rollups: serve that rollup with another cluster")]
+    SingleRollup,
+    #[error(
+        "This cluster was made for a rollup that the registry does not list yet. Keep the present signer running until the \
+         network has moved"
+    )]
+    MadeForComingRollup,
+    #[error(
+        "OLLIN_AUTO_ADMIT is off. If no other cluster or database serves that rollup with these keys, run `ollin rollup add \
+         {0} --accept unheard`"
+    )]
+    SettingOff(Address),
+    #[error("The leader has not added it: see the leader's status, and check that every replica has OLLIN_AUTO_ADMIT")]
+    LeftToLeader,
+    #[error("It cannot be added, because {0}")]
+    Refused(#[from] RollupAdmissionError),
+}
+
+impl RegistryFollower {
+    /// Polls the registry forever, and at once when this replica becomes the leader.
+    pub async fn run(self) -> Infallible {
+        let (mut role, mut failed_polls) = (self.log.role(), 0_u32);
+        loop {
+            let term = role.borrow().active_term();
+            // The warning `l1_endpoint` reports a failure of L1.
+            if let Ok(address) = self.chain.rollup.canonical_rollup().await {
+                let obstacle = self.follow(address).await.err();
+                failed_polls = if obstacle.is_some() { failed_polls.saturating_add(1) } else { 0 };
+                let obstacle = obstacle.filter(|_| !self.auto_admit || failed_polls > QUIET_POLLS);
+                self.canonical.send_replace(Some(CanonicalRollup { address, obstacle }));
+            }
+            tokio::select! {
+                () = tokio::time::sleep(self.shortest_slot()) => {}
+                Ok(_) = role.wait_for(|role| role.active_term() > term) => {}
+            }
+        }
+    }
+
+    /// Admits the canonical rollup if it is not served and every condition holds. `reported` is only one endpoint's answer.
+    async fn follow(&self, reported: Address) -> Result<(), NotServed> {
+        let Self { log, chain, .. } = self;
+        if chain.rollups.get(reported).is_some() {
+            return Ok(());
+        }
+        if log.view().phase != SetupPhase::Open {
+            return Err(NotServed::NotCreated);
+        }
+        if log.drop_in().family() != Some(Family::V5) {
+            return Err(NotServed::SingleRollup);
+        }
+        let admission = RollupAdmission { log, chain };
+        let canonical = admission.canonical_successor().await?.ok_or(NotServed::MadeForComingRollup)?;
+        if log.on_rollup(canonical).is_some() {
+            return Ok(());
+        }
+        let rollup = admission.check(canonical).await?;
+        if !self.auto_admit {
+            return Err(NotServed::SettingOff(canonical));
+        }
+        if chain.is_witness || log.role().borrow().active_term().is_none() {
+            return Err(NotServed::LeftToLeader);
+        }
+        Ok(admission.admit(rollup).await?)
+    }
+
+    fn shortest_slot(&self) -> Duration {
+        let slots = self.chain.rollups.all().into_iter().map(|rollup| rollup.schedule().slot_duration);
+        Duration::from_secs(slots.fold(self.chain.rollup.schedule().slot_duration, u64::min))
+    }
+}
