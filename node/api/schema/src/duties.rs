@@ -5,7 +5,7 @@ use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::view::{AttesterChanged, DutiesImported, DutyList, MissedDuties};
+use crate::view::{AttesterChanged, DutiesImported, DutyList, MissedDuties, RollupAdded};
 
 /// A request to query or transfer duties, or to change the attesters that the cluster signs for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +68,14 @@ pub enum DutiesRequest {
         /// The operator's explanation, which is stored in the audit record.
         reason: String,
     },
+    /// The request adds a rollup, on which the cluster then signs for all its unreleased attesters.
+    AddRollup {
+        rollup: Address,
+        /// The codes of the safety refusals that the operator overrides. The request needs `unheard`, because the attesters'
+        /// signing history on that rollup is unknown.
+        #[serde(default)]
+        accept: Vec<String>,
+    },
 }
 
 /// The details of the official nodes for which attesters are to be bound as drop-in.
@@ -94,6 +102,7 @@ pub enum DutiesResponse {
     Exported(String),
     Imported(DutiesImported),
     Missed(MissedDuties),
+    RollupAdded(RollupAdded),
     Added(AttesterChanged),
     Released(AttesterChanged),
     /// The attester was unfrozen, and may sign again after the given slot.

@@ -34,6 +34,9 @@ pub enum OperatorCommand {
     /// Add, release or unfreeze an attester
     #[command(subcommand)]
     Attester(duties::AttesterCommand),
+    /// Add a rollup to a cluster that signs for official nodes
+    #[command(subcommand)]
+    Rollup(crate::rollup::RollupCommand),
     /// Back up the archive, which is a replica's copy of the chain
     #[command(subcommand)]
     Archive(crate::archive::ArchiveCommand),

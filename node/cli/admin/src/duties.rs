@@ -279,7 +279,7 @@ fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(if verified.valid { ExitCode::SUCCESS } else { ExitCode::from(EXIT_REFUSED) })
 }
 
-async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
+pub(crate) async fn request_and_print(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
     print_response(admin, &send_request(admin, &request).await?)
 }
 
@@ -304,6 +304,7 @@ fn response_json(answer: &DutiesResponse) -> anyhow::Result<String> {
     match answer {
         DutiesResponse::List(list) => pretty(list),
         DutiesResponse::Exported(file) => Ok(file.clone()),
+        DutiesResponse::RollupAdded(added) => pretty(added),
         DutiesResponse::Imported(imported) => pretty(imported),
         DutiesResponse::Missed(missed) => pretty(missed),
         DutiesResponse::Added(moved) | DutiesResponse::Released(moved) | DutiesResponse::Unfrozen(moved) => pretty(moved),

@@ -25,6 +25,7 @@ mod leadership;
 mod members;
 mod recover;
 pub mod refusal;
+mod rollup;
 mod status_text;
 mod upgrade;
 
@@ -45,6 +46,7 @@ impl OperatorCommand {
             Self::Status(arguments) => http::status(arguments).await?,
             Self::Duties(command) => duties::duties(command).await,
             Self::Attester(command) => duties::attester(command).await,
+            Self::Rollup(command) => rollup::run(command).await,
             Self::Archive(command) => archive::run(command),
             Self::Cluster(ClusterCommand::Init(arguments)) => init::run(arguments).await,
             Self::Cluster(ClusterCommand::Certificates(arguments)) => certificates::certificates(arguments),

@@ -94,16 +94,7 @@ impl AdminContext {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         self.log.release_attester(attester, last_slot, deadline).await.map_err(|error| from_command_error(&error))?;
         tracing::warn!(%attester, %last_slot, "attester released");
-        // The reported end time must also cover the floors, because up to a floor the attester may have signed duties that the
-        // log does not hold.
-        let own_floor = self
-            .log
-            .attesters()
-            .into_iter()
-            .find(|(address, _)| *address == attester)
-            .and_then(|(_, attester_entry)| attester_entry.floor);
-        let signed_until = last_slot.max(self.log.view().floor.max(own_floor).unwrap_or_default());
-        Ok(AttesterChanged { slot: last_slot, ..self.attester_response(attester, signed_until) })
+        Ok(AttesterChanged { attester, slot: last_slot, over_at: self.end_of_signing(attester) })
     }
 
     /// Unfreezes an attester. It may sign only after every slot that may have begun anywhere, and after the slot of the foreign

@@ -45,6 +45,7 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
         DutiesRequest::Unfreeze { attester, last_seen, reason } => {
             sources.unfreeze(attester, last_seen, reason).await.map(DutiesResponse::Unfrozen)
         }
+        DutiesRequest::AddRollup { rollup, accept } => sources.add_rollup(rollup, &accept).await.map(DutiesResponse::RollupAdded),
     }
 }
 

@@ -12,6 +12,7 @@ mod family;
 mod members;
 mod node_settings;
 mod refusal;
+mod rollup;
 mod rules;
 mod votes;
 

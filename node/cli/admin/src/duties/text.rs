@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use ollin_protocol::units::Slot;
 use ollin_schema::DutiesResponse;
-use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties};
+use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties, RollupAdded};
 use ollin_stake::display::date;
 
 use crate::status_text::duty_label;
@@ -14,6 +14,10 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
         DutiesResponse::List(list) => list_text(list),
         DutiesResponse::Exported(file) => file.clone(),
         DutiesResponse::Missed(missed) => missed_text(missed),
+        DutiesResponse::RollupAdded(RollupAdded { rollup, floor, over_at, already }) => {
+            let outcome = if *already { "is already served" } else { "added" };
+            format!("rollup {rollup} {outcome}: its first slot is after {floor}, which ends at {}\n", date(*over_at))
+        }
         DutiesResponse::Imported(imported) => {
             let mut text = format!(
                 "{} duties of {} attesters taken over, stop line {}: nothing is signed at or below it\n",

@@ -1,0 +1,45 @@
+//! Defines and implements `ollin rollup`. Its exit codes are those of `ollin duties`.
+
+use std::process::ExitCode;
+
+use alloy_primitives::Address;
+use clap::{Args, Subcommand};
+use ollin_schema::DutiesRequest;
+
+use crate::cli::AdminAccess;
+use crate::duties::request_and_print;
+use crate::refusal::{CliError, exit};
+
+/// The subcommands of `ollin rollup`.
+#[derive(Debug, Subcommand)]
+pub enum RollupCommand {
+    /// Sign on a further rollup of version 5 or 6, for all attesters that are not released. This cannot be undone
+    Add(AddRollupArgs),
+}
+
+/// The arguments of `ollin rollup add`.
+#[derive(Debug, Args)]
+pub struct AddRollupArgs {
+    /// The address of the rollup contract. The registry need not list it yet
+    #[arg(value_name = "ADDRESS")]
+    rollup: Address,
+    /// Confirm with `unheard` that no other cluster or database signs on that rollup with these keys
+    #[arg(long, value_name = "WORD", value_parser = ["unheard"])]
+    accept: Vec<String>,
+    #[command(flatten)]
+    admin: AdminAccess,
+}
+
+pub(crate) async fn run(RollupCommand::Add(AddRollupArgs { rollup, accept, admin }): &RollupCommand) -> ExitCode {
+    let request = DutiesRequest::AddRollup { rollup: *rollup, accept: accept.clone() };
+    exit(admin.json, request_and_print(admin, request).await.map_err(explain_older_release))
+}
+
+/// Replaces the parse error with which a replica of an older release answers a request that names a rollup.
+pub(crate) fn explain_older_release(error: CliError) -> CliError {
+    if error.code != "malformed" {
+        return error;
+    }
+    let remedy = "upgrade every replica, and then run `ollin cluster upgrade --all`";
+    CliError::new("rules", format!("this replica runs a release that knows only one rollup: {remedy}"))
+}
