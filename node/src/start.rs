@@ -179,7 +179,7 @@ impl ReplicaRuntime {
         let activity = ports.as_ref().map(Ports::activity);
         let (DutyFeeds { missed, streak }, building) = match &chain {
             Some(chain) => self.engines().spawn_duty_tasks(chain, (&leading, activity.clone()), p2p.as_ref(), verifier)?,
-            None => (DutyFeeds::empty(self.log.replica()), None),
+            None => (DutyFeeds::empty(), None),
         };
         let gossip = building.as_ref().and_then(|building| building.gossip.clone());
         let votes = building.as_ref().map(|building| building.votes.clone());

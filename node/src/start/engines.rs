@@ -124,7 +124,7 @@ impl Engines<'_> {
             official_nodes,
             builds_if_empty: config.sequencer.build_checkpoint_if_empty || config.sequencer.min_txs_per_block == 0,
         };
-        let (recorder, reports, missed) = missed::MissedDutyRecorder::open(sources, &config.data_directory)?;
+        let (recorder, reports, missed) = missed::DutyMonitor::open(sources, &config.data_directory)?;
         spawn(tasks, "record of missed duties", recorder.run(shutdown.clone()));
         spawn(tasks, "retention of records", ok(Retention::run_for_all(log.clone(), chain.rollups.clone(), shutdown.clone())));
         spawn(tasks, "watch of remote signers", ok(signers::watch(Arc::clone(&chain.keystore), shutdown.clone())));

@@ -19,11 +19,17 @@ pub enum DutiesRequest {
         slot: Option<Slot>,
         /// The maximum number of duties to return.
         limit: usize,
+        /// The rollup, or `None` for the cluster's first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rollup: Option<Address>,
     },
     /// The request exports the signing history as an interchange file, which another cluster can import.
     Export {
         /// The attesters to export. An empty list selects all attesters.
         attesters: Vec<Address>,
+        /// The rollup, or `None` for the cluster's first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rollup: Option<Address>,
     },
     /// The request imports signing history from an interchange file. This must happen before the cluster is created.
     Import {
@@ -40,7 +46,11 @@ pub enum DutiesRequest {
         dry_run: bool,
     },
     /// The request lists the missed duties.
-    Missed {},
+    Missed {
+        /// The rollup, or `None` for the cluster's first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rollup: Option<Address>,
+    },
     /// The request adds an attester for the cluster to sign for.
     AddAttester {
         attester: Address,

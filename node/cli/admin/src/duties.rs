@@ -13,6 +13,7 @@ mod connection;
 mod official;
 mod offline;
 mod postgres;
+mod source;
 mod text;
 pub(crate) mod verify;
 
@@ -39,6 +40,7 @@ use crate::http::post_admin_request;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
 use official::{OfficialDutyTable, OfficialTableError};
 use postgres::TableTakeover;
+use source::DutySource;
 use text::text;
 use verify::verify;
 
@@ -68,38 +70,18 @@ pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
     }
 }
 
-async fn list(arguments: &ListDutiesArgs) -> Result<ExitCode, CliError> {
-    let ListDutiesArgs { source: SourceArgs { admin, data_directory }, attester, slot, limit } = arguments;
-    let slot = slot.map(Slot::new);
-    match data_directory {
-        Some(directory) => print_response(admin, &offline::list(directory, *attester, slot, *limit)?),
-        None => request_and_print(admin, DutiesRequest::List { attester: *attester, slot, limit: *limit }).await,
-    }
+async fn list(ListDutiesArgs { source, attester, slot, limit }: &ListDutiesArgs) -> Result<ExitCode, CliError> {
+    let list = DutySource::open(source).await?.list(*attester, slot.map(Slot::new), *limit).await?;
+    print_response(&source.admin, &DutiesResponse::List(list))
 }
 
-async fn missed(arguments: &MissedArgs) -> Result<ExitCode, CliError> {
-    let SourceArgs { admin, data_directory } = &arguments.source;
-    match data_directory {
-        Some(directory) => print_response(admin, &DutiesResponse::Missed(offline::missed(directory)?)),
-        None => request_and_print(admin, DutiesRequest::Missed {}).await,
-    }
+async fn missed(MissedArgs { source }: &MissedArgs) -> Result<ExitCode, CliError> {
+    print_response(&source.admin, &DutiesResponse::Missed(DutySource::open(source).await?.missed().await?))
 }
 
 async fn export(arguments: &ExportArgs) -> Result<ExitCode, CliError> {
-    let ExportArgs { source: SourceArgs { admin, data_directory }, attesters, out } = arguments;
-    let file = match data_directory {
-        Some(directory) => offline::export(directory, attesters)?,
-        None => {
-            let answer = send_request(admin, &DutiesRequest::Export { attesters: attesters.clone() }).await?;
-            let DutiesResponse::Exported(file) = answer else {
-                return Err(anyhow!(
-                    "the replica did not answer with an export: check that it runs the same release as this command"
-                )
-                .into());
-            };
-            file
-        }
-    };
+    let ExportArgs { source: source @ SourceArgs { admin, .. }, attesters, out } = arguments;
+    let file = DutySource::open(source).await?.export(attesters).await?;
     // Parse the exported file, to be sure that the importing cluster will be able to read it.
     let interchange = Interchange::parse(file.as_bytes()).context("the exported file")?;
     let unreleased: Vec<&Address> = interchange

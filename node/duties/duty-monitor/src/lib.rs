@@ -3,7 +3,7 @@
 //!
 //! A missed duty is recorded in these steps:
 //!
-//! 1. During the slot, [`missed::MissedDutyRecorder`] samples who leads and whether L1 responds. The sequencer, validator and
+//! 1. During the slot, [`missed::DutyMonitor`] samples who leads and whether L1 responds. The sequencer, validator and
 //!    publisher send it their problems through [`missed::MissReporters`].
 //! 2. After the slot, it reads the proposer and committee from L1, the bound duties from the signing log, and the slot's
 //!    checkpoint from the archiver.

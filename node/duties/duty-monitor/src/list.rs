@@ -2,11 +2,13 @@
 //! directory.
 
 use alloy_primitives::Address;
-use ollin_consensus::Binding;
+use ollin_consensus::RollupView;
 use ollin_consensus::state::audit::AuditHead;
 use ollin_guard::{AttesterState, Duty, DutyKind, Usage};
 use ollin_protocol::units::{BlockIndex, ReplicaId, SigningRoot, Slot};
+use ollin_schema::CommandRefused;
 use ollin_schema::view::{AttesterSummary, AuditPosition, DutyList, DutyName, ListedDuty};
+use ollin_text::comma_separated;
 
 /// A copy of one replica's signing state, from which the list of duties is built.
 pub struct SigningStateView {
@@ -15,20 +17,37 @@ pub struct SigningStateView {
     pub replica: ReplicaId,
     /// The stage of the cluster's setup, as the name that is shown to operators.
     pub phase: String,
-    /// The chain, rollup and attesters that the cluster signs for.
-    pub binding: Option<Binding>,
-    /// The floor. No new duty is bound at or below this slot.
-    pub floor: Option<Slot>,
-    /// The watermark. Records at or below this slot have been dropped.
-    pub watermark: Option<Slot>,
-    /// The last closed slot. Nothing is granted at or below it.
-    pub closed: Option<Slot>,
+    /// The rollup to which the attesters and duties belong.
+    pub rollups: RollupSelection,
     /// The record count and last hash of the audit trail.
     pub audit: AuditHead,
     /// Every attester that was ever bound to the cluster, with its state.
     pub attesters: Vec<(Address, AttesterState)>,
     /// The bound duties with their signing roots, ordered by slot.
     pub duties: Vec<(Duty, SigningRoot)>,
+}
+
+/// The rollup that a command is about, and the cluster's other rollups.
+pub struct RollupSelection {
+    /// The selected rollup, or `None` if the cluster is not bound to any yet.
+    pub selected: Option<RollupView>,
+    pub others: Vec<Address>,
+}
+
+impl RollupSelection {
+    /// Selects the rollup `named` among those that are `served`, or the first if none is named.
+    ///
+    /// # Errors
+    /// The refusal `unknown_rollup`, if the cluster does not serve `named`.
+    pub fn new(mut served: Vec<RollupView>, named: Option<Address>) -> Result<Self, CommandRefused> {
+        let position = served.iter().position(|rollup| named.is_none_or(|named| named == rollup.address));
+        let selected = position.map(|position| served.remove(position));
+        let others: Vec<_> = served.iter().map(|rollup| rollup.address).collect();
+        let (Some(named), None) = (named, selected) else { return Ok(Self { selected, others }) };
+        let message =
+            format!("this cluster does not serve rollup {named}: name one of its rollups ({})", comma_separated(others));
+        Err(CommandRefused::new("unknown_rollup", message))
+    }
 }
 
 impl SigningStateView {
@@ -56,15 +75,17 @@ impl SigningStateView {
             seen: state.frozen.map(|evidence| evidence.seen.to_string()),
             thawed: state.thawed,
         };
+        let RollupSelection { selected, others } = self.rollups;
         DutyList {
             cluster_id: self.cluster_id,
             replica: self.replica,
             phase: self.phase,
-            chain_id: self.binding.as_ref().map(|binding| binding.chain_id),
-            rollup: self.binding.as_ref().map(|binding| binding.rollup),
-            floor: self.floor,
-            watermark: self.watermark,
-            closed: self.closed,
+            chain_id: selected.map(|rollup| rollup.chain_id),
+            rollup: selected.map(|rollup| rollup.address),
+            other_rollups: others,
+            floor: selected.and_then(|rollup| rollup.floor),
+            watermark: selected.and_then(|rollup| rollup.watermark),
+            closed: selected.and_then(|rollup| rollup.closed),
             audit: AuditPosition { records: self.audit.count, hash: hex::encode(self.audit.hash) },
             attesters: self.attesters.into_iter().map(summarize).collect(),
             total,

@@ -11,6 +11,7 @@
 
 mod evaluation;
 mod file;
+mod monitor;
 mod observation;
 mod official;
 mod review;
@@ -24,25 +25,26 @@ use std::time::Duration;
 use alloy_primitives::Address;
 use ollin_archiver::{ArchiverView, SlotLookup};
 use ollin_clock::{current_slot, slot_to_build};
-use ollin_consensus::{Duty, DutyKind, SetupPhase, SigningLog};
+use ollin_consensus::{Duty, DutyKind, RollupLog, SetupPhase, SigningLog};
 use ollin_drop_in::PortActivity;
 use ollin_l1::{L1, L1Error};
 use ollin_leader_policy::ChainHandles;
 use ollin_protocol::schedule::Schedule;
-use ollin_protocol::units::{ReplicaId, Slot};
+use ollin_protocol::units::Slot;
 use ollin_publisher::PublishReport;
 use ollin_schema::view::{DutyName, FitnessName, LeadershipSection, MissReason, MissedDuties, MissedDuty};
 use ollin_sequencer::SlotReport;
 use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
-use tokio_util::sync::CancellationToken;
 
-use crate::streak::{ReviewSender, SecondOpinion, SlotReview, SlotTally, StreakFeed, StreakTracker};
+use crate::streak::{ReviewSender, SecondOpinion, SlotReview, SlotTally};
 pub(crate) use evaluation::json_name;
 use evaluation::{FinishedSlot, missed_native_duties};
 pub use file::read_missed;
 use file::{MissedDutyFile, merge_by_reason};
+use monitor::RecorderOutputs;
+pub use monitor::{DutyFeeds, DutyMonitor, MissedFeed, directory_of_later_rollup};
 use observation::{ClusterObservation, ObservationLog};
 use review::{EmptySlotRules, review};
 
@@ -62,23 +64,6 @@ const STALE_L1_SLOTS: u64 = 4;
 /// statement every 144 s by default, and this allows for one that is lost.
 const OFFICIAL_NODE_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A watch channel with the missed duties recorded so far.
-pub type MissedFeed = watch::Receiver<Arc<MissedDuties>>;
-
-/// The channels on which the recorder of missed duties publishes its results.
-pub struct DutyFeeds {
-    pub missed: MissedFeed,
-    pub streak: StreakFeed,
-}
-
-impl DutyFeeds {
-    /// Returns feeds that stay empty, for a replica that has no duties.
-    pub fn empty(replica: ReplicaId) -> Self {
-        let missed = watch::channel(Arc::new(MissedDuties { replica, since: None, until: None, missed: Vec::new() })).1;
-        Self { missed, streak: watch::channel(None).1 }
-    }
-}
-
 /// The channels on which the sequencer, the validator and the publisher report problems to the recorder of missed duties.
 pub struct MissReporters {
     pub sequencer: mpsc::Sender<SlotReport>,
@@ -87,6 +72,7 @@ pub struct MissReporters {
 }
 
 /// The data sources that the recorder of missed duties reads.
+#[derive(Clone)]
 pub struct RecorderSources {
     pub log: SigningLog,
     /// The handles for reading each slot's proposer and committee, the checkpoints on L1, and this replica's keys.
@@ -99,15 +85,17 @@ pub struct RecorderSources {
     pub builds_if_empty: bool,
 }
 
-/// A task that detects and records missed duties on one replica.
-pub struct MissedDutyRecorder {
+/// A task that detects and records the duties missed on one rollup.
+struct MissedDutyRecorder {
     sources: RecorderSources,
+    /// The part of the signing log that belongs to the rollup of `sources.chain`.
+    rollup: RollupLog,
     file: MissedDutyFile,
     seen: ObservationLog,
     sequencer: mpsc::Receiver<SlotReport>,
     validator: mpsc::Receiver<UnattestedSlot>,
     publisher: mpsc::Receiver<PublishReport>,
-    feed: watch::Sender<Arc<MissedDuties>>,
+    feed: watch::Sender<BTreeMap<Address, Arc<MissedDuties>>>,
     /// Our recent slots whose checkpoint is on L1, each with the record to write if a reorg removes the checkpoint.
     landed: BTreeMap<Slot, MissedDuty>,
     /// The hash of the newest checkpoint on L1 at the last check for reorgs. The check is skipped while this hash stays the same.
@@ -118,27 +106,25 @@ pub struct MissedDutyRecorder {
     /// the warning.
     started_in: Option<Slot>,
     reviews: ReviewSender,
-    /// The task that counts the slots missed in a row. It is `None` once the recorder runs.
-    tracker: Option<StreakTracker>,
 }
 
 impl MissedDutyRecorder {
-    /// Opens the file of missed duties in `data_directory`. Returns the recorder, the channels for reporting to it, and the feeds
-    /// of its results.
-    ///
-    /// # Errors
-    /// If the file cannot be read or written.
-    pub fn open(sources: RecorderSources, data_directory: &Path) -> anyhow::Result<(Self, MissReporters, DutyFeeds)> {
-        let book = MissedDutyFile::open(data_directory)?;
+    /// Opens the file of missed duties in `directory`. Returns the recorder, and the channels for reporting to it.
+    fn open(
+        sources: RecorderSources,
+        rollup: RollupLog,
+        directory: &Path,
+        RecorderOutputs { feed, reviews }: RecorderOutputs,
+    ) -> anyhow::Result<(Self, MissReporters)> {
+        let book = MissedDutyFile::open(directory)?;
         let next = book.until().and_then(Slot::next);
         let (to_sequencer, sequencer) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let (to_validator, validator) = mpsc::channel(REPORT_QUEUE_CAPACITY);
         let (to_publisher, publisher) = mpsc::channel(REPORT_QUEUE_CAPACITY);
-        let (feed, missed) = watch::channel(Arc::new(book.view(sources.log.replica())));
-        let (tracker, reviews, streak) = StreakTracker::new(&sources.log);
         let started_in = slot_to_build(&sources.chain.rollup.schedule());
         let recorder = Self {
             sources,
+            rollup,
             file: book,
             seen: ObservationLog::default(),
             sequencer,
@@ -150,31 +136,18 @@ impl MissedDutyRecorder {
             next,
             started_in,
             reviews,
-            tracker: Some(tracker),
         };
         let reporters = MissReporters { sequencer: to_sequencer, validator: to_validator, publisher: to_publisher };
-        Ok((recorder, reporters, DutyFeeds { missed, streak }))
+        recorder.publish();
+        Ok((recorder, reporters))
     }
 
-    /// Records missed duties until `shutdown` is cancelled.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub async fn run(mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let Some(tracker) = self.tracker.take() else { return Ok(()) };
-        // Run both concurrently, so that waiting for another replica's tally does not interrupt the sampling.
-        tokio::select! {
-            () = tracker.run() => Ok(()),
-            recorded = self.record_until(shutdown) => recorded,
-        }
-    }
-
-    async fn record_until(&mut self, shutdown: CancellationToken) -> anyhow::Result<()> {
+    /// Records missed duties until the file cannot be written.
+    async fn run(mut self) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             tokio::select! {
-                () = shutdown.cancelled() => return Ok(()),
                 Some(report) = self.sequencer.recv() => self.seen.sequencer(report),
                 Some(report) = self.validator.recv() => self.seen.validator(report),
                 Some(report) = self.publisher.recv() => self.seen.publisher(report),
@@ -210,7 +183,8 @@ impl MissedDutyRecorder {
         if self.next.is_none() && look.open {
             // Skip the slots that began before the cluster was open, and those up to the floor that it was created with. The
             // cluster was not responsible for them.
-            self.next = slots.last().and_then(|slot| view.floor.map_or(*slot, |floor| floor.max(*slot)).next());
+            let floor = self.rollup.view().and_then(|rollup| rollup.floor);
+            self.next = slots.last().and_then(|slot| floor.map_or(*slot, |floor| floor.max(*slot)).next());
         }
         for slot in slots {
             self.seen.observe(slot, &look);
@@ -260,11 +234,10 @@ impl MissedDutyRecorder {
     /// Returns the duties missed in `slots`. `alone_from` is the first slot that is recent enough to be checked on its own, so
     /// `slots` is either one such slot or a range of older slots.
     async fn evaluate_range(&mut self, slots: RangeInclusive<Slot>, alone_from: Slot) -> Result<Vec<MissedDuty>, L1Error> {
-        let (first, view, chain) = (*slots.start(), self.sources.log.view(), self.sources.chain.clone());
+        let (first, family, chain) = (*slots.start(), self.sources.log.drop_in().family(), self.sources.chain.clone());
+        let watermark = self.rollup.view().and_then(|rollup| rollup.watermark);
         let (mut official, mut last_facts) = (Vec::new(), None);
-        for slot in
-            (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| view.family.is_some() && view.watermark < Some(*slot))
-        {
+        for slot in (first.get()..=slots.end().get()).map(Slot::new).filter(|slot| family.is_some() && watermark < Some(*slot)) {
             let (facts, missed) = self.evaluate_drop_in(slot).await?;
             official.extend(missed);
             last_facts = Some(facts);
@@ -295,7 +268,18 @@ impl MissedDutyRecorder {
         if review.tally.reason().is_some() && self.is_hatch_open(facts.slot).await {
             (review.tally, review.second_opinion) = (SlotTally::default(), SecondOpinion::Nobody);
         }
+        if review.tally == SlotTally::default() && self.is_retired(facts) {
+            self.reviews.end_streak();
+        }
         self.count(review);
+    }
+
+    /// Checks whether the cluster serves a newer rollup, and none of its attesters is on this rollup's committee. No later success
+    /// may ever end a streak of missed duties on such a rollup.
+    fn is_retired(&self, facts: &FinishedSlot) -> bool {
+        let ChainHandles { rollup, rollups, .. } = &self.sources.chain;
+        rollups.all().iter().any(|other| other.schedule().genesis_time > rollup.schedule().genesis_time)
+            && !facts.committee.iter().any(|member| facts.attester_states.contains_key(member))
     }
 
     fn count(&self, review: SlotReview) {
@@ -313,7 +297,7 @@ impl MissedDutyRecorder {
     }
 
     async fn evaluate_drop_in(&self, slot: Slot) -> Result<(FinishedSlot, Vec<MissedDuty>), L1Error> {
-        let RecorderSources { log, chain: ChainHandles { rollup: basics, head, .. }, .. } = &self.sources;
+        let ChainHandles { rollup: basics, head, .. } = &self.sources.chain;
         let (proposer, committee) = match basics.proposer_and_committee(slot).await {
             Err(error) if error.is_revert_or_missing_contract() => {
                 tracing::warn!(%slot, %error, "cannot read the slot's proposer and committee from L1");
@@ -322,7 +306,7 @@ impl MissedDutyRecorder {
             turn => turn?,
         };
         let facts = self.facts(slot, proposer, committee);
-        let mut missed = official::unsigned(&facts, |duty| log.drop_in().record(duty));
+        let mut missed = official::unsigned(&facts, |duty| self.rollup.drop_in().record(duty));
         missed.extend(official::unrequested(&facts, DutyKind::CheckpointProposal, facts.proposer.as_slice()));
         let unattested = official::unrequested(&facts, DutyKind::Attestation, &facts.committee);
         // A proposal that was not signed is recorded already, and needs no second record for not reaching L1.
@@ -374,7 +358,7 @@ impl MissedDutyRecorder {
 
     fn facts(&self, slot: Slot, proposer: Option<Address>, committee: Vec<Address>) -> FinishedSlot {
         let RecorderSources { log, chain: ChainHandles { keystore, archiver, peers, .. }, .. } = &self.sources;
-        let view = log.view();
+        let view = self.rollup.view();
         let in_slot = archiver.as_ref().and_then(|archiver| archiver.checkpoint_in(slot).ok()).unwrap_or(SlotLookup::Nothing);
         let seen = self.seen.of(slot);
         // An earlier leader's failure proves nothing, because its successor may have signed the attestation.
@@ -387,13 +371,13 @@ impl MissedDutyRecorder {
             proposer,
             committee,
             keys: keystore.attesters().map(|entry| entry.address).collect(),
-            attester_states: log.attesters().into_iter().collect(),
-            floor: view.floor,
-            closed: log.closed(),
-            bound: log.duties_in_slot(slot).into_iter().collect(),
+            attester_states: self.rollup.attesters().into_iter().collect(),
+            floor: view.and_then(|view| view.floor),
+            closed: view.and_then(|view| view.closed),
+            bound: self.rollup.duties_in_slot(slot).into_iter().collect(),
             unsigned,
             is_pruned: in_slot == SlotLookup::Pruned,
-            is_forgotten: view.watermark >= Some(slot),
+            is_forgotten: view.is_some_and(|view| view.watermark >= Some(slot)),
             signers: signers(in_slot),
             has_p2p: peers.is_some(),
             seen,
@@ -429,18 +413,24 @@ impl MissedDutyRecorder {
     }
 
     fn record(&mut self, slots: RangeInclusive<Slot>, missed: Vec<MissedDuty>) -> anyhow::Result<()> {
+        let rollup = self.sources.chain.rollup.rollup().address;
         for duty in &missed {
             let MissedDuty { slot, kind, attesters, count, reason, detail, .. } = duty;
             if [MissReason::LedElsewhere, MissReason::NothingToBuild].contains(reason) {
                 tracing::debug!(%slot, kind = json_name(kind), reason = json_name(reason), detail, "duty missed");
             } else {
-                tracing::warn!(%slot, kind = json_name(kind), attesters = attesters.len(), reason = json_name(reason), detail, "duty missed");
+                tracing::warn!(%slot, kind = json_name(kind), attesters = attesters.len(), reason = json_name(reason), detail, %rollup, "duty missed");
             }
             metrics::counter!("ollin_duties_missed_total", "reason" => json_name(*reason)).increment(*count);
         }
         self.file.record(slots, missed)?;
-        self.feed.send_replace(Arc::new(self.file.view(self.sources.log.replica())));
+        self.publish();
         Ok(())
+    }
+
+    fn publish(&self) {
+        let missed = Arc::new(self.file.view(self.sources.log.replica()));
+        self.feed.send_modify(|all| drop(all.insert(self.sources.chain.rollup.rollup().address, missed)));
     }
 }
 

@@ -7,6 +7,7 @@
 mod tally;
 mod tracker;
 
+use alloy_primitives::Address;
 use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_schema::view::{MissReason, StatusWarning, WarningCode};
 use tokio::sync::watch;
@@ -37,7 +38,8 @@ const EXPLANATIONS: [(MissReason, &str); 14] = [
     (MissReason::LedElsewhere, "the replica that led gave no reason"),
 ];
 
-/// A watch channel with the current [`MissStreak`], or `None` if no duty was missed since the last success or the start.
+/// A watch channel with the longest current [`MissStreak`] of any rollup, or `None` if no duty was missed since the last success or
+/// the start. Each rollup has its own count, so that the duties done on one cannot hide those missed on another.
 pub type StreakFeed = watch::Receiver<Option<MissStreak>>;
 
 /// The slots with a missed duty since the last slot in which all duties were done.
@@ -45,6 +47,8 @@ pub type StreakFeed = watch::Receiver<Option<MissStreak>>;
 pub struct MissStreak {
     /// The number of those slots. A slot counts once, however many attesters missed a duty in it.
     pub slots: u64,
+    /// The rollup of those slots, or `None` for the cluster's first rollup.
+    later_rollup: Option<Address>,
     latest_slot: Slot,
     /// True if the latest missed duty was a proposal, and false if it was an attestation.
     is_proposal: bool,
@@ -61,7 +65,7 @@ impl MissStreak {
     fn after(before: Option<Self>, slot: Slot, tally: &SlotTally, recorded_by: ReplicaId) -> Option<Self> {
         let Some(reason) = tally.reason() else { return before.filter(|_| *tally == SlotTally::default()) };
         let slots = before.map_or(0, |streak| streak.slots).saturating_add(1);
-        Some(Self { slots, latest_slot: slot, is_proposal: tally.proposals.missed > 0, reason, recorded_by })
+        Some(Self { slots, later_rollup: None, latest_slot: slot, is_proposal: tally.proposals.missed > 0, reason, recorded_by })
     }
 
     /// Returns the code of the latest miss's reason, as the manual lists it.
@@ -75,9 +79,10 @@ impl MissStreak {
         let duty = if self.is_proposal { "a proposal" } else { "an attestation" };
         let explanation = EXPLANATIONS.iter().find(|(reason, _)| *reason == self.reason);
         let explanation = explanation.map(|(_, text)| format!(" ({text})")).unwrap_or_default();
+        let flag = self.later_rollup.map(|rollup| format!(" --rollup {rollup}")).unwrap_or_default();
         let message = format!(
             "duties were missed in {slots} slots in a row, last {duty} in slot {latest_slot} with the reason {}{explanation}: run \
-             `ollin duties missed` at replica {recorded_by}, and see docs/trouble.md#missed-duties",
+             `ollin duties missed{flag}` at replica {recorded_by}, and see docs/trouble.md#missed-duties",
             self.reason_code()
         );
         (*slots >= WARNING_THRESHOLD).then_some(StatusWarning { code: WarningCode::MissedDuties, message })

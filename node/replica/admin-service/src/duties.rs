@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
-use ollin_duty_monitor::list::SigningStateView;
+use ollin_consensus::RollupLog;
+use ollin_duty_monitor::list::{RollupSelection, SigningStateView};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
-use ollin_schema::view::DutyList;
+use ollin_schema::view::{DutyList, MissedDuties};
 use ollin_schema::{CommandRefused, DutiesRequest, DutiesResponse};
 
 use crate::context::AdminContext;
@@ -21,8 +22,10 @@ const MAX_LISTED: usize = 100_000;
 /// [`CommandRefused`]. Nothing was changed, unless its code is `unknown`.
 pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Result<DutiesResponse, CommandRefused> {
     match request {
-        DutiesRequest::List { attester, slot, limit } => Ok(DutiesResponse::List(sources.list(attester, slot, limit))),
-        DutiesRequest::Export { attesters } => sources.export(&attesters).map(DutiesResponse::Exported),
+        DutiesRequest::List { attester, slot, limit, rollup } => {
+            sources.list(rollup, attester, slot, limit).map(DutiesResponse::List)
+        }
+        DutiesRequest::Export { attesters, rollup } => sources.export(rollup, &attesters).map(DutiesResponse::Exported),
         DutiesRequest::Import { file, accept, drop_in, dry_run } => {
             let import = sources.validate_import(&file, &accept, drop_in).await?;
             if dry_run {
@@ -32,7 +35,7 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
             }
             Ok(DutiesResponse::Imported(import.summary(sources.log.view().cluster_id)))
         }
-        DutiesRequest::Missed {} => Ok(DutiesResponse::Missed(sources.missed.borrow().as_ref().clone())),
+        DutiesRequest::Missed { rollup } => sources.missed(rollup).map(DutiesResponse::Missed),
         DutiesRequest::AddAttester { attester, after, drop_in: Some(order), accept } => {
             sources.add_drop_in(attester, after, &order, &accept).await.map(DutiesResponse::Added)
         }
@@ -50,38 +53,47 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
 }
 
 impl AdminContext {
-    fn list(&self, attester: Option<Address>, slot: Option<Slot>, limit: usize) -> DutyList {
-        let Self { log, chain, .. } = self;
-        let view = log.view();
-        let current = self.current_slot();
+    /// Selects the rollup `named`, or else the first, and returns its part of the log too.
+    fn select(&self, named: Option<Address>) -> Result<(RollupSelection, RollupLog), CommandRefused> {
+        let selection = RollupSelection::new(self.log.rollups(), named)?;
+        Ok((selection, named.and_then(|named| self.log.on_rollup(named)).unwrap_or_else(|| self.log.first_rollup())))
+    }
+
+    fn list(
+        &self,
+        rollup: Option<Address>,
+        attester: Option<Address>,
+        slot: Option<Slot>,
+        limit: usize,
+    ) -> Result<DutyList, CommandRefused> {
+        let ((rollups, log), view) = (self.select(rollup)?, self.log.view());
+        let current = rollups.selected.and_then(|rollup| ollin_clock::current_slot(&self.schedule_of(&rollup)?));
         let held = SigningStateView {
             cluster_id: view.cluster_id,
             replica: view.replica,
             phase: view.phase.to_string(),
-            binding: view.binding,
-            floor: view.floor,
-            watermark: view.watermark,
-            closed: log.closed(),
-            audit: log.audit_head(),
+            rollups,
+            audit: self.log.audit_head(),
             attesters: log.attesters(),
             duties: log.duties(),
         };
-        let shows_root = |slot| is_over(slot, current);
-        held.list(
+        Ok(held.list(
             (attester, slot, limit.min(MAX_LISTED)),
-            |attester| chain.as_ref().map(|chain| chain.keystore.holds(attester)),
-            shows_root,
-        )
+            |attester| self.chain.as_ref().map(|chain| chain.keystore.holds(attester)),
+            |slot| is_over(slot, current),
+        ))
     }
 
-    /// Returns the current slot by the local clock, or `None` before genesis or without L1.
-    fn current_slot(&self) -> Option<Slot> {
-        ollin_clock::current_slot(&self.chain.as_ref()?.rollup.schedule())
+    fn missed(&self, rollup: Option<Address>) -> Result<MissedDuties, CommandRefused> {
+        let selected = self.select(rollup)?.0.selected;
+        let recorded =
+            selected.and_then(|rollup| self.missed.borrow().get(&rollup.address).map(|missed| missed.as_ref().clone()));
+        Ok(recorded.unwrap_or(MissedDuties { replica: self.log.replica(), since: None, until: None, missed: Vec::new() }))
     }
 
-    fn export(&self, attesters: &[Address]) -> Result<String, CommandRefused> {
+    fn export(&self, rollup: Option<Address>, attesters: &[Address]) -> Result<String, CommandRefused> {
         let only: BTreeSet<Address> = attesters.iter().copied().collect();
-        let interchange = self.log.export((!only.is_empty()).then_some(&only));
+        let interchange = self.select(rollup)?.1.export((!only.is_empty()).then_some(&only));
         interchange.map(|file| file.to_json()).map_err(|error| refused("export", error.to_string()))
     }
 }

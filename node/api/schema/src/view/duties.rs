@@ -19,6 +19,9 @@ pub struct DutyList {
     pub chain_id: Option<u64>,
     /// The address of the rollup contract, or `null` before the cluster is bound to a rollup.
     pub rollup: Option<Address>,
+    /// The cluster's other rollups, whose duties this list leaves out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_rollups: Vec<Address>,
     /// The floor. No new duty is bound at or below this slot.
     pub floor: Option<Slot>,
     /// The watermark. The records of duties at or below this slot have been deleted.

@@ -43,6 +43,9 @@ pub(crate) struct SourceArgs {
     /// modified
     #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["admin_url", "api_key_file"])]
     pub(crate) data_directory: Option<PathBuf>,
+    /// The rollup whose duties are meant, if the cluster serves several. Defaults to the cluster's first rollup
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) rollup: Option<Address>,
 }
 
 /// The arguments of `ollin duties list`.

@@ -8,53 +8,69 @@ use alloy_primitives::Address;
 use anyhow::anyhow;
 use ollin_consensus::{DirectoryError, OfflineError, OfflineLog};
 use ollin_console::errln;
-use ollin_duty_monitor::list::SigningStateView;
-use ollin_duty_monitor::missed::read_missed;
+use ollin_duty_monitor::list::{RollupSelection, SigningStateView};
+use ollin_duty_monitor::missed::{directory_of_later_rollup, read_missed};
 use ollin_protocol::units::Slot;
-use ollin_schema::DutiesResponse;
-use ollin_schema::view::MissedDuties;
+use ollin_schema::view::{DutyList, MissedDuties};
 
 use crate::refusal::{CliError, require_access};
 
-/// Lists the newest duties in a stopped replica's signing log.
-pub(super) fn list(
-    data_directory: &Path,
-    attester: Option<Address>,
-    slot: Option<Slot>,
-    limit: usize,
-) -> Result<DutiesResponse, CliError> {
-    let log = read(data_directory)?;
-    let guard = log.state().guard();
-    let held = SigningStateView {
-        cluster_id: log.cluster_id(),
-        replica: log.replica(),
-        phase: guard.phase().to_string(),
-        binding: guard.binding(),
-        floor: guard.floor(),
-        watermark: guard.watermark(),
-        closed: guard.closed(),
-        audit: log.state().audit().head(),
-        attesters: guard.attesters().map(|(address, state)| (*address, *state)).collect(),
-        duties: guard.duties().map(|(duty, root)| (*duty, *root)).collect(),
-    };
-    // Show all signing roots, because anyone who can read the data directory can read them anyway.
-    Ok(DutiesResponse::List(held.list((attester, slot, limit), |_| None, |_| true)))
+/// The signing log and the missed duties of a stopped replica.
+pub(super) struct StoppedReplica<'a> {
+    data_directory: &'a Path,
+    log: OfflineLog,
 }
 
-/// Returns an interchange file, as JSON, built from the log entries that the stopped replica knew to be committed.
-pub(super) fn export(data_directory: &Path, attesters: &[Address]) -> Result<String, CliError> {
-    let log = read(data_directory)?;
-    let only: BTreeSet<Address> = attesters.iter().copied().collect();
-    let interchange = log.export((!only.is_empty()).then_some(&only));
-    let interchange = interchange.map_err(|error| CliError::new("export", error.to_string()))?;
-    errln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
-    Ok(interchange.to_json())
-}
+impl<'a> StoppedReplica<'a> {
+    pub(super) fn read(data_directory: &'a Path) -> Result<Self, CliError> {
+        Ok(Self { data_directory, log: read(data_directory)? })
+    }
 
-/// Returns the missed duties that the stopped replica recorded.
-pub(super) fn missed(data_directory: &Path) -> Result<MissedDuties, CliError> {
-    let replica = read(data_directory)?.replica();
-    Ok(read_missed(data_directory, replica)?)
+    /// Lists the newest duties that match `filter`, which holds an attester, a slot and a limit.
+    pub(super) fn list(
+        &self,
+        rollup: Option<Address>,
+        filter: (Option<Address>, Option<Slot>, usize),
+    ) -> Result<DutyList, CliError> {
+        let (rollups, state) = (self.select(rollup)?, self.log.state());
+        let guard = rollup.and_then(|rollup| state.guard_of(rollup)).unwrap_or(state.guard());
+        let held = SigningStateView {
+            cluster_id: self.log.cluster_id(),
+            replica: self.log.replica(),
+            phase: guard.phase().to_string(),
+            rollups,
+            audit: state.audit().head(),
+            attesters: guard.attesters().map(|(address, state)| (*address, *state)).collect(),
+            duties: guard.duties().map(|(duty, root)| (*duty, *root)).collect(),
+        };
+        // Show all signing roots, because anyone who can read the data directory can read them anyway.
+        Ok(held.list(filter, |_| None, |_| true))
+    }
+
+    /// Returns an interchange file, as JSON, built from the log entries that the replica knew to be committed.
+    pub(super) fn export(&self, rollup: Option<Address>, attesters: &[Address]) -> Result<String, CliError> {
+        let (log, attesters) = (&self.log, BTreeSet::from_iter(attesters.iter().copied()));
+        let only = (!attesters.is_empty()).then_some(&attesters);
+        let selected = self.select(rollup)?.selected.and_then(|rollup| log.export_rollup(rollup.address, only));
+        let interchange = selected.unwrap_or_else(|| log.export(only));
+        let interchange = interchange.map_err(|error| CliError::new("export", error.to_string()))?;
+        errln!("ollin: this is what replica {} held when it stopped: what others signed after that is not in it", log.replica());
+        Ok(interchange.to_json())
+    }
+
+    /// Returns the missed duties that the replica recorded.
+    pub(super) fn missed(&self, rollup: Option<Address>) -> Result<MissedDuties, CliError> {
+        let later = self.select(None)?.others;
+        let directory = match self.select(rollup)?.selected.filter(|rollup| later.contains(&rollup.address)) {
+            Some(rollup) => directory_of_later_rollup(self.data_directory, rollup.address),
+            None => self.data_directory.to_owned(),
+        };
+        Ok(read_missed(&directory, self.log.replica())?)
+    }
+
+    fn select(&self, rollup: Option<Address>) -> Result<RollupSelection, CliError> {
+        RollupSelection::new(self.log.rollups(), rollup).map_err(|refused| CliError::new(refused.code, refused.message))
+    }
 }
 
 fn read(data_directory: &Path) -> Result<OfflineLog, CliError> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use alloy_primitives::Address;
 use futures::future::{join, join_all};
 use ollin_consensus::{ServiceLink, SigningLog};
 use ollin_link::{Audience, Service, ServiceRequest};
@@ -15,6 +16,8 @@ use super::{DutyCount, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakF
 /// The service by which a replica asks another for its tally of a slot. The request is a `Slot`. The response is an optional
 /// [`SlotTally`], which is `None` if the replica has not reviewed that slot.
 const TALLY_SERVICE: Service = Service { number: 7, version: 1, audience: Audience::Members, queue: 16 };
+/// Version 2 of the request, for a later rollup. It holds the rollup's address and the slot, and its response is that of version 1.
+const LATER_ROLLUP_REQUEST: Service = Service { version: 2, ..TALLY_SERVICE };
 /// The time for which another replica is asked for its tally. It may review the slot later than this replica, because its clock
 /// or its L1 endpoint is behind.
 const TALLY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -22,20 +25,32 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 /// The number of recent slots whose tallies are kept for other replicas, and the number of reviews that may wait to be counted.
 const KEPT_SLOTS: usize = 64;
 
+/// The address of a later rollup, or `None` for the cluster's first rollup.
+type LaterRollup = Option<Address>;
+type RecentTallies = BTreeMap<LaterRollup, BTreeMap<Slot, SlotTally>>;
+
 /// The task that counts the slots in a row with a missed duty.
 pub(crate) struct StreakTracker {
     replica: ReplicaId,
     link: ServiceLink,
     requests: mpsc::Receiver<ServiceRequest>,
-    reviews: mpsc::Receiver<SlotReview>,
-    tallies: watch::Receiver<BTreeMap<Slot, SlotTally>>,
+    reviews: mpsc::Receiver<(LaterRollup, StreakEvent)>,
+    tallies: watch::Receiver<RecentTallies>,
     streak: watch::Sender<Option<MissStreak>>,
 }
 
-/// The handle with which the recorder of missed duties submits its reviews.
+/// The handle with which one rollup's recorder of missed duties submits its reviews.
+#[derive(Clone)]
 pub(crate) struct ReviewSender {
-    reviews: mpsc::Sender<SlotReview>,
-    tallies: watch::Sender<BTreeMap<Slot, SlotTally>>,
+    rollup: LaterRollup,
+    reviews: mpsc::Sender<(LaterRollup, StreakEvent)>,
+    tallies: watch::Sender<RecentTallies>,
+}
+
+enum StreakEvent {
+    Reviewed(SlotReview),
+    /// The cluster has no duties on the rollup any more.
+    Retired,
 }
 
 impl StreakTracker {
@@ -45,7 +60,7 @@ impl StreakTracker {
         let (send_tallies, tallies) = watch::channel(BTreeMap::new());
         let (streak, feed) = watch::channel(None);
         let tracker = Self { replica: log.replica(), link, requests, reviews, tallies, streak };
-        (tracker, ReviewSender { reviews: send_reviews, tallies: send_tallies }, feed)
+        (tracker, ReviewSender { rollup: None, reviews: send_reviews, tallies: send_tallies }, feed)
     }
 
     /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
@@ -53,8 +68,8 @@ impl StreakTracker {
         let Self { replica, link, mut requests, mut reviews, tallies, streak } = self;
         let serve = async {
             while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
-                if let Some(slot) = TALLY_SERVICE.decode::<Slot>(&bytes) {
-                    let tally = tallies.borrow().get(&slot).copied();
+                if let Some((rollup, slot)) = decode_request(&bytes) {
+                    let tally = tallies.borrow().get(&rollup).and_then(|tallies| tallies.get(&slot).copied());
                     drop(reply.send(TALLY_SERVICE.encode(&tally)));
                 }
             }
@@ -62,10 +77,17 @@ impl StreakTracker {
         let count = async {
             // Create the series at once. Prometheus cannot see the first increase of a counter that it has never seen at zero.
             add_to_metrics(&SlotTally::default());
-            while let Some(review) = reviews.recv().await {
-                let (tally, recorded_by) = review.conclude(replica, &gather_opinions(&link, replica, &review).await);
-                add_to_metrics(&tally);
-                streak.send_modify(|streak| *streak = MissStreak::after(*streak, review.slot, &tally, recorded_by));
+            let mut streaks = BTreeMap::new();
+            while let Some((later_rollup, event)) = reviews.recv().await {
+                let before = streaks.remove(&later_rollup);
+                if let StreakEvent::Reviewed(review) = event {
+                    let opinions = gather_opinions(&link, replica, later_rollup, &review).await;
+                    let (tally, recorded_by) = review.conclude(replica, &opinions);
+                    add_to_metrics(&tally);
+                    let after = MissStreak::after(before, review.slot, &tally, recorded_by);
+                    streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
+                }
+                streak.send_replace(streaks.values().copied().max_by_key(|streak| streak.slots));
             }
         };
         join(serve, count).await;
@@ -73,36 +95,52 @@ impl StreakTracker {
 }
 
 impl ReviewSender {
+    pub(crate) fn for_later_rollup(&self, rollup: Address) -> Self {
+        Self { rollup: Some(rollup), ..self.clone() }
+    }
+
+    pub(crate) fn end_streak(&self) {
+        // If the queue is full, the next slot repeats the event.
+        drop(self.reviews.try_send((self.rollup, StreakEvent::Retired)));
+    }
+
     /// Makes the review's tally available to the other replicas at once, and queues the review to be counted.
     pub(crate) fn send(&self, review: SlotReview) {
         self.tallies.send_modify(|tallies| {
+            let tallies = tallies.entry(self.rollup).or_default();
             tallies.entry(review.slot).or_insert(review.tally);
             if tallies.len() > KEPT_SLOTS {
                 tallies.pop_first();
             }
         });
-        if let Err(error) = self.reviews.try_send(review) {
+        if let Err(error) = self.reviews.try_send((self.rollup, StreakEvent::Reviewed(review))) {
             tracing::debug!(%error, "a slot is left out of the count of duties missed in a row");
         }
     }
 }
 
-async fn gather_opinions(link: &ServiceLink, own: ReplicaId, review: &SlotReview) -> Opinions {
+fn decode_request(bytes: &[u8]) -> Option<(LaterRollup, Slot)> {
+    let later = || LATER_ROLLUP_REQUEST.decode(bytes).map(|(rollup, slot)| (Some(rollup), slot));
+    TALLY_SERVICE.decode(bytes).map(|slot| (None, slot)).or_else(later)
+}
+
+async fn gather_opinions(link: &ServiceLink, own: ReplicaId, rollup: LaterRollup, review: &SlotReview) -> Opinions {
     let asked = match &review.second_opinion {
         SecondOpinion::Nobody => Vec::new(),
         SecondOpinion::Leaders { latest_first, .. } => latest_first.iter().copied().filter(|leader| *leader != own).collect(),
         SecondOpinion::Everybody => link.replicas(),
     };
     let ask = |replica| async move {
-        (replica, tokio::time::timeout(TALLY_TIMEOUT, request_tally(link, replica, review.slot)).await.ok().flatten())
+        (replica, tokio::time::timeout(TALLY_TIMEOUT, request_tally(link, replica, rollup, review.slot)).await.ok().flatten())
     };
     join_all(asked.into_iter().map(ask)).await.into_iter().collect()
 }
 
 /// Asks `replica` until it has a tally of `slot`. Returns `None` at once if the replica is down or lacks the service.
-async fn request_tally(link: &ServiceLink, replica: ReplicaId, slot: Slot) -> Option<SlotTally> {
+async fn request_tally(link: &ServiceLink, replica: ReplicaId, rollup: LaterRollup, slot: Slot) -> Option<SlotTally> {
+    let request = rollup.map_or_else(|| TALLY_SERVICE.encode(&slot), |rollup| LATER_ROLLUP_REQUEST.encode(&(rollup, slot)));
     loop {
-        let response = link.ask(replica, &TALLY_SERVICE.encode(&slot), TALLY_TIMEOUT).await.ok()?;
+        let response = link.ask(replica, &request, TALLY_TIMEOUT).await.ok()?;
         if let Some(tally) = TALLY_SERVICE.decode::<Option<SlotTally>>(&response)? {
             return Some(tally);
         }
@@ -123,6 +161,14 @@ mod tests {
     use ollin_schema::view::MissReason;
 
     use super::*;
+
+    #[test]
+    fn a_request_for_a_tally_means_the_first_rollup_unless_it_names_another() {
+        let (rollup, slot) = (Address::repeat_byte(7), Slot::new(5));
+        assert_eq!(decode_request(&[1, 5]), Some((None, slot)));
+        assert_eq!(decode_request(&LATER_ROLLUP_REQUEST.encode(&(rollup, slot))), Some((Some(rollup), slot)));
+        assert_eq!(decode_request(&[2, 5]), None);
+    }
 
     #[test]
     fn slot_tally_encoding_is_stable_and_one_fuzzed_tally_never_triggers_a_streak_warning() {

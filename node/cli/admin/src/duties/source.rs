@@ -1,0 +1,75 @@
+//! Reads one rollup's duties, either from a running replica or from a stopped replica's data directory.
+
+use alloy_primitives::Address;
+use anyhow::anyhow;
+use ollin_console::errln;
+use ollin_protocol::units::Slot;
+use ollin_schema::view::{DutyList, MissedDuties};
+use ollin_schema::{DutiesRequest, DutiesResponse};
+use ollin_text::comma_separated;
+
+use super::offline::StoppedReplica;
+use super::send_request;
+use crate::cli::duties::SourceArgs;
+use crate::refusal::CliError;
+use crate::rollup::explain_older_release;
+
+/// The replica and the rollup that `ollin duties list`, `export` or `missed` reads.
+pub(super) struct DutySource<'a> {
+    arguments: &'a SourceArgs,
+    stopped: Option<StoppedReplica<'a>>,
+}
+
+impl<'a> DutySource<'a> {
+    /// Opens the source. If the cluster has several rollups and none is named, it says on standard error which are left out.
+    pub(super) async fn open(arguments: &'a SourceArgs) -> Result<Self, CliError> {
+        let source = Self { arguments, stopped: arguments.data_directory.as_deref().map(StoppedReplica::read).transpose()? };
+        if arguments.rollup.is_none()
+            && let DutyList { rollup: Some(first), other_rollups, .. } = source.list(None, None, 0).await?
+            && !other_rollups.is_empty()
+        {
+            errln!(
+                "ollin: warning: this covers only the cluster's first rollup, {first}. Repeat the command with --rollup for {}",
+                comma_separated(other_rollups)
+            );
+        }
+        Ok(source)
+    }
+
+    pub(super) async fn list(&self, attester: Option<Address>, slot: Option<Slot>, limit: usize) -> Result<DutyList, CliError> {
+        let rollup = self.arguments.rollup;
+        if let Some(stopped) = &self.stopped {
+            return stopped.list(rollup, (attester, slot, limit));
+        }
+        let response = self.ask(DutiesRequest::List { attester, slot, limit, rollup }).await?;
+        if let DutiesResponse::List(list) = response { Ok(list) } else { Err(unexpected("a list of duties")) }
+    }
+
+    /// Returns the text of an interchange file.
+    pub(super) async fn export(&self, attesters: &[Address]) -> Result<String, CliError> {
+        let rollup = self.arguments.rollup;
+        if let Some(stopped) = &self.stopped {
+            return stopped.export(rollup, attesters);
+        }
+        let response = self.ask(DutiesRequest::Export { attesters: attesters.to_vec(), rollup }).await?;
+        if let DutiesResponse::Exported(file) = response { Ok(file) } else { Err(unexpected("an export")) }
+    }
+
+    pub(super) async fn missed(&self) -> Result<MissedDuties, CliError> {
+        let rollup = self.arguments.rollup;
+        if let Some(stopped) = &self.stopped {
+            return stopped.missed(rollup);
+        }
+        let response = self.ask(DutiesRequest::Missed { rollup }).await?;
+        if let DutiesResponse::Missed(missed) = response { Ok(missed) } else { Err(unexpected("its missed duties")) }
+    }
+
+    async fn ask(&self, request: DutiesRequest) -> Result<DutiesResponse, CliError> {
+        let response = send_request(&self.arguments.admin, &request).await;
+        if self.arguments.rollup.is_some() { response.map_err(explain_older_release) } else { response }
+    }
+}
+
+fn unexpected(expected: &str) -> CliError {
+    anyhow!("the replica did not answer with {expected}: check that it runs the same release as this command").into()
+}
