@@ -80,6 +80,7 @@ diagnoses! {
         Fail L1Unread: "run the doctor again; if it stays, use another endpoint",
     }
     "rollup" {
+        Fail RollupDiffers: "check ETHEREUM_HOSTS; if L1 is right, move the attesters to a new cluster",
         Fail RollupMissing: "take REGISTRY_CONTRACT_ADDRESS and ROLLUP_VERSION from the network's operators",
         Fail RollupIncompatible: "set what the line names, or run the release of Ollin that is made for this rollup",
         Fail SlotDuration: "set ETHEREUM_SLOT_DURATION to the time between L1 blocks: 12 on Ethereum, 1 on the development L1",

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ollin_l1::RollupStatus;
 use ollin_protocol::units::ReplicaId;
-use ollin_schema::view::{ClusterStatus, MemberStatus, ReplicaFitness, StatusWarning, WarningCode};
+use ollin_schema::view::{ClusterStatus, MemberStatus, ReplicaFitness, RollupSummary, StatusWarning, WarningCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -43,6 +43,11 @@ impl RawClusterStatus {
     /// cluster is created.
     pub(crate) fn may_have_member(&self, id: ReplicaId) -> bool {
         self.list("/members").is_empty() || self.list("/members").iter().any(|member| member["id"] == id.get())
+    }
+
+    /// Returns the rollups that the cluster serves. The list is empty before its creation, and in the status of an older release.
+    pub(crate) fn rollups(&self) -> Vec<RollupSummary> {
+        self.field("/rollups")
     }
 
     pub(crate) fn p2p(&self) -> &Value {

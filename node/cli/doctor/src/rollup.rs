@@ -1,10 +1,12 @@
 //! Checks the rollup contract, and that each L1 endpoint provides the logs needed to follow the rollup and the fee data needed to
 //! publish to it.
 
-use ollin_l1::{L1, L1ClientConfig, L1Error, RollupBasics, RollupStatus};
+use futures::future::join_all;
+use ollin_l1::{L1, L1ClientConfig, L1Error, RollupBasics, RollupId, RollupStatus};
 use ollin_protocol::genesis::Genesis;
 use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::CheckpointNumber;
+use ollin_schema::view::RollupSummary;
 
 use crate::diagnosis::Diagnosis;
 use crate::endpoint::{ProbedEndpoint, reason};
@@ -50,24 +52,53 @@ pub(crate) async fn examine(rollup: &RollupSettings, endpoints: &[ProbedEndpoint
     usable
 }
 
-/// Checks the rollup for a replica that only signs. Such a replica needs only the rollup's address, slot schedule and release
-/// family.
-pub(crate) async fn examine_for_signing_only(rollup: &RollupSettings, endpoints: &[ProbedEndpoint]) -> CheckResult {
+/// Checks the rollups for a replica that only signs. Such a replica needs only a rollup's address, slot schedule and release
+/// family. `served` holds the rollups of the running replica. If it is empty, the settings select the rollup.
+pub(crate) async fn examine_for_signing_only(
+    rollup: &RollupSettings,
+    endpoints: &[ProbedEndpoint],
+    served: &[RollupSummary],
+) -> Vec<CheckResult> {
     if endpoints.is_empty() {
-        return Diagnosis::L1Missing.with_message("no endpoint is usable, so the rollup is not examined");
+        return vec![Diagnosis::L1Missing.with_message("no endpoint is usable, so the rollup is not examined")];
     }
     let config =
         L1ClientConfig { rpc_urls: endpoints.iter().map(|endpoint| endpoint.url.clone()).collect(), ..rollup.l1.clone() };
-    match RollupBasics::connect_to(config, None, rollup.address).await {
+    let bound =
+        served.first().zip(config.expected_chain_id).map(|(first, chain_id)| RollupId { chain_id, address: first.address });
+    let line = match RollupBasics::connect_to(config, bound, rollup.address).await {
+        Ok(l1) if bound.is_some() => return join_all(served.iter().map(|served| check_served(&l1, served))).await,
         Ok(l1) => slot_duration_mismatch(&l1.schedule()).unwrap_or_else(|| {
             let family = l1.family().map_or("a release that --family has to name".to_owned(), |family| family.to_string());
             CheckResult::ok("rollup", format!("the settings name {}, for official nodes of {family}", l1.rollup().address))
         }),
-        Err(error @ (L1Error::NoContract { .. } | L1Error::NotARegistry { .. } | L1Error::NoSuchRollup { .. })) => {
-            Diagnosis::RollupMissing.with_message(error)
-        }
+        Err(
+            error @ (L1Error::NoContract { .. }
+            | L1Error::NotARegistry { .. }
+            | L1Error::NoSuchRollup { .. }
+            | L1Error::OtherRollup { .. }),
+        ) => Diagnosis::RollupMissing.with_message(error),
         Err(error) => Diagnosis::L1Unread.with_message(reason(&error)),
+    };
+    vec![line]
+}
+
+/// Checks that L1 has a rollup which the cluster serves, with the schedule that the cluster uses.
+async fn check_served(l1: &RollupBasics, served: &RollupSummary) -> CheckResult {
+    let address = served.address;
+    let schedule = match l1.read_rollup(address).await {
+        Ok(Some((schedule, _))) => schedule,
+        Ok(None) => return Diagnosis::RollupDiffers.with_message(format!("the cluster serves {address}, which is not on L1")),
+        Err(error) => return Diagnosis::L1Unread.with_message(reason(&error)),
+    };
+    let on_l1 @ (genesis, slot_s) = (schedule.genesis_time, schedule.slot_duration);
+    if let Some((used_genesis, used_s)) = served.genesis_time.zip(served.slot_duration_s).filter(|used| *used != on_l1) {
+        return Diagnosis::RollupDiffers.with_message(format!(
+            "{address} has slots of {slot_s} s from time {genesis} on L1, and of {used_s} s from {used_genesis} in the cluster"
+        ));
     }
+    let role = if served.canonical == Some(true) { ", the network's current rollup" } else { "" };
+    slot_duration_mismatch(&schedule).unwrap_or_else(|| CheckResult::ok("rollup", format!("the cluster serves {address}{role}")))
 }
 
 /// Returns the rollup's tips at the current L1 head.
