@@ -252,7 +252,7 @@ fn read_stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Addres
 }
 
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    let verified = verify(&arguments.paths, arguments.head.as_ref())?;
+    let verified = verify(&arguments.paths, arguments.head.as_ref())?.requiring_files_of(&arguments.rollups);
     if arguments.json {
         outln!("{}", serde_json::to_string_pretty(&verified)?);
     } else {

@@ -124,6 +124,9 @@ pub struct VerifyArgs {
     /// A hash that must appear in the hash chain of every audit, such as the audit head that `ollin duties list` shows
     #[arg(long, value_name = "HASH", value_parser = parse_hash)]
     pub(crate) head: Option<[u8; 32]>,
+    /// A rollup for which one of the paths must be an interchange file. Repeatable. An audit always covers every rollup
+    #[arg(long = "rollup", value_name = "ADDRESS")]
+    pub(crate) rollups: Vec<Address>,
     /// Print the findings as JSON
     #[arg(long)]
     pub(crate) json: bool,

@@ -6,6 +6,7 @@ mod tests;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use alloy_primitives::Address;
 use anyhow::{Context, bail};
 use ollin_consensus::state::audit::file::{AuditCheck, AuditFault, AuditSummary, FORMAT};
 use ollin_duty_monitor::audit_file::segments;
@@ -36,7 +37,7 @@ enum PathFinding {
     },
     Interchange {
         chain_id: u64,
-        rollup: alloy_primitives::Address,
+        rollup: Address,
         attesters: usize,
         unreleased: usize,
         frozen: usize,
@@ -53,7 +54,8 @@ enum PathFinding {
 pub(super) struct VerifyReport {
     pub(super) valid: bool,
     reports: Vec<PathReport>,
-    /// The problems that do not belong to a single file: audits that disagree, or that lack the hash given with `--head`.
+    /// The problems that do not belong to a single file: audits that disagree or lack the hash given with `--head`, and a
+    /// `--rollup` without a file.
     faults: Vec<String>,
 }
 
@@ -211,6 +213,22 @@ impl PathFinding {
 }
 
 impl VerifyReport {
+    /// Adds a fault for each of `rollups` that has no valid interchange file. One such file holds the duties of one rollup.
+    pub(super) fn requiring_files_of(mut self, rollups: &[Address]) -> Self {
+        for wanted in rollups {
+            let is_wanted =
+                |report: &PathReport| matches!(report.finding, PathFinding::Interchange { rollup, .. } if rollup == *wanted);
+            if !self.reports.iter().any(is_wanted) {
+                self.valid = false;
+                self.faults.push(format!(
+                    "no path is an interchange file for rollup {wanted}: write one with `ollin duties export --rollup`. An audit \
+                     covers every rollup, and needs no --rollup"
+                ));
+            }
+        }
+        self
+    }
+
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for PathReport { path, finding } in &self.reports {
