@@ -43,6 +43,8 @@ pub enum L1ProxyMode {
     FutureTimestamps,
     /// The proxy reports that the registry names another rollup as canonical.
     RollupReplaced,
+    /// The proxy reports a slot length of 60 s for every rollup.
+    OtherSlotDuration,
     /// The proxy acknowledges submitted transactions but does not forward them.
     DropSends,
     /// The proxy rejects every submitted transaction as an underpriced replacement.
@@ -64,8 +66,11 @@ impl L1ProxyMode {
         match (self, method) {
             (Self::NoLogs, "eth_getLogs") => Some(json!({"result": []})),
             (Self::NoTransactions, "eth_getTransactionReceipt" | "eth_getTransactionByHash") => Some(json!({"result": null})),
-            (Self::RollupReplaced, "eth_call") if request["params"].to_string().contains(&canonical_rollup_selector()) => {
+            (Self::RollupReplaced, "eth_call") if calls(request, "getCanonicalRollup()") => {
                 Some(json!({"result": alloy::primitives::Address::repeat_byte(0x77).into_word()}))
+            }
+            (Self::OtherSlotDuration, "eth_call") if calls(request, "getSlotDuration()") => {
+                Some(json!({"result": format!("{:#066x}", 60)}))
             }
             (Self::DropSends, "eth_sendRawTransaction") => Some(json!({"result": hash_of(&raw())})),
             (Self::Underpriced, "eth_sendRawTransaction") => Some(error("replacement transaction underpriced")),
@@ -221,8 +226,9 @@ impl L1ProxyState {
     }
 }
 
-fn canonical_rollup_selector() -> String {
-    alloy::hex::encode_prefixed(&alloy::primitives::keccak256("getCanonicalRollup()")[..4])
+/// Checks whether an `eth_call` request calls the function with this `signature`.
+fn calls(request: &Value, signature: &str) -> bool {
+    request["params"].to_string().contains(&alloy::hex::encode_prefixed(&alloy::primitives::keccak256(signature)[..4]))
 }
 
 /// Returns the transaction hash of a hex-encoded raw transaction.

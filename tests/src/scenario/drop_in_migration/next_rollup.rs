@@ -1,5 +1,5 @@
 //! Tests a running cluster while governance adds a new rollup to the registry, which makes that rollup the network's current
-//! ("canonical") one.
+//! ("canonical") one. The move is from 4.x, so it needs a second cluster (safety rule R32).
 
 use alloy::primitives::Address;
 use anyhow::Result;
@@ -19,6 +19,10 @@ const OTHER_REGISTRY: Address = Address::repeat_byte(0x77);
 /// rollup. Afterwards `stage.rollup` refers to the new rollup.
 pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: &mut DropInCluster) -> Result<()> {
     let second = create_next_cluster(stage).await?;
+    let add = |rollup: Address| format!("rollup add {rollup} --accept unheard");
+    stage.check_refused(cluster, &add(NEXT_ROLLUP), "family", "a second rollup in a cluster of 4.x").await?;
+    let what = "on a public chain, a rollup of 4.1.2 in a cluster of 5/6";
+    stage.check_refused(&second, &add(stage.rollup.address), "family", what).await?;
     make_canonical(&stage.l1, stage.site.l1_info().registry, NEXT_ROLLUP).await?;
     let mut node = SignerClient::new(
         second.access("node-1", &[1]),
@@ -30,11 +34,11 @@ pub(super) async fn becomes_canonical(stage: &mut AdoptionFixture<'_>, cluster: 
     drop(second);
 
     cluster.restart(2).await?;
-    let status = cluster.wait_for_status(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
+    cluster.wait_for_status(2, "open ports", |status| status["official_nodes"]["ports_open"] == true).await?;
     let mut node = SignerClient::new(cluster.access("node-2", &[2]), Family::V4, stage.rollup)?;
     stage.sign_next_duty(&mut node, &attester(1), TestDutyKind::Attestation).await?;
-    // Ollin can read the checkpoints of the previous rollup only, so this flag shows which rollup the replica follows.
-    let reads_bound = status["official_nodes"]["looks_for_foreign"] == true;
+    let warning = cluster.wait_for_warning("not_canonical").await?;
+    let reads_bound = warning.contains(&format!("works only on {}.", stage.rollup.address));
     stage.outcome.check("restarted under the next canonical rollup, a replica reads the bound one, and serves", reads_bound);
 
     let mut doctor = cluster.replica(2).process_spec("doctor.log");
