@@ -10,6 +10,13 @@ pub fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Waits until the Unix time `time_ms`. Returns at once if that time has passed.
+pub async fn sleep_until_ms(time_ms: u64) {
+    if let Some(left_ms) = time_ms.checked_sub(now_ms()) {
+        tokio::time::sleep(Duration::from_millis(left_ms)).await;
+    }
+}
+
 /// The start and end times of a deployment's slots.
 ///
 /// The harness implements this itself instead of using `ollin-protocol`. Tests of the sequencer's timing must not share the

@@ -4,14 +4,21 @@
 //! official node of either family. It shares no SQL statements or EIP-712 typed data with the code under test.
 //! [`OfficialSignerScript`] runs the real signer of Aztec 4.1.2. A [`SigningSetup`] configures that signer, or a whole official
 //! node, with the settings printed in the manual (see [`manual`]).
+//!
+//! A [`TestNode`] uses either signer as a node of version 5 or 6, and a [`SlotRoutine`] gives it the duties of a slot in the order
+//! and at the times of real nodes.
 
 mod access;
 mod client;
 mod cluster;
 mod companion;
 mod duty;
+mod later_signer;
 pub mod manual;
+mod node;
+mod operator;
 mod rollup;
+mod routine;
 mod setup;
 mod signer_script;
 mod site;
@@ -23,7 +30,11 @@ pub use client::{SignerClient, SignerRpcError, SigningOutcome, new_lock_token};
 pub use cluster::{CommandOutput, DropInCluster, attester, attesters, keystore};
 pub use companion::CompanionProcess;
 pub use duty::{TestDuty, TestDutyKind, TypedDataContracts, digest, signer_of};
+pub use later_signer::{LaterRelease, LaterSigner};
+pub use node::{NodeSettings, TestNode};
+pub use operator::{Operator, retry};
 pub use rollup::TestRollup;
+pub use routine::{Pace, SlotRoutine};
 pub use setup::SigningSetup;
 pub use signer_script::OfficialSignerScript;
 pub use site::{STEP_TIMEOUT, TestChain};

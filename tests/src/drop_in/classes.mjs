@@ -11,6 +11,8 @@ import { getConfigEnvVars } from '@aztec/validator-ha-signer/config';
 import * as schema from '@aztec/validator-ha-signer/db';
 import { createHASigner } from '@aztec/validator-ha-signer/factory';
 import { runMigrations } from '@aztec/validator-ha-signer/migrations';
+import pg from 'pg';
+import { encodeFunctionData, multicall3Abi, recoverTransactionAddress, serializeTransaction } from 'viem';
 
 // The package's index would load the whole node.
 import { HAKeyStore } from './node_modules/@aztec/validator-client/dest/key_store/ha_key_store.js';
@@ -18,12 +20,33 @@ import { NodeKeystoreAdapter } from './node_modules/@aztec/validator-client/dest
 
 // The node that orders go to, and its signing that `begin` left unfinished.
 let node, unfinished;
+// The nodes that stand for later releases. They run side by side, and orders name them by their index.
+const laterNodes = [];
 
-async function startNode({ environment, keystore }, rollup) {
+// Returns a connection pool through which the code of 4.1.2 acts like a later release with this schema version and insert.
+function laterPool({ databaseUrl }, { version, insert }) {
+  // Later releases survive the loss of an idle connection.
+  const pool = new pg.Pool({ connectionString: databaseUrl }).on('error', () => {});
+  async function query(text, parameters) {
+    if (text === schema.INSERT_OR_GET_DUTY) {
+      const checkpointNumber = parameters[5].endsWith('_VOTE') ? '0' : '5';
+      const retentionMs = insert.includes('$11') ? [86_400_000] : [];
+      return pool.query(insert, [...parameters.toSpliced(4, 0, checkpointNumber), ...retentionMs]);
+    }
+    const result = await pool.query(text, parameters);
+    if (text === schema.UPDATE_DUTY_SIGNED && result.rowCount === 0) throw new Error('the update matched no row');
+    // The official check of the version then passes exactly if the database has the later release's version.
+    if (text.includes('FROM schema_version')) result.rows[0].version += schema.SCHEMA_VERSION - version;
+    return result;
+  }
+  return { query, end: () => pool.end() };
+}
+
+async function startNode({ environment, keystore }, rollup, laterRelease) {
   for (const name of Object.keys(process.env)) if (name.startsWith('VALIDATOR_HA_')) delete process.env[name];
   Object.assign(process.env, environment);
   const config = { ...getConfigEnvVars(), l1Contracts: { rollupAddress: EthAddress.fromString(rollup) } };
-  const { signer, db } = config.haSigningEnabled ? await createHASigner(config) : {};
+  const { signer, db } = config.haSigningEnabled ? await createHASigner(config, { pool: laterRelease && laterPool(config, laterRelease) }) : {};
   const file = `${process.env.KEY_STORE_DIRECTORY}/keystore.json`;
   writeFileSync(file, JSON.stringify(keystore));
   const manager = new KeystoreManager(loadKeystoreFile(file));
@@ -31,7 +54,7 @@ async function startNode({ environment, keystore }, rollup) {
   const keys = NodeKeystoreAdapter.fromKeyStoreManager(manager);
   const store = signer ? new HAKeyStore(keys, signer) : keys;
   await store.start();
-  return { config, signer, db, keys, store };
+  return { config, signer, db, manager, keys, store };
 }
 
 // Resolves to {signature} or {error, message}. A node with several attesters signs for all, and the first one's signature is told.
@@ -43,7 +66,7 @@ async function sign({ store }, { attester, hash, typed, context }, forOneAtteste
     const signing = typed ? store.signTypedDataWithAddress(address, typed, context) : store.signMessageWithAddress(address, message, context);
     return { signature: String(await signing) };
   } catch (error) {
-    return { error: error.name, message: error.message };
+    return { error: error.name, message: error.message, signedByNode: error.signedByNode };
   }
 }
 
@@ -118,6 +141,26 @@ const orders = {
   // What the node's timer does once its rows are older than the configured age.
   async cleanUp() {
     await node.db.cleanupOwnStuckDuties(node.config.nodeId, 0);
+  },
+
+  startLater: async (setup, rollup, release) => laterNodes.push(await startNode(setup, rollup, release)) - 1,
+  signLater: (index, duty) => sign(laterNodes[index], duty, true),
+  stopLater: index => laterNodes[index].store.stop(),
+
+  // Signs a transaction with the node's publisher, and resolves to the address that the signature recovers to.
+  async signTransaction(index, chainId, to, value) {
+    const data = encodeFunctionData({ abi: multicall3Abi, functionName: 'aggregate3', args: [[]] });
+    const fees = { gas: 100_000n, maxFeePerGas: 10n ** 9n, maxPriorityFeePerGas: 1n };
+    const transaction = { type: 'eip1559', chainId, to, value: BigInt(value), data, nonce: 0, ...fees };
+    const [publisher] = laterNodes[index].manager.createPublisherSigners(0);
+    const signature = (await publisher.signTransaction(transaction)).toViemTransactionSignature();
+    return recoverTransactionAddress({ serializedTransaction: serializeTransaction(transaction, signature) });
+  },
+
+  // Returns the installed package's schema.js with the version and the insert of a later release.
+  schemaSource({ version, insert }) {
+    const source = readFileSync(new URL('schema.js', import.meta.resolve('@aztec/validator-ha-signer/db')), 'utf8');
+    return source.replace(/SCHEMA_VERSION = \d+/, `SCHEMA_VERSION = ${version}`).replace(schema.INSERT_OR_GET_DUTY, () => insert);
   },
 
   migrate: (url, direction) => runMigrations(url, { direction }),

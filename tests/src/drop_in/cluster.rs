@@ -18,13 +18,13 @@ use tempfile::TempDir;
 
 use super::access::{HOST_NAME, NodeAccess};
 use super::site::{STEP_TIMEOUT, TestChain};
-use crate::child::run;
+use crate::child::{ProcessSpec, run};
 use crate::l1_proxy::L1Proxy;
 use crate::log_collector::LogCollector;
 use crate::network::VirtualNetwork;
 use crate::replica::{ReplicaPorts, ReplicaProcess};
 use crate::wait::until;
-use crate::world::{ADMIN_KEY, command, last_json, prepare_member, shared_environment};
+use crate::world::{ADMIN_KEY, command, last_json, prepare_member, program, shared_environment};
 use crate::{backup, port};
 
 /// The names under which official nodes can log in to the test cluster. Each has a password in the cluster's secrets file.
@@ -251,11 +251,17 @@ impl DropInCluster {
 
     /// Runs `ollin` with the arguments `words` against the admin port of replica `via`.
     pub async fn ollin(&self, via: u64, words: &[&str]) -> Result<CommandOutput> {
+        self.run_program(&program("ollin")?, via, words).await
+    }
+
+    /// Runs a command like [`Self::ollin`], with the `ollin` program of any release.
+    pub(super) async fn run_program(&self, program: &Path, via: u64, words: &[&str]) -> Result<CommandOutput> {
         let key_file = self.directory.join("admin-key").display().to_string();
         let at = ["--admin-url", self.replica(via).admin().url(), "--api-key-file", &key_file];
         let arguments: Vec<String> = words.iter().chain(&at).map(|word| (*word).to_owned()).collect();
         let log = self.directory.join(format!("command-{:08x}.log", rand::random::<u32>()));
-        let (status, text) = run(command(&words.join(" "), &arguments, log)?, STEP_TIMEOUT).await?;
+        let spec = ProcessSpec { program: program.to_owned(), ..command(&words.join(" "), &arguments, log)? };
+        let (status, text) = run(spec, STEP_TIMEOUT).await?;
         Ok(CommandOutput { code: status.code(), json: last_json(&text).unwrap_or_default(), text })
     }
 

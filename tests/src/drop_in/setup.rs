@@ -14,7 +14,7 @@ use super::site::TestChain;
 use crate::official::{OfficialNodeProcess, PeerDiscovery};
 
 /// The signing configuration of one official node.
-#[derive(Clone, Debug, serde::Serialize)]
+#[derive(Clone, Debug, Default, serde::Serialize)]
 pub struct SigningSetup {
     pub environment: BTreeMap<String, String>,
     /// The node's keystore, in the official JSON format.
@@ -61,6 +61,17 @@ impl SigningSetup {
     pub fn on_ollin(access: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Result<Self> {
         let setup = manual::node_setup("Connect without a companion", access, attesters, publisher)?;
         Ok(setup.with("REPLICA_ADDRESSES", &access.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
+    }
+
+    /// Returns the configuration for a companion if `access` has a signer port, and that for PostgreSQL otherwise.
+    ///
+    /// # Errors
+    /// As for [`Self::on_companion`].
+    pub fn on_either(id: &str, access: &NodeAccess, attesters: &[DevAccount], publisher: &DevAccount) -> Result<Self> {
+        match access.signer_port {
+            Some(_) => Self::on_companion(access, attesters, publisher),
+            None => Ok(Self::on_postgres(id, access, attesters, publisher)),
+        }
     }
 
     pub fn with(mut self, name: &str, value: &str) -> Self {

@@ -27,6 +27,12 @@ pub const DELETE: &str = "DELETE FROM validator_duties WHERE rollup_address = $1
     AND duty_type = $4 AND block_index_within_checkpoint = $5 AND status = 'signing' AND lock_token = $6;";
 /// The query with which the official `migrate-ha-db` command lists the migrations already applied.
 pub const MIGRATIONS: &str = r#"SELECT name FROM "public"."pgmigrations" ORDER BY run_on, id"#;
+/// The migration of a PostgreSQL database from [`Schema::First`] to [`Schema::Second`].
+pub const MIGRATE_TO_SECOND: &str = "ALTER TABLE validator_duties ADD COLUMN checkpoint_number bigint NOT NULL DEFAULT 0;
+    UPDATE schema_version SET version = 2";
+/// The migration of a PostgreSQL database from [`Schema::Second`] to [`Schema::WithExpiry`].
+pub const MIGRATE_TO_EXPIRY: &str =
+    "ALTER TABLE validator_duties ADD COLUMN expires_at timestamp; UPDATE schema_version SET version = 3";
 
 const INSERT_4: &str = "WITH inserted AS ( INSERT INTO validator_duties ( rollup_address, validator_address, slot, block_number,
     block_index_within_checkpoint, duty_type, status, message_hash, node_id, lock_token, started_at )
