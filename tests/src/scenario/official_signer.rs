@@ -1,8 +1,10 @@
 //! Runs the official node's signing code through the same cases against PostgreSQL and against three replicas, both directly and
-//! through companions. Families 5 and 6 are tested with this project's own test client instead.
+//! through companions. Families 5 and 6 are tested with this project's own test client instead. The module `changes`
+//! compares what a provider's planned changes cost.
 
 mod case;
 mod case_run;
+mod changes;
 mod family_5_6;
 mod one_builder;
 mod server;
@@ -54,6 +56,8 @@ pub(super) async fn run_scenario(site: &TestChain, form: RunLength) -> Result<Sc
                 .await?;
         }
     }
+    // These rows come last, because they change the canonical rollup.
+    changes::run_scenario(site, &ring.nodes[0], &mut outcome).await?;
     Ok(outcome)
 }
 
