@@ -46,6 +46,7 @@ mod pool;
 mod port_faults;
 mod ports;
 mod proofs;
+mod providers_year;
 mod prune;
 mod random_kills;
 mod rates;

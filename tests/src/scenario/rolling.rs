@@ -26,7 +26,7 @@ pub(super) fn second_release() -> Result<PathBuf> {
     earlier_program("OLLIN_SECOND_RELEASE", "de9c2c3")
 }
 
-fn third_release() -> Result<PathBuf> {
+pub(super) fn third_release() -> Result<PathBuf> {
     earlier_program("OLLIN_THIRD_RELEASE", "528c11ac")
 }
 

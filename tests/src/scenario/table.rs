@@ -4,6 +4,7 @@ use ollin_dev_l1::RollupProfile::{Committee, Demo, Failover, Prune, Real, Votes}
 
 use super::Body::{InWorld, OnChain};
 use super::Replicas::{FirstRelease, Following, NeverSigning, Signing, SigningWithProver, Unstarted, UnstartedOnSepolia};
+use super::providers_year::OllinRelease;
 use super::*;
 use crate::failpoint::Failpoint;
 
@@ -205,6 +206,12 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { name: "next-rollup", rollup: Demo, needs_official_node: false,
         shows: "A cluster adds a further rollup only if that is safe, and otherwise says why not",
         body: OnChain(|chain, _| Box::pin(next_rollup::run_scenario(chain))) },
+    Scenario { name: "providers-year", rollup: Demo, needs_official_node: true,
+        shows: "One cluster misses no duty through new keys, rollups and node releases while replicas are killed",
+        body: OnChain(|chain, options| Box::pin(providers_year::run_scenario(chain, OllinRelease::Current, options))) },
+    Scenario { name: "rolling-year", rollup: Demo, needs_official_node: true,
+        shows: "A cluster of the third release takes new keys, rollups and node releases after a rolling upgrade",
+        body: OnChain(|chain, options| Box::pin(providers_year::run_scenario(chain, OllinRelease::Third, options))) },
     Scenario { name: "companion", rollup: Failover, needs_official_node: false,
         shows: "A node signs through its companion while replicas fail",
         body: OnChain(|chain, _| Box::pin(companion::run_scenario(chain))) },

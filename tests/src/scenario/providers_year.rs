@@ -1,0 +1,108 @@
+//! Plays a staking provider's year against one cluster: a move from PostgreSQL, new and released keys, two changes of the rollup,
+//! and a node release with another schema.
+//!
+//! Three tasks run side by side. The [`Provider`] makes these changes, the [`DutyStream`] has two nodes request the duties of every
+//! slot, and the [`Supervisor`] kills one replica after another. At the end, the [`ledger`] compares the duties that were due with
+//! the signatures that the nodes obtained.
+
+mod keys;
+mod ledger;
+mod migration;
+mod provider;
+mod releases;
+mod rollups;
+mod stream;
+mod supervisor;
+
+use std::ops::Range;
+
+use anyhow::{Context, Result};
+use futures::future::join_all;
+use ollin_chaos::invariant::one_root;
+use ollin_chaos::{OutletHistory, SignerKind};
+use ollin_dev_l1::NextRollup;
+use tokio_util::sync::CancellationToken;
+
+use self::provider::{Provider, YearFixture};
+use self::stream::DutyStream;
+use self::supervisor::Supervisor;
+use super::ScenarioOptions;
+use crate::drop_in::{DropInCluster, OfficialSignerScript, SigningSetup, TestChain, TestRollup, attesters};
+use crate::report::ScenarioOutcome;
+
+/// The numbers of the keys with which the year begins.
+const FIRST_KEYS: Range<usize> = 0..1000;
+/// The numbers of the keys that have rows in PostgreSQL.
+const KEYS_WITH_ROWS: Range<usize> = 0..400;
+const GAINED_KEYS: Range<usize> = 1000..1500;
+/// The numbers of the keys that are released. Half of them have rows in PostgreSQL.
+const RELEASED_KEYS: Range<usize> = 350..450;
+/// The slot length of each rollup, in seconds.
+const SLOT_DURATIONS_S: [u64; 3] = [6, 6, 8];
+
+/// A release of Ollin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OllinRelease {
+    Third,
+    Current,
+}
+
+/// Plays the year on a cluster that the release `creator` creates.
+pub(super) async fn run_scenario(site: &TestChain, creator: OllinRelease, options: ScenarioOptions) -> Result<ScenarioOutcome> {
+    let name = if creator == OllinRelease::Current { "providers-year" } else { "rolling-year" };
+    let mut outcome = ScenarioOutcome::new(name, &["event", "seconds", "replicas killed", "signatures of node-1", "of node-2"]);
+    // The rollups are deployed within seconds of each other, so that the same slot numbers occur on several of them.
+    let mut rollups = Vec::new();
+    for seconds in SLOT_DURATIONS_S {
+        rollups.push(site.deploy_rollup(NextRollup { slot_duration_s: Some(seconds), ..NextRollup::default() }).await?);
+    }
+    site.make_canonical(&rollups[0]).await?;
+    let cluster = DropInCluster::prepare(site, "cluster", &attesters(FIRST_KEYS)).await?;
+    let script = OfficialSignerScript::start(SigningSetup::default(), &site.directory.join("official")).await?;
+    let supervisor = Supervisor::new(&cluster, creator);
+    let stream = DutyStream::new(options.form.pick(12, 48));
+    let (replicas, end) = (supervisor.start().await?, CancellationToken::new());
+    let fixture = YearFixture { site, cluster: &cluster, script: &script, supervisor: &supervisor, stream: &stream };
+    let mut provider = Provider::new(fixture, rollups[0], &mut outcome)?;
+
+    let year = async {
+        let _end_on_return = end.drop_guard_ref();
+        play_year(&mut provider, creator, &rollups).await
+    };
+    let duties = async { Ok(join_all(rollups.iter().map(|rollup| stream.run(rollup, &end))).await) };
+    let ((), _, _replicas) = tokio::try_join!(year, duties, supervisor.run(replicas, options.seed, &end))?;
+
+    provider.check_duties().await?;
+    drop(provider);
+    check_outlet_records(&cluster, &mut outcome)?;
+    supervisor.check_restarts(&mut outcome);
+    Ok(outcome)
+}
+
+async fn play_year(provider: &mut Provider<'_, '_>, creator: OllinRelease, rollups: &[TestRollup]) -> Result<()> {
+    provider.play("the move from PostgreSQL", async |provider| provider.move_from_postgres(creator).await).await?;
+    if creator != OllinRelease::Current {
+        provider.play("the rolling upgrade", async |provider| provider.upgrade_replicas(&rollups[1]).await).await?;
+    }
+    provider.play("the second rollup", async |provider| provider.change_rollup(rollups[1]).await).await?;
+    provider.play("500 new keys", async |provider| provider.gain_keys().await).await?;
+    provider.play("100 released keys", async |provider| provider.release_keys().await).await?;
+    provider.play("the third rollup, with longer slots", async |provider| provider.change_rollup(rollups[2]).await).await?;
+    provider.play("a node release with another schema", async |provider| provider.upgrade_nodes().await).await?;
+    provider.play("a duty for every key", async |provider| provider.attest_with_every_key().await).await
+}
+
+/// Checks the signatures that left the replicas, which include those that no node received.
+fn check_outlet_records(cluster: &DropInCluster, outcome: &mut ScenarioOutcome) -> Result<()> {
+    let mut history = OutletHistory::default();
+    for replica in &cluster.replicas {
+        history.add_record(&replica.id().to_string(), &std::fs::read(replica.outlet_path()).context("an outlet record")?)?;
+    }
+    let violations: Vec<String> = one_root(&history, SignerKind::Deterministic).iter().take(5).map(ToString::to_string).collect();
+    let signatures = history.emissions.len();
+    outcome.check(
+        format!("no duty has two roots in the replicas' {signatures} signatures {violations:?}"),
+        signatures > 0 && violations.is_empty(),
+    );
+    Ok(())
+}
