@@ -86,12 +86,20 @@ tests:
     interval: 1m
     input_series:
       - {series: 'ollin_warning{instance="one", code="frozen"}', values: 1x11}
+      - {series: 'ollin_warning{instance="one", code="other_signer"}', values: 1x11}
       - {series: 'ollin_warning{instance="two", code="no_successor"}', values: 1x11}
       - {series: 'ollin_warning{instance="two", code="drained"}', values: 1x3 stale}
       - {series: 'ollin_health{instance="one"}', values: 1x11}
       - {series: 'ollin_health{instance="two"}', values: 1x11}
       - {series: 'ollin_health{instance="three"}', values: 1x11}
     alert_rule_test:
+      - alertname: OllinOtherSigner
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: An attester's key has attested outside the cluster, which still signs with it.
+              runbook: docs/trouble.md#a-key-signs-elsewhere
       - alertname: OllinAttesterFrozen
         eval_time: 0m
         exp_alerts:

@@ -52,6 +52,13 @@ groups:
           summary: An attester's key has signed outside the cluster.
           runbook: docs/trouble.md#a-key-signs-elsewhere
 
+      - alert: OllinOtherSigner
+        expr: max by (cluster) (ollin_warning{code="other_signer"})
+        labels: {severity: critical}
+        annotations:
+          summary: An attester's key has attested outside the cluster, which still signs with it.
+          runbook: docs/trouble.md#a-key-signs-elsewhere
+
       - alert: OllinPortsClosed
         expr: max by (cluster) (ollin_ports_open) == 0
         for: 30s
@@ -87,7 +94,7 @@ groups:
 
       # The codes that are left out have alerts of their own.
       - alert: OllinWarning
-        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|publisher_balance"}
+        expr: ollin_warning{code!~"frozen|missed_duties|no_leader|other_signer|publisher_balance"}
         for: 10m
         labels: {severity: warning}
         annotations:

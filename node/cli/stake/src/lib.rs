@@ -19,7 +19,6 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod call;
-mod checkpoint;
 mod connection;
 pub mod display;
 mod entry;

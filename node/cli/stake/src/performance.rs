@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 
 use alloy::primitives::Address;
 use futures::{StreamExt, TryStreamExt, stream};
+use ollin_doppelganger::{AttestationValidity, Checkpoint};
 use ollin_l1::{L1, L1Error, L1Head, LogCheck, PastEpoch};
 use ollin_protocol::attestations::CommitteeEntry;
 use ollin_protocol::units::{Epoch, Slot};
 use serde::Serialize;
-
-use crate::checkpoint::{AttestationValidity, Checkpoint};
 
 /// The maximum number of checkpoint transactions that are fetched concurrently.
 const CONCURRENT_FETCHES_MAX: usize = 4;

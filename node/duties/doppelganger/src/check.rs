@@ -4,22 +4,24 @@
 //! attestations that it has received by gossip since it started. Finding an attestation proves that the key is in use. Finding
 //! none proves nothing, because the key may not have been on any of those committees.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::Address;
-use ollin_archiver::{ObservedAttestation, find_recent_attestations};
+use ollin_archiver::ObservedAttestation;
 use ollin_guard::{Binding, Duty, DutyKind, Usage};
-use ollin_l1::{FoundEvents, L1};
+use ollin_l1::{ServedRollup, ServedRollups};
 use ollin_planted::{Fault, planted};
+use ollin_protocol::schedule::Schedule;
 use ollin_protocol::units::{SigningRoot, Slot};
 use ollin_schema::CommandRefused;
 use ollin_text::comma_separated;
 
+use crate::recent::{RECENT_SLOTS, RecentUse};
+
 /// The chain id of every development L1. Its keys are public and its clusters are short-lived, so the doppelganger check is off
 /// there by default.
 pub const DEVELOPMENT_CHAIN: u64 = 31_337;
-/// The minimum number of past slots that the doppelganger check searches for attestations, which is four mainnet epochs.
-const MIN_CHECKED_SLOTS: u64 = 128;
 /// The refusal code for a key that is in use elsewhere. Passing it to `--accept` overrides the refusal.
 const AT_WORK: &str = "at_work";
 /// The refusal code for a key whose signing history is unknown. Passing it to `--accept` overrides the refusal.
@@ -31,8 +33,9 @@ pub enum SigningHistory {
     Unknown,
     /// The previous signer's duties were imported, with these signing roots.
     Imported(BTreeMap<Duty, SigningRoot>),
-    /// A file from the previous signer guarantees that it signs nothing above this slot.
-    StopLine(Slot),
+    /// A file from the previous signer guarantees that it signs nothing for each of these attesters above its slot. The history of
+    /// any other attester is unknown.
+    StopLines(BTreeMap<Address, Slot>),
 }
 
 /// A check that the attesters about to be bound are not signing anywhere else.
@@ -56,41 +59,69 @@ impl SigningHistory {
         match self {
             Self::Unknown => true,
             Self::Imported(duties) => !is_handed_over(duties, Duty { attester, slot, kind: DutyKind::Attestation }, root),
-            Self::StopLine(line) => slot > *line,
+            Self::StopLines(lines) => lines.get(&attester).is_none_or(|line| slot > *line),
         }
     }
+
+    fn covers(&self, attester: &Address) -> bool {
+        match self {
+            Self::Unknown => false,
+            Self::Imported(_) => true,
+            Self::StopLines(lines) => lines.contains_key(attester),
+        }
+    }
+
+    /// Returns the history in the slots of another rollup. Imported duties stay as they are, because a cluster has only one
+    /// rollup until it is created.
+    fn on_schedule(&self, from: &Schedule, to: &Schedule) -> Cow<'_, Self> {
+        let Self::StopLines(lines) = self else { return Cow::Borrowed(self) };
+        Cow::Owned(Self::StopLines(
+            lines.iter().map(|(attester, line)| (*attester, convert_stop_line(*line, from, to))).collect(),
+        ))
+    }
+}
+
+/// Converts a stop line into the slots of another rollup. The result covers every slot that official nodes can have signed there
+/// by the end of `line`, given that they build one slot early.
+pub fn convert_stop_line(line: Slot, from: &Schedule, to: &Schedule) -> Slot {
+    if from == to {
+        return line;
+    }
+    to.slot_at(from.slot_end(line).saturating_sub(1)).unwrap_or_default().saturating_add(1)
 }
 
 impl DoppelgangerCheck<'_> {
     /// Runs the check, and returns `Ok` if the attesters may be bound.
     ///
     /// It refuses a drop-in attester whose signing history is unknown. It also refuses a key with an attestation, in the slots
-    /// before `begun`, that the known history does not explain. `l1` is `None` if this replica cannot read checkpoints.
+    /// before `begun`, that the known history does not explain. It searches each of the `rollups` once for all keys.
     ///
     /// # Errors
     /// [`CommandRefused`] with the code `unheard` (unknown history), `at_work` (key in use), `accept` (invalid `--accept` value)
     /// or `l1` (L1 cannot be read).
-    pub async fn run(&self, l1: Option<&L1>, begun: Slot) -> Result<(), CommandRefused> {
+    pub async fn run(&self, rollups: &ServedRollups, begun: Slot) -> Result<(), CommandRefused> {
         self.require_known_history()?;
         let slots = slots_to_check(self.binding.chain_id, self.slots);
-        if slots > 0 && !self.accepts(AT_WORK) {
-            self.check_gossip(begun.saturating_sub(slots))?;
-        }
-        let Some(l1) = l1.filter(|_| slots > 0 && !self.accepts(AT_WORK)) else {
-            tracing::warn!(
-                slots,
-                readable = l1.is_some(),
-                accepted = comma_separated(self.accept.iter()),
-                "attesters are bound without listening for their keys on L1"
-            );
+        if slots == 0 || self.accepts(AT_WORK) {
+            let accepted = comma_separated(self.accept.iter());
+            tracing::warn!(slots, accepted, "attesters are bound without listening for their keys on L1");
             return Ok(());
-        };
-        let heard =
-            find_recent_attestations(l1, &self.binding.attesters.keys().copied().collect(), begun.saturating_sub(slots)).await;
-        let heard = heard.map_err(|error| {
-            CommandRefused::new("l1", format!("L1 cannot be read to check whether the keys are in use elsewhere: {error}"))
-        })?;
-        check_l1_attestations(heard, &self.history, slots)
+        }
+        self.check_gossip(begun.saturating_sub(slots))?;
+        let (rollups, keys) = (rollups.all(), self.binding.attesters.keys().copied().collect());
+        let Some(first) = rollups.first().map(ServedRollup::schedule) else { return Ok(()) };
+        for rollup in &rollups {
+            let found = RecentUse::search(&rollup.l1, &keys, first.slot_start(begun), slots).await.map_err(|error| {
+                CommandRefused::new("l1", format!("L1 cannot be read to check whether the keys are in use elsewhere: {error}"))
+            })?;
+            match found {
+                Some(found) => check_l1_attestations(found, &self.history.on_schedule(&first, &rollup.schedule()), slots)?,
+                None => {
+                    tracing::warn!(rollup = %rollup.address(), "this rollup's checkpoints cannot be searched for the new keys")
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Refuses a key if gossip has carried an attestation by it, in slot `from` or later, that its known signing history does not
@@ -117,10 +148,9 @@ impl DoppelgangerCheck<'_> {
         if let Some(unknown) = self.accept.iter().find(|word| ![AT_WORK, UNHEARD].contains(&word.as_str())) {
             return Err(CommandRefused::new("accept", format!("unknown `--accept` value {unknown}: use {AT_WORK} or {UNHEARD}")));
         }
-        let is_told = !matches!(self.history, SigningHistory::Unknown)
-            || self.accepts(UNHEARD)
-            || self.binding.chain_id == DEVELOPMENT_CHAIN;
-        let Some((attester, _)) = self.binding.attesters.iter().find(|(_, usage)| **usage == Usage::DropIn && !is_told) else {
+        let is_waived = self.accepts(UNHEARD) || self.binding.chain_id == DEVELOPMENT_CHAIN;
+        let mut unknown = self.binding.attesters.iter().filter(|(attester, _)| !self.history.covers(attester));
+        let Some((attester, _)) = unknown.find(|(_, usage)| **usage == Usage::DropIn && !is_waived) else {
             return Ok(());
         };
         let message = format!(
@@ -136,13 +166,10 @@ impl DoppelgangerCheck<'_> {
     }
 }
 
-fn check_l1_attestations(
-    heard: FoundEvents<ObservedAttestation>,
-    before: &SigningHistory,
-    slots: u64,
-) -> Result<(), CommandRefused> {
-    match heard.events.into_iter().find(|one| before.is_foreign(one.attester, one.slot, &one.root)) {
-        None if heard.is_partial => Err(CommandRefused::new(
+fn check_l1_attestations(heard: RecentUse, before: &SigningHistory, slots: u64) -> Result<(), CommandRefused> {
+    let mut foreign = heard.attestations.into_iter().filter(|one| before.is_foreign(one.attester, one.slot, &one.root));
+    match foreign.next() {
+        None if !heard.uncertain.is_empty() => Err(CommandRefused::new(
             "l1",
             format!(
                 "no L1 endpoint that answers has the logs of the last {slots} slots and the traces that they need, so the keys may be in use \
@@ -151,7 +178,11 @@ fn check_l1_attestations(
             ),
         )),
         None => Ok(()),
-        Some(one) => Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots))),
+        Some(one) => {
+            let others: BTreeSet<_> = foreign.map(|other| other.attester).filter(|other| *other != one.attester).collect();
+            let also = if others.is_empty() { String::new() } else { format!(". Also at work: {}", comma_separated(others)) };
+            Err(CommandRefused::new(AT_WORK, key_in_use_message(&one, slots) + &also))
+        }
     }
 }
 
@@ -162,10 +193,10 @@ fn is_handed_over(imported: &BTreeMap<Duty, SigningRoot>, duty: Duty, root: &Sig
     imported.get(&duty).map_or_else(|| Some(duty.slot) <= last(), |imported| imported == root)
 }
 
-/// Returns the number of past slots to check. This is at least `MIN_CHECKED_SLOTS`, except on the development chain, where the
+/// Returns the number of past slots to check. This is at least `RECENT_SLOTS`, except on the development chain, where the
 /// default is none.
 fn slots_to_check(chain_id: u64, asked: Option<u64>) -> u64 {
-    let least = if chain_id == DEVELOPMENT_CHAIN || planted(Fault::CreationUnlistened) { 0 } else { MIN_CHECKED_SLOTS };
+    let least = if chain_id == DEVELOPMENT_CHAIN || planted(Fault::CreationUnlistened) { 0 } else { RECENT_SLOTS };
     asked.unwrap_or_default().max(least)
 }
 
@@ -186,6 +217,21 @@ mod tests {
 
     use super::*;
 
+    fn stop_line(attester: Address, slot: u64) -> SigningHistory {
+        SigningHistory::StopLines([(attester, Slot::new(slot))].into())
+    }
+
+    #[test]
+    fn a_stop_line_of_another_rollup_is_converted_by_its_end_time() {
+        let first = Schedule { genesis_time: 0, slot_duration: 72, epoch_duration: 32, ethereum_slot_duration: 12 };
+        let later = Schedule { genesis_time: 7_200, slot_duration: 36, ..first };
+        for (line, from, to, expected) in
+            [(100, first, first, 100), (100, first, later, 2), (2, later, first, 102), (5, first, later, 1)]
+        {
+            assert_eq!(convert_stop_line(Slot::new(line), &from, &to), Slot::new(expected));
+        }
+    }
+
     #[test]
     fn imported_history_covers_matching_and_older_signatures_of_its_attesters_only() {
         let [ours, other] = [1, 2].map(Address::repeat_byte);
@@ -202,10 +248,10 @@ mod tests {
 
     #[test]
     fn the_doppelganger_check_fails_if_l1_logs_are_incomplete() {
-        let is_created = |is_partial| {
-            check_l1_attestations(FoundEvents { events: Vec::new(), is_partial }, &SigningHistory::Unknown, 128).is_ok()
+        let is_created = |uncertain| {
+            check_l1_attestations(RecentUse { attestations: Vec::new(), uncertain }, &SigningHistory::Unknown, 128).is_ok()
         };
-        assert_eq!([false, true].map(is_created), [true, false]);
+        assert_eq!([[].into(), [Address::ZERO].into()].map(is_created), [true, false]);
     }
 
     #[test]
@@ -213,8 +259,8 @@ mod tests {
         assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, None), 0);
         assert_eq!(slots_to_check(DEVELOPMENT_CHAIN, Some(16)), 16, "it can be asked for");
         for chain_id in [1, 11_155_111] {
-            assert_eq!(slots_to_check(chain_id, None), MIN_CHECKED_SLOTS);
-            assert_eq!(slots_to_check(chain_id, Some(3)), MIN_CHECKED_SLOTS, "never less");
+            assert_eq!(slots_to_check(chain_id, None), RECENT_SLOTS);
+            assert_eq!(slots_to_check(chain_id, Some(3)), RECENT_SLOTS, "never less");
             assert_eq!(slots_to_check(chain_id, Some(1_000)), 1_000);
         }
     }
@@ -230,7 +276,7 @@ mod tests {
                 l1_block,
                 transaction: B256::ZERO,
             }];
-            check_l1_attestations(FoundEvents { events, is_partial: false }, &SigningHistory::StopLine(Slot::new(20)), 128)
+            check_l1_attestations(RecentUse { attestations: events, ..RecentUse::default() }, &stop_line(Address::ZERO, 20), 128)
                 .err()
                 .map(|refused| refused.code)
         };
@@ -244,7 +290,8 @@ mod tests {
             (1, Usage::DropIn, SigningHistory::Unknown, "all", Some("accept")),
             (1, Usage::DropIn, SigningHistory::Unknown, UNHEARD, None),
             (1, Usage::DropIn, SigningHistory::Imported(BTreeMap::new()), AT_WORK, None),
-            (1, Usage::DropIn, SigningHistory::StopLine(Slot::new(3)), AT_WORK, None),
+            (1, Usage::DropIn, stop_line(Address::ZERO, 3), AT_WORK, None),
+            (1, Usage::DropIn, stop_line(Address::repeat_byte(1), 3), AT_WORK, Some(UNHEARD)),
             (1337, Usage::Native, SigningHistory::Unknown, AT_WORK, None),
             (DEVELOPMENT_CHAIN, Usage::DropIn, SigningHistory::Unknown, AT_WORK, None),
         ] {
@@ -271,7 +318,7 @@ mod tests {
                 .check_gossip(Slot::new(from))
                 .is_err()
         };
-        assert!(is_refused(SigningHistory::Unknown, 9) && is_refused(SigningHistory::StopLine(Slot::new(8)), 0));
-        assert!(!is_refused(SigningHistory::Unknown, 10) && !is_refused(SigningHistory::StopLine(Slot::new(9)), 0));
+        assert!(is_refused(SigningHistory::Unknown, 9) && is_refused(stop_line(attester, 8), 0));
+        assert!(!is_refused(SigningHistory::Unknown, 10) && !is_refused(stop_line(attester, 9), 0));
     }
 }

@@ -13,12 +13,18 @@
 //! 4. It reports a signature that the log does not account for to the leader. The guard decides whether to freeze the attester.
 //! 5. Blocks for which no endpoint had logs or traces are retried later (`gaps`).
 //!
+//! On a rollup of version 5 or 6, the scan reads only attestations, and cannot prove their slots. It then freezes nobody, and
+//! records its findings in [`OtherSigners`] for a warning (safety rule R29).
+//!
 //! The [`check`] module makes a similar check once, before attesters are bound to the cluster (safety rule R9).
 
 pub mod check;
+mod checkpoint;
 #[cfg(test)]
 mod fuzz;
 mod gaps;
+mod other_signer;
+mod recent;
 mod signature;
 mod vote;
 
@@ -28,17 +34,23 @@ use std::time::Duration;
 use alloy_primitives::{Address, B256};
 use ollin_archiver::fetch_propose;
 use ollin_clock::HeadFeed;
-use ollin_consensus::{CommandError, ForeignSignature, SeenSignature, SetupPhase, Sighting, SigningLog};
-use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, LogCheck, VoteCounted};
+use ollin_consensus::{CommandError, DutyKind, ForeignSignature, SeenSignature, SetupPhase, Sighting, SigningLog};
+use ollin_l1::{CheckpointProposed, L1, L1Block, L1Error, LogCheck, RollupBasics, VoteCounted};
 use ollin_protocol::units::{L1BlockNumber, Slot};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+pub use checkpoint::{AttestationValidity, Checkpoint};
 use gaps::Gaps;
+use other_signer::OtherSignerCheck;
+pub use other_signer::OtherSigners;
+pub use recent::{RECENT_SLOTS, RecentUse};
 use vote::VoteContext;
 
 /// The interval between scans for new L1 blocks.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum delay between attempts to read a rollup's constants.
+const MAX_CONNECT_BACKOFF: Duration = Duration::from_secs(60);
 /// The maximum number of L1 blocks in one request for logs.
 const MAX_BLOCKS_PER_REQUEST: u64 = 1_000;
 /// The number of recent blocks that are read again with each new block. An endpoint may serve a block before it serves the
@@ -87,8 +99,19 @@ enum ScanOutcome {
     Interrupted,
 }
 
-/// A task that scans L1 for signatures by our attesters that this cluster did not make. Each replica runs one.
+/// The consequence that a scan draws from a foreign signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ScanMode {
+    /// The rollup is of release 4.1.2, where Ollin reads the slot from the signed bytes.
+    Freeze,
+    Warn,
+}
+
+/// A task that scans a rollup for signatures by our attesters that this cluster did not make. Each replica runs one for each
+/// rollup.
 pub struct EvidenceScan {
+    mode: ScanMode,
+    other_signers: OtherSignerCheck,
     log: SigningLog,
     l1: L1,
     head: HeadFeed,
@@ -110,9 +133,12 @@ pub struct EvidenceScan {
 }
 
 impl EvidenceScan {
-    /// Creates a scan that starts just after the signing log's floor, where the cluster's records begin.
-    pub fn new(log: SigningLog, l1: L1, head: HeadFeed) -> Self {
+    /// Creates a scan of the cluster's first rollup, which must be of release 4.1.2. It starts just after the signing log's floor,
+    /// where the cluster's records begin.
+    pub fn new(log: SigningLog, l1: L1, head: HeadFeed, results: OtherSigners) -> Self {
         Self {
+            mode: ScanMode::Freeze,
+            other_signers: OtherSignerCheck::new(log.clone(), l1.contracts().rollup, l1.schedule(), results),
             log,
             l1,
             head,
@@ -124,6 +150,22 @@ impl EvidenceScan {
             checked: None,
             gaps: Gaps::default(),
             last_logged_error: None,
+        }
+    }
+
+    /// Creates a scan of a rollup of any release, which only warns. Waits until the rollup's constants can be read.
+    pub async fn warning_only(log: SigningLog, rollup: RollupBasics, head: HeadFeed, results: OtherSigners) -> Self {
+        let mut backoff = SCAN_INTERVAL;
+        loop {
+            match L1::from_basics(rollup.clone()).await {
+                Ok(l1) => return Self { mode: ScanMode::Warn, ..Self::new(log, l1, head, results) },
+                Err(error) if backoff == SCAN_INTERVAL => {
+                    tracing::warn!(rollup = %rollup.rollup().address, %error, "cannot scan this rollup for foreign signatures, retrying");
+                }
+                Err(_) => {}
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_CONNECT_BACKOFF);
         }
     }
 
@@ -147,6 +189,7 @@ impl EvidenceScan {
                     self.last_logged_error = None;
                 }
                 self.report().await;
+                self.other_signers.report().await;
             };
             tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -168,7 +211,12 @@ impl EvidenceScan {
         }
         self.frozen = self.frozen();
         let ours: BTreeSet<Address> = self.log.attesters().into_iter().map(|(attester, _)| attester).collect();
-        let mut from = self.next_block(&head, view.floor).await?;
+        let floor = match self.mode {
+            ScanMode::Freeze => view.floor,
+            // An older attestation would not cause a warning any more.
+            ScanMode::Warn => self.l1.schedule().slot_at(head.timestamp).map(|slot| slot.saturating_sub(RECENT_SLOTS)),
+        };
+        let mut from = self.next_block(&head, floor).await?;
         while from <= head.number {
             let to = from.saturating_add(MAX_BLOCKS_PER_REQUEST - 1).min(head.number);
             // Fetch the block before its logs. If a reorg replaces it in between, the next scan sees a different hash and reads
@@ -213,6 +261,9 @@ impl EvidenceScan {
             }
             is_partial |= self.read_checkpoint(&event, ours).await? == ScanOutcome::Partial;
         }
+        if self.mode == ScanMode::Warn {
+            return Ok(if is_partial { ScanOutcome::Partial } else { ScanOutcome::Whole });
+        }
         let votes = self.l1.votes_counted(from, to, scrutiny).await?;
         for vote in votes.events.iter().filter(|vote| ours.contains(&vote.voter)) {
             if self.is_full() {
@@ -247,6 +298,15 @@ impl EvidenceScan {
         if self.read.contains(&key) {
             return Ok(ScanOutcome::Whole);
         }
+        let seen = Sighting::L1 { block: l1_block, transaction };
+        if self.mode == ScanMode::Warn {
+            match Checkpoint::read(&self.l1, event).await?.attestations_by(ours, seen).await {
+                Some(attestations) => self.other_signers.queue_all(attestations).await,
+                None => tracing::warn!(%checkpoint, %transaction, "the attestations of a checkpoint are not in its calldata"),
+            }
+            self.mark_processed(key);
+            return Ok(ScanOutcome::Whole);
+        }
         let began = Instant::now();
         self.untraced.retain(|_, next_attempt| began < *next_attempt);
         if self.untraced.contains_key(&key) {
@@ -254,7 +314,7 @@ impl EvidenceScan {
         }
         match fetch_propose(&self.l1, event).await? {
             Ok(call) => {
-                for signature in signature::of_attesters(&call, Sighting::L1 { block: l1_block, transaction }, ours) {
+                for signature in signature::of_attesters(&call, seen, ours) {
                     self.queue_if_foreign(signature);
                 }
                 self.mark_processed(key);
@@ -314,7 +374,12 @@ impl EvidenceScan {
         if self.frozen.get(&duty.attester).is_some_and(|known| duty.slot <= *known) {
             return;
         }
-        if self.log.evidence_rejection(signature.evidence()).is_none() && self.waiting.len() < MAX_QUEUED_SIGNATURES {
+        if self.log.evidence_rejection(signature.evidence()).is_some() {
+            // An attestation just below an admitted key's floor freezes nobody, but may deserve a warning.
+            if duty.kind == DutyKind::Attestation {
+                self.other_signers.queue(*signature.evidence());
+            }
+        } else if self.waiting.len() < MAX_QUEUED_SIGNATURES {
             self.waiting.insert((duty.attester, duty.slot, *root.get()), signature);
         }
     }

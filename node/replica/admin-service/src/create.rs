@@ -77,7 +77,7 @@ impl AdminContext {
             slots: order.listen_slots,
             gossiped: self.gossiped_attestations(),
         }
-        .run(chain.l1.get(), floor)
+        .run(&chain.rollups, floor)
         .await?;
         let attesters: Vec<_> = binding.attesters.keys().copied().collect();
         // An upgrade would do this too, but would report a replica that is still starting with a code that is not retried.
@@ -179,7 +179,7 @@ impl AdminContext {
         }
         let before = SigningHistory::Imported(file.duties().clone());
         DoppelgangerCheck { binding, history: before, accept, slots: None, gossiped: self.gossiped_attestations() }
-            .run(self.chain()?.l1.get(), begun)
+            .run(&self.chain()?.rollups, begun)
             .await
     }
 

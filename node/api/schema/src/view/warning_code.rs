@@ -63,6 +63,9 @@ warning_codes! {
     Diverged = "diverged",
     /// The cluster has stopped signing for an attester, because [its key has signed elsewhere](#a-key-signs-elsewhere).
     Frozen = "frozen",
+    /// Within the last 128 slots, L1 has shown an attestation by one of your keys that this cluster did not permit. The cluster
+    /// keeps signing. [Find the other signer](#a-key-signs-elsewhere) and stop it now.
+    OtherSigner = "other_signer",
     /// This host's clock and the latest L1 block differ by more than a slot. Check NTP and the L1 endpoint. The skew makes
     /// Ollin's own sequencer miss slots, but never causes a double signature.
     ClockSkew = "clock_skew",
@@ -154,6 +157,15 @@ warning_codes! {
     VotePolicy = "vote_policy",
     /// Other users can read the keystore. Run `chmod 600` on its files.
     KeystoreMode = "keystore_mode",
+    /// The keystore's files have changed and are invalid. This replica keeps its earlier keys, but would not start again. Its log
+    /// and `ollin keys check` name the fault.
+    KeystoreNotReloaded = "keystore_not_reloaded",
+    /// A key has left this replica's keystore, although its attester is not released. Put the key back, or run
+    /// `ollin attester release`. If the key has moved to the official nodes, restart the replica.
+    KeyRemoved = "key_removed",
+    /// `OLLIN_AUTO_ADMIT` is set, but a new key was not admitted, for the reason in the message. Only the leader shows this
+    /// warning.
+    NotAdmitted = "not_admitted",
     /// A publisher account has less than 0.1 ether. [Send ether to it](#a-publisher-runs-out-of-ether).
     PublisherBalance = "publisher_balance",
     /// This is advice in [`official_nodes.advice`](reference.md#status), and does not count as a warning. The signing log's rules
