@@ -1,11 +1,13 @@
 //! The JSON requests and responses of the admin port's `/duties` endpoint.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use alloy_primitives::Address;
 use ollin_protocol::official::Family;
 use ollin_protocol::units::Slot;
 use serde::{Deserialize, Serialize};
 
-use crate::view::{AttesterChanged, DutiesImported, DutyList, MissedDuties, RollupAdded};
+use crate::view::{AttesterChanged, AttestersChanged, DutiesImported, DutyList, MissedDuties, RollupAdded};
 
 /// A request to query or transfer duties, or to change the attesters that the cluster signs for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +72,14 @@ pub enum DutiesRequest {
         /// The last slot in which the cluster may sign for the attester. Defaults to the current slot.
         last_slot: Option<Slot>,
     },
+    /// The request adds several attesters, and skips those that are bound already.
+    AddAttesters(AddAttestersRequest),
+    /// The request releases several attesters, and skips those that are released already.
+    ReleaseAttesters {
+        attesters: BTreeSet<Address>,
+        /// The last slot in which the cluster may sign for the attesters. Defaults to the current slot.
+        last_slot: Option<Slot>,
+    },
     /// The request unfreezes an attester. The operator thereby confirms that its key is no longer in use elsewhere.
     Unfreeze {
         attester: Address,
@@ -86,6 +96,22 @@ pub enum DutiesRequest {
         #[serde(default)]
         accept: Vec<String>,
     },
+}
+
+/// A request to add several attesters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct AddAttestersRequest {
+    /// The attesters that the operator has named. The request is refused if one of them is released.
+    pub attesters: BTreeSet<Address>,
+    /// The attesters of a keystore. Released ones are skipped, because a keystore often keeps their keys.
+    pub keystore: BTreeSet<Address>,
+    /// The stop line of each attester that a previous signer has handed over.
+    pub after: BTreeMap<Address, Slot>,
+    /// The details of the official nodes, if the attesters are to be bound as drop-in.
+    pub drop_in: Option<DropInRequest>,
+    /// The codes of the safety refusals that the operator overrides.
+    pub accept: Vec<String>,
 }
 
 /// The details of the official nodes for which attesters are to be bound as drop-in.
@@ -115,6 +141,8 @@ pub enum DutiesResponse {
     RollupAdded(RollupAdded),
     Added(AttesterChanged),
     Released(AttesterChanged),
+    AttestersAdded(AttestersChanged),
+    AttestersReleased(AttestersChanged),
     /// The attester was unfrozen, and may sign again after the given slot.
     Unfrozen(AttesterChanged),
 }

@@ -20,6 +20,6 @@ pub use admin::{
     AdminCommand, ClusterCreated, CommandRefused, CommandReply, CompanionSetup, CreateRequest, MemberChange, MembersChanged,
     RulesUpgraded,
 };
-pub use duties::{DropInRequest, DutiesRequest, DutiesResponse};
+pub use duties::{AddAttestersRequest, DropInRequest, DutiesRequest, DutiesResponse};
 pub use leadership_request::{LeadershipRequest, LeadershipRequestOutcome};
 pub use votes::{OffenceRounds, SlashOffence, VotePolicyChange};

@@ -9,6 +9,7 @@
 //! - 3: the command was refused and changed nothing, or a file is invalid.
 
 mod advice;
+mod attester;
 mod connection;
 mod official;
 mod offline;
@@ -33,8 +34,7 @@ use serde::Serialize;
 
 use crate::cli::AdminAccess;
 use crate::cli::duties::{
-    AddAttesterArgs, AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, ReleaseArgs, SourceArgs,
-    UnfreezeArgs, VerifyArgs,
+    AttesterCommand, DutiesCommand, ExportArgs, ImportArgs, ListDutiesArgs, MissedArgs, SourceArgs, UnfreezeArgs, VerifyArgs,
 };
 use crate::http::post_admin_request;
 use crate::refusal::{CliError, EXIT_REFUSED, exit};
@@ -56,12 +56,8 @@ pub(crate) async fn duties(command: &DutiesCommand) -> ExitCode {
 
 pub(crate) async fn attester(command: &AttesterCommand) -> ExitCode {
     match command {
-        AttesterCommand::Add(arguments) => exit(arguments.admin.json, add(arguments).await),
-        AttesterCommand::Release(ReleaseArgs { attester, last_slot, admin }) => {
-            let last_slot = last_slot.map(Slot::new);
-            let request = DutiesRequest::ReleaseAttester { attester: *attester, last_slot };
-            exit(admin.json, request_and_print(admin, request).await)
-        }
+        AttesterCommand::Add(arguments) => exit(arguments.admin.json, attester::add(arguments).await),
+        AttesterCommand::Release(arguments) => exit(arguments.admin.json, attester::release(arguments).await),
         AttesterCommand::Unfreeze(UnfreezeArgs { attester, last_seen, reason, admin }) => {
             let last_seen = Slot::new(*last_seen);
             let request = DutiesRequest::Unfreeze { attester: *attester, last_seen, reason: reason.clone() };
@@ -227,30 +223,6 @@ fn invalid_table_refusal(fault: OfficialTableError) -> CliError {
     CliError::new("postgres", format!("the table is not one that official signers wrote: {:#}", anyhow::Error::new(fault)))
 }
 
-async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
-    let AddAttesterArgs { attester, after, drop_in, family, accept, admin } = arguments;
-    let (after, after_of) = after.as_deref().map(|file| read_stop_line(file, attester)).transpose()?.unzip();
-    let drop_in = drop_in.then_some(DropInRequest { family: *family, schema_version: None, after_of });
-    request_and_print(admin, DutiesRequest::AddAttester { attester: *attester, after, drop_in, accept: accept.clone() }).await
-}
-
-/// Returns an attester's stop line from an interchange file, with the file's chain id and rollup address. Refuses a file in which
-/// the attester is missing or not released.
-fn read_stop_line(file: &Path, attester: &Address) -> Result<(Slot, (u64, Address)), CliError> {
-    let text = read_interchange(file)?;
-    let refused = |message: String| CliError::new("file", message);
-    let interchange = Interchange::parse(text.as_bytes());
-    let interchange = interchange.map_err(|fault| refused(format!("{}: {:#}", file.display(), anyhow::Error::new(fault))))?;
-    match interchange.attesters().get(attester) {
-        None => Err(refused(format!("{} does not list attester {attester}", file.display()))),
-        Some(attester_entry) if !attester_entry.released => Err(refused(format!(
-            "attester {attester} was not released by the cluster that wrote {}: release it there",
-            file.display()
-        ))),
-        Some(attester_entry) => Ok((attester_entry.stop_line, (interchange.chain_id(), interchange.rollup()))),
-    }
-}
-
 fn verify_and_print(arguments: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let verified = verify(&arguments.paths, arguments.head.as_ref())?.requiring_files_of(&arguments.rollups);
     if arguments.json {
@@ -288,6 +260,7 @@ fn response_json(answer: &DutiesResponse) -> anyhow::Result<String> {
         DutiesResponse::Exported(file) => Ok(file.clone()),
         DutiesResponse::RollupAdded(added) => pretty(added),
         DutiesResponse::Imported(imported) => pretty(imported),
+        DutiesResponse::AttestersAdded(moved) | DutiesResponse::AttestersReleased(moved) => pretty(moved),
         DutiesResponse::Missed(missed) => pretty(missed),
         DutiesResponse::Added(moved) | DutiesResponse::Released(moved) | DutiesResponse::Unfrozen(moved) => pretty(moved),
     }

@@ -8,7 +8,7 @@ use ollin_duty_monitor::list::{RollupSelection, SigningStateView};
 use ollin_planted::{Fault, planted};
 use ollin_protocol::units::Slot;
 use ollin_schema::view::{DutyList, MissedDuties};
-use ollin_schema::{CommandRefused, DutiesRequest, DutiesResponse};
+use ollin_schema::{AddAttestersRequest, CommandRefused, DutiesRequest, DutiesResponse};
 
 use crate::context::AdminContext;
 use crate::refusal::refused;
@@ -36,11 +36,14 @@ pub(crate) async fn handle(sources: &AdminContext, request: DutiesRequest) -> Re
             Ok(DutiesResponse::Imported(import.summary(sources.log.view().cluster_id)))
         }
         DutiesRequest::Missed { rollup } => sources.missed(rollup).map(DutiesResponse::Missed),
-        DutiesRequest::AddAttester { attester, after, drop_in: Some(order), accept } => {
-            sources.add_drop_in(attester, after, &order, &accept).await.map(DutiesResponse::Added)
+        DutiesRequest::AddAttester { attester, after, drop_in, accept } => {
+            let after = after.map(|stop_line| (attester, stop_line)).into_iter().collect();
+            let request = AddAttestersRequest { after, drop_in, accept, ..AddAttestersRequest::default() };
+            sources.add_one(attester, &request).await.map(DutiesResponse::Added)
         }
-        DutiesRequest::AddAttester { attester, after, drop_in: None, .. } => {
-            sources.add(attester, after).await.map(DutiesResponse::Added)
+        DutiesRequest::AddAttesters(request) => sources.add_several(&request).await.map(DutiesResponse::AttestersAdded),
+        DutiesRequest::ReleaseAttesters { attesters, last_slot } => {
+            sources.release_several(&attesters, last_slot).await.map(DutiesResponse::AttestersReleased)
         }
         DutiesRequest::ReleaseAttester { attester, last_slot } => {
             sources.release(attester, last_slot).await.map(DutiesResponse::Released)

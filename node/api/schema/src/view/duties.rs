@@ -213,3 +213,13 @@ pub struct AttesterChanged {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over_at: Option<u64>,
 }
+
+/// The result of adding or releasing several attesters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttestersChanged {
+    pub changed: Vec<AttesterChanged>,
+    /// The attesters for which the change had been made before, each with the slot of that earlier change.
+    pub unchanged: Vec<AttesterChanged>,
+    /// The attesters of a keystore that were not added, because this cluster has released them.
+    pub released: Vec<Address>,
+}

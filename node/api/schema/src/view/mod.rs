@@ -24,7 +24,8 @@ pub use cluster_status::{
     ProtectionName, PublisherBalance, RECENT_SLOTS, ReleasedSlot, ReplicaSection, RoleName, RulesSection, StatusWarning,
 };
 pub use duties::{
-    AttesterChanged, AttesterSummary, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason, MissedDuties, MissedDuty,
+    AttesterChanged, AttesterSummary, AttestersChanged, AuditPosition, DutiesImported, DutyList, ListedDuty, MissReason,
+    MissedDuties, MissedDuty,
 };
 pub use l2_tips::{BlockRef, CheckpointRef, CheckpointTip, L2Tips};
 pub use leadership::{FitnessName, LeadershipSection, ReplicaFitness, TimersSection};

@@ -26,9 +26,9 @@ pub enum DutiesCommand {
 /// The subcommands of `ollin attester`.
 #[derive(Debug, Subcommand)]
 pub enum AttesterCommand {
-    /// Add an attester, for which the cluster signs from the next slot on
+    /// Add attesters, for which the cluster signs from the next slot on
     Add(AddAttesterArgs),
-    /// Stop signing for an attester, irrevocably, so that another cluster can take over its key
+    /// Stop signing for attesters, irrevocably, so that another cluster can take over their keys
     Release(ReleaseArgs),
     /// Resume signing for a frozen attester from the next slot on. Use this only after the other signer that held its key is gone
     Unfreeze(UnfreezeArgs),
@@ -69,8 +69,8 @@ pub struct ListDutiesArgs {
 pub struct ExportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
-    /// Export only the duties of this attester. Repeatable
-    #[arg(long = "attester", value_name = "ADDRESS")]
+    /// Export only the duties of these attesters, separated by commas. Repeatable
+    #[arg(long = "attester", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) attesters: Vec<Address>,
     /// File to write instead of standard output. An existing file is not overwritten
     #[arg(long, value_name = "FILE", value_parser = ollin_console::path::parser())]
@@ -142,8 +142,12 @@ pub struct MissedArgs {
 /// The arguments of `ollin attester add`.
 #[derive(Debug, Args)]
 pub struct AddAttesterArgs {
-    /// The attester's address. Every replica's keystore must hold its key, unless --drop-in is given
-    pub(crate) attester: Address,
+    /// The attesters' addresses. Every replica's keystore must hold their keys, unless --drop-in is given
+    #[arg(value_name = "ATTESTER", value_delimiter = ',', required_unless_present = "keystore")]
+    pub(crate) attesters: Vec<Address>,
+    /// Add the attesters of this keystore file or folder that the cluster does not know yet. Only their addresses are sent
+    #[arg(long, value_name = "PATH", value_parser = ollin_console::path::parser())]
+    pub(crate) keystore: Option<PathBuf>,
     /// Interchange file from the cluster that released the attester, or from the official nodes' table. Nothing is signed at or
     /// below the attester's stop line in that file
     #[arg(long, value_name = "FILE")]
@@ -166,8 +170,9 @@ pub struct AddAttesterArgs {
 /// The arguments of `ollin attester release`.
 #[derive(Debug, Args)]
 pub struct ReleaseArgs {
-    /// The address of the attester to release
-    pub(crate) attester: Address,
+    /// The addresses of the attesters to release
+    #[arg(value_name = "ATTESTER", value_delimiter = ',', required = true)]
+    pub(crate) attesters: Vec<Address>,
     /// The last slot in which this cluster may still sign for the attester. Defaults to the latest slot that may already have
     /// begun
     #[arg(long, value_name = "SLOT")]

@@ -7,6 +7,7 @@ use ollin_schema::DutiesResponse;
 use ollin_schema::view::{AttesterSummary, DutyList, ListedDuty, MissedDuties, RollupAdded};
 use ollin_stake::display::date;
 
+use super::attester;
 use crate::status_text::duty_label;
 
 pub(super) fn text(answer: &DutiesResponse) -> String {
@@ -33,6 +34,8 @@ pub(super) fn text(answer: &DutiesResponse) -> String {
         DutiesResponse::Added(moved) => {
             format!("attester {} added: its first slot is after {}\n", moved.attester, moved.slot)
         }
+        DutiesResponse::AttestersAdded(added) => attester::added_text(added),
+        DutiesResponse::AttestersReleased(released) => attester::released_text(released),
         DutiesResponse::Unfrozen(moved) => {
             format!(
                 "attester {} unfrozen: its first slot is after {}, and up to there nothing is signed\n",

@@ -1,0 +1,113 @@
+//! Implements `ollin attester add` and `ollin attester release`. A single address is sent in the request that replicas of every
+//! release understand.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::ExitCode;
+
+use alloy_primitives::Address;
+use ollin_consensus::format_error_chain;
+use ollin_guard::interchange::Interchange;
+use ollin_protocol::units::Slot;
+use ollin_schema::view::AttestersChanged;
+use ollin_schema::{AddAttestersRequest, DropInRequest, DutiesRequest};
+use ollin_stake::display::date;
+
+use super::{read_interchange, request_and_print};
+use crate::cli::AdminAccess;
+use crate::cli::duties::{AddAttesterArgs, ReleaseArgs};
+use crate::refusal::CliError;
+
+pub(super) async fn add(arguments: &AddAttesterArgs) -> Result<ExitCode, CliError> {
+    let AddAttesterArgs { attesters, keystore, after, drop_in, family, accept, admin } = arguments;
+    let mut request = AddAttestersRequest {
+        attesters: attesters.iter().copied().collect(),
+        keystore: keystore.as_deref().map(read_keystore).transpose()?.unwrap_or_default(),
+        drop_in: drop_in.then_some(DropInRequest { family: *family, ..DropInRequest::default() }),
+        accept: accept.clone(),
+        ..AddAttestersRequest::default()
+    };
+    if let Some(file) = after {
+        add_stop_lines(&mut request, file)?;
+    }
+    let (&[attester], None) = (attesters.as_slice(), keystore) else {
+        return request_several(admin, DutiesRequest::AddAttesters(request)).await;
+    };
+    let AddAttestersRequest { after, drop_in, accept, .. } = request;
+    request_and_print(admin, DutiesRequest::AddAttester { attester, after: after.get(&attester).copied(), drop_in, accept }).await
+}
+
+pub(super) async fn release(ReleaseArgs { attesters, last_slot, admin }: &ReleaseArgs) -> Result<ExitCode, CliError> {
+    let last_slot = last_slot.map(Slot::new);
+    if let [attester] = attesters[..] {
+        return request_and_print(admin, DutiesRequest::ReleaseAttester { attester, last_slot }).await;
+    }
+    request_several(admin, DutiesRequest::ReleaseAttesters { attesters: attesters.iter().copied().collect(), last_slot }).await
+}
+
+pub(super) fn added_text(AttestersChanged { changed, unchanged, released }: &AttestersChanged) -> String {
+    let mut text = format!("{} attesters added, and {} were bound already\n", changed.len(), unchanged.len());
+    if let Some(floor) = changed.iter().map(|attester| attester.slot).max() {
+        text += &format!("all added attesters sign after slot {floor}\n");
+    }
+    if let Some(first) = released.first() {
+        text += &format!("{} attesters of the keystore stay released, such as {first}\n", released.len());
+    }
+    text
+}
+
+pub(super) fn released_text(AttestersChanged { changed, unchanged, .. }: &AttestersChanged) -> String {
+    let all = || changed.iter().chain(unchanged);
+    let mut text = format!("{} attesters released, and {} were released already\n", changed.len(), unchanged.len());
+    if let Some(last_slot) = all().map(|attester| attester.slot).max() {
+        text += &format!("this cluster never signs for them after slot {last_slot}\n");
+    }
+    if let Some(end) = all().filter_map(|attester| attester.over_at).max() {
+        text += &format!(
+            "their last slot is over on every rollup at {}: start no signer without this cluster's file before then\n",
+            date(end)
+        );
+    }
+    text + "hand their file over: ollin duties export --attester ADDRESS,... --out released.json\n"
+}
+
+async fn request_several(admin: &AdminAccess, request: DutiesRequest) -> Result<ExitCode, CliError> {
+    let advice = "A replica of an earlier release takes only one address at a time: upgrade it";
+    let outcome = request_and_print(admin, request).await;
+    outcome.map_err(|refusal| if refusal.code == "malformed" { refusal.with_advice(advice) } else { refusal })
+}
+
+fn read_keystore(path: &Path) -> Result<BTreeSet<Address>, CliError> {
+    ollin_keystore::attester_addresses(path)
+        .map_err(|error| CliError::new("keystore", format!("--keystore: {}", format_error_chain(&error))))
+}
+
+/// Copies the attesters' stop lines from an interchange file into `request`. Refuses a file in which one of them is not released.
+///
+/// The file must list every attester that the operator has named. It may lack some of a keystore's attesters, because only the
+/// replica knows which of those are new.
+fn add_stop_lines(request: &mut AddAttestersRequest, file: &Path) -> Result<(), CliError> {
+    let (refused, name) = (|message: String| CliError::new("file", message), file.display());
+    let interchange = Interchange::parse(read_interchange(file)?.as_bytes());
+    let interchange = interchange.map_err(|fault| refused(format!("{name}: {}", format_error_chain(&fault))))?;
+    for attester in request.attesters.union(&request.keystore) {
+        match interchange.attesters().get(attester) {
+            Some(entry) if entry.released => request.after.extend([(*attester, entry.stop_line)]),
+            Some(_) => {
+                let message = format!("attester {attester} was not released by the cluster that wrote {name}: release it there");
+                return Err(refused(message));
+            }
+            None if request.attesters.contains(attester) => {
+                return Err(refused(format!("{name} does not list attester {attester}")));
+            }
+            None => {}
+        }
+    }
+    if request.after.is_empty() {
+        return Err(refused(format!("{name} lists no attester of the keystore: check --after and --keystore")));
+    }
+    if let Some(drop_in) = &mut request.drop_in {
+        drop_in.after_of = Some((interchange.chain_id(), interchange.rollup()));
+    }
+    Ok(())
+}
