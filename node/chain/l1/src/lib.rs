@@ -55,6 +55,7 @@ pub mod spent_nonce;
 pub mod staking;
 mod trace;
 pub mod transaction;
+mod validators;
 mod vote;
 
 pub use attestations::find_attestations;

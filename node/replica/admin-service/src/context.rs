@@ -17,6 +17,7 @@ use ollin_votes::Votes;
 use crate::refusal::refused;
 
 /// The handles to the running replica that admin commands need.
+#[derive(Clone)]
 pub struct AdminContext {
     pub log: SigningLog,
     /// The handles to L1 and the keystore. `None` on a witness without L1 settings, and if L1 has not been reachable since the

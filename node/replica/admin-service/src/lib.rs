@@ -3,7 +3,10 @@
 //! `ollin-admin` sends a command, and `ollin-rpc` authenticates and parses it. [`serve`] then checks the command against L1 and the
 //! clock, and passes it to the part in [`AdminContext`] that decides on it. Commands run one at a time, except for requests about
 //! leadership. Every failure reaches the client as a refusal with a code and a message.
+//!
+//! [`KeyAdmission`] adds attesters without a command, if the operator allows it.
 
+mod admission;
 mod attester;
 mod context;
 mod create;
@@ -23,6 +26,7 @@ use ollin_schema::{AdminCommand, CommandRefused, LeadershipRequest, LeadershipRe
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+pub use admission::KeyAdmission;
 pub use context::AdminContext;
 
 /// Serves admin commands until `shutdown`.
