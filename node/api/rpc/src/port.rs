@@ -54,6 +54,8 @@ pub struct AdminViews {
     pub views: Views,
     /// A function that returns the current result of `nodeAdmin_getConfig`.
     pub config: Arc<dyn Fn() -> AdminConfig + Send + Sync>,
+    /// A function that renders each attester's counts of duties in Prometheus' text format.
+    pub attester_metrics: Arc<dyn Fn() -> String + Send + Sync>,
     /// The API key that requests must present.
     pub key: AdminKey,
     /// The bounded channel on which operators' commands are sent to the `ollin` binary.

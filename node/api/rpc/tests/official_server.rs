@@ -69,7 +69,8 @@ impl RpcTestServer {
         let key = AdminKey::resolve(source).unwrap();
         let config = Arc::new(|| AdminConfig { min_txs_per_block: 1, build_checkpoint_if_empty: true, ..AdminConfig::default() });
         let shutdown = CancellationToken::new();
-        let task = tokio::spawn(serve_admin(listener, AdminViews { views, config, key, commands }, shutdown.clone()));
+        let views = AdminViews { views, config, attester_metrics: Arc::new(String::new), key, commands };
+        let task = tokio::spawn(serve_admin(listener, views, shutdown.clone()));
         (Self { address, shutdown, task, _senders: senders }, received)
     }
 

@@ -78,7 +78,8 @@ async fn public(State(served): State<Arc<PortState<Views>>>, request: Request) -
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &views.cluster.borrow().summary()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(
-            HttpRoute::ClusterCreate
+            HttpRoute::AttesterMetrics
+            | HttpRoute::ClusterCreate
             | HttpRoute::ClusterLeadership
             | HttpRoute::Duties
             | HttpRoute::ClusterMembers
@@ -103,6 +104,7 @@ async fn admin(State(served): State<Arc<PortState<AdminViews>>>, request: Reques
         Ok(HttpRoute::Status) => response::text(StatusCode::OK, "OK"),
         Ok(HttpRoute::Ready) => readiness(views),
         Ok(HttpRoute::Metrics) => response::metrics((views.metrics)()),
+        Ok(HttpRoute::AttesterMetrics) => response::metrics((served.views.attester_metrics)()),
         Ok(HttpRoute::ClusterStatus) => response::json(StatusCode::OK, &*views.cluster.borrow()),
         Ok(HttpRoute::ClusterPage) => response::page(CLUSTER_PAGE),
         Ok(HttpRoute::ClusterCreate) => create_cluster(commands, &views.limits, request).await,

@@ -32,6 +32,7 @@ pub(crate) enum HttpRoute {
     Status,
     Ready,
     Metrics,
+    AttesterMetrics,
     ClusterStatus,
     ClusterPage,
     ClusterCreate,
@@ -49,6 +50,7 @@ impl HttpRoute {
         Self::Status,
         Self::Ready,
         Self::Metrics,
+        Self::AttesterMetrics,
         Self::ClusterStatus,
         Self::ClusterPage,
         Self::ClusterCreate,
@@ -85,6 +87,7 @@ impl HttpRoute {
             "/status" | "/status/" => Self::Status,
             "/ready" | "/ready/" => Self::Ready,
             "/metrics" | "/metrics/" => Self::Metrics,
+            "/metrics/attesters" | "/metrics/attesters/" => Self::AttesterMetrics,
             "/cluster/status" | "/cluster/status/" => Self::ClusterStatus,
             "/cluster" | "/cluster/" => Self::ClusterPage,
             "/cluster/create" | "/cluster/create/" => Self::ClusterCreate,
@@ -104,7 +107,9 @@ impl HttpRoute {
             | Self::Duties
             | Self::ClusterMembers
             | Self::ClusterUpgrade => &[Method::POST],
-            Self::Status | Self::Ready | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => &[Method::HEAD, Method::GET],
+            Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
+                &[Method::HEAD, Method::GET]
+            }
         }
     }
 
@@ -116,7 +121,9 @@ impl HttpRoute {
             | Self::Duties
             | Self::ClusterMembers
             | Self::ClusterUpgrade => "POST",
-            Self::Status | Self::Ready | Self::Metrics | Self::ClusterStatus | Self::ClusterPage => "HEAD, GET",
+            Self::Status | Self::Ready | Self::Metrics | Self::AttesterMetrics | Self::ClusterStatus | Self::ClusterPage => {
+                "HEAD, GET"
+            }
         }
     }
 }

@@ -39,6 +39,11 @@ pub static REPLICA: &[MetricSpec] = &[
          count](trouble.md#missed-duties). Every replica counts all of them, so take the maximum over the replicas and not the \
          sum.",
     ),
+    counter(
+        "ollin_attester_duties_total{attester,kind,result}",
+        "The duties of `ollin_duties_total` for each attester that is not released. It is served only at `/metrics/attesters` on \
+         the admin port.",
+    ),
     gauge(
         "ollin_duties_missed_in_a_row{reason}",
         "The number of slots in a row with a missed duty, and the latest reason. At 0, the reason is `none`.",
