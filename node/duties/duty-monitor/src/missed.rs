@@ -38,7 +38,7 @@ use ollin_validator::UnattestedSlot;
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
-use crate::streak::{ReviewSender, SecondOpinion, SlotReview, SlotTally};
+use crate::streak::{ReviewSender, SecondOpinion, SlotAttesters, SlotReview, SlotTally};
 pub(crate) use evaluation::json_name;
 use evaluation::{FinishedSlot, missed_native_duties};
 pub use file::read_missed;
@@ -400,7 +400,8 @@ impl MissedDutyRecorder {
                 // One reorg counts as one miss, however many checkpoints it has removed.
                 if Some(slot) == latest {
                     let tally = SlotTally::missed_proposal(duty.reason);
-                    self.count(SlotReview { slot, tally, second_opinion: SecondOpinion::Nobody });
+                    let attesters = SlotAttesters { proposer: duty.attesters.first().copied(), ..SlotAttesters::default() };
+                    self.count(SlotReview { slot, tally, attesters, second_opinion: SecondOpinion::Nobody });
                 }
                 self.record(slot..=slot, vec![duty])?;
             }

@@ -4,6 +4,7 @@
 //! left empty on purpose, so the other replicas ask for that leader's tally. All replicas therefore show the same warning, and a
 //! failover does not reset the count. The count is kept in memory only, and starts from zero in each process.
 
+mod by_attester;
 mod tally;
 mod tracker;
 
@@ -13,6 +14,8 @@ use ollin_schema::view::{MissReason, StatusWarning, WarningCode};
 use tokio::sync::watch;
 
 use crate::missed::json_name;
+pub(crate) use by_attester::SlotAttesters;
+pub use by_attester::{AttesterCounts, AttesterCountsFeed};
 pub(crate) use tally::{DutyCount, SecondOpinion, SlotReview, SlotTally};
 pub(crate) use tracker::{ReviewSender, StreakTracker};
 

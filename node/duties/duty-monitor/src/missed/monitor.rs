@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{MissReporters, MissedDutyRecorder, RecorderSources};
-use crate::streak::{ReviewSender, StreakFeed, StreakTracker};
+use crate::streak::{AttesterCountsFeed, ReviewSender, StreakFeed, StreakTracker};
 
 /// A watch channel with the missed duties recorded so far, by the address of their rollup.
 pub type MissedFeed = watch::Receiver<BTreeMap<Address, Arc<MissedDuties>>>;
@@ -28,6 +28,7 @@ pub struct DutyMonitor {
 pub struct DutyFeeds {
     pub missed: MissedFeed,
     pub streak: StreakFeed,
+    pub by_attester: AttesterCountsFeed,
 }
 
 /// The channels to which one rollup's recorder sends its results.
@@ -57,7 +58,8 @@ impl DutyMonitor {
         let (first, reporters) =
             MissedDutyRecorder::open(sources.clone(), sources.log.first_rollup(), data_directory, outputs.clone())?;
         let later = LaterRecorders { sources, outputs, data_directory: data_directory.to_owned() };
-        Ok((Self { first, later, tracker }, reporters, DutyFeeds { missed, streak }))
+        let feeds = DutyFeeds { missed, streak, by_attester: tracker.by_attester() };
+        Ok((Self { first, later, tracker }, reporters, feeds))
     }
 
     /// Records missed duties until `shutdown` is cancelled.
@@ -79,7 +81,11 @@ impl DutyMonitor {
 impl DutyFeeds {
     /// Returns feeds that stay empty, for a replica that has no duties.
     pub fn empty() -> Self {
-        Self { missed: watch::channel(BTreeMap::new()).1, streak: watch::channel(None).1 }
+        Self {
+            missed: watch::channel(BTreeMap::new()).1,
+            streak: watch::channel(None).1,
+            by_attester: watch::channel(BTreeMap::new()).1,
+        }
     }
 }
 

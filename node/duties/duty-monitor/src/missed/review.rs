@@ -10,7 +10,7 @@ use ollin_guard::{Duty, DutyKind, Usage};
 use ollin_schema::view::{DutyName, MissReason, MissedDuty};
 
 use super::evaluation::FinishedSlot;
-use crate::streak::{DutyCount, SecondOpinion, SlotReview, SlotTally};
+use crate::streak::{DutyCount, SecondOpinion, SlotAttesters, SlotReview, SlotTally};
 
 /// The reasons for which a duty that was not performed does not count as missed. A slot up to a floor, or in a cluster that is
 /// still sealed, belongs to the key's previous signer.
@@ -33,6 +33,12 @@ pub(super) fn review(facts: &FinishedSlot, missed: &[MissedDuty], rules: EmptySl
     let is_owed = |duty: &&MissedDuty| !(NOT_OWED.contains(&duty.reason) || rules.hears_official_node && is_unasked(duty));
     let proposal = missed.iter().filter(is_owed).find(|duty| is_proposal(duty));
     let attestations: Vec<_> = missed.iter().filter(is_owed).filter(|duty| duty.kind == DutyName::Attestation).collect();
+    let claimant = drop_in_duties(facts, DutyKind::CheckpointProposal).next().map(|duty| duty.attester);
+    let attesters = SlotAttesters {
+        proposer: proposal.and_then(|duty| duty.attesters.first().copied()).or(claimant).or(facts.proposer),
+        attested: attested(facts, missed),
+        unattested: attestations.iter().flat_map(|duty| &duty.attesters).copied().collect(),
+    };
     let tally = SlotTally {
         proposals: DutyCount {
             done: has_proposed(facts, missed).into(),
@@ -40,7 +46,7 @@ pub(super) fn review(facts: &FinishedSlot, missed: &[MissedDuty], rules: EmptySl
             reason: proposal.map(|duty| duty.reason),
         },
         attestations: DutyCount {
-            done: attested(facts, missed),
+            done: attesters.attested.len() as u64,
             missed: attestations.iter().map(|duty| duty.count).sum(),
             reason: attestations.first().map(|duty| duty.reason),
         },
@@ -62,7 +68,7 @@ pub(super) fn review(facts: &FinishedSlot, missed: &[MissedDuty], rules: EmptySl
     } else {
         SecondOpinion::Nobody
     };
-    SlotReview { slot: facts.slot, tally, second_opinion }
+    SlotReview { slot: facts.slot, tally, attesters, second_opinion }
 }
 
 fn is_proposal(duty: &MissedDuty) -> bool {
@@ -76,8 +82,8 @@ fn has_proposed(facts: &FinishedSlot, missed: &[MissedDuty]) -> bool {
     (is_native || is_drop_in) && !missed.iter().any(is_proposal)
 }
 
-/// Returns the number of our attesters that have attested in the slot.
-fn attested(facts: &FinishedSlot, missed: &[MissedDuty]) -> u64 {
+/// Returns those of our attesters that have attested in the slot.
+fn attested(facts: &FinishedSlot, missed: &[MissedDuty]) -> Vec<Address> {
     // After a change of leaders, nobody knows whether a claimed attestation was signed, unless it is on L1.
     let had_one_leader = facts.seen.leaders.len() <= 1;
     let is_known = |member: &Address| facts.signers.as_ref().is_some_and(|signers| had_one_leader || signers.contains(member));
@@ -85,7 +91,7 @@ fn attested(facts: &FinishedSlot, missed: &[MissedDuty]) -> u64 {
     let drop_in = drop_in_duties(facts, DutyKind::Attestation).map(|duty| &duty.attester);
     let failed: BTreeSet<_> =
         missed.iter().filter(|duty| duty.kind == DutyName::Attestation).flat_map(|duty| &duty.attesters).collect();
-    native.chain(drop_in).filter(|attester| !failed.contains(attester)).count() as u64
+    native.chain(drop_in).filter(|attester| !failed.contains(attester)).copied().collect()
 }
 
 fn drop_in_duties(facts: &FinishedSlot, kind: DutyKind) -> impl Iterator<Item = &Duty> {

@@ -7,6 +7,8 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use ollin_schema::view::MissReason;
 use serde::{Deserialize, Serialize};
 
+use super::SlotAttesters;
+
 /// The reasons which only say that the replica does not know the cause of a miss.
 const VAGUE_REASONS: [MissReason; 3] = [MissReason::LedElsewhere, MissReason::Failover, MissReason::NotRunning];
 
@@ -30,6 +32,7 @@ pub(crate) struct DutyCount {
 pub(crate) struct SlotReview {
     pub(crate) slot: Slot,
     pub(crate) tally: SlotTally,
+    pub(crate) attesters: SlotAttesters,
     pub(crate) second_opinion: SecondOpinion,
 }
 
@@ -93,7 +96,12 @@ mod tests {
     const THREE: ReplicaId = ReplicaId::new(3);
 
     fn review(reason: MissReason, second_opinion: SecondOpinion) -> SlotReview {
-        SlotReview { slot: Slot::new(7), tally: SlotTally::missed_proposal(reason), second_opinion }
+        SlotReview {
+            slot: Slot::new(7),
+            tally: SlotTally::missed_proposal(reason),
+            attesters: SlotAttesters::default(),
+            second_opinion,
+        }
     }
 
     fn led_by(latest_first: &[ReplicaId], may_be_empty_on_purpose: bool) -> SecondOpinion {

@@ -11,7 +11,7 @@ use ollin_protocol::units::{ReplicaId, Slot};
 use tokio::sync::{mpsc, watch};
 
 use super::tally::Opinions;
-use super::{DutyCount, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed};
+use super::{AttesterCounts, AttesterCountsFeed, DutyCount, MissStreak, SecondOpinion, SlotReview, SlotTally, StreakFeed};
 
 /// The service by which a replica asks another for its tally of a slot. The request is a `Slot`. The response is an optional
 /// [`SlotTally`], which is `None` if the replica has not reviewed that slot.
@@ -37,6 +37,7 @@ pub(crate) struct StreakTracker {
     reviews: mpsc::Receiver<(LaterRollup, StreakEvent)>,
     tallies: watch::Receiver<RecentTallies>,
     streak: watch::Sender<Option<MissStreak>>,
+    by_attester: watch::Sender<BTreeMap<Address, AttesterCounts>>,
 }
 
 /// The handle with which one rollup's recorder of missed duties submits its reviews.
@@ -59,13 +60,18 @@ impl StreakTracker {
         let (send_reviews, reviews) = mpsc::channel(KEPT_SLOTS);
         let (send_tallies, tallies) = watch::channel(BTreeMap::new());
         let (streak, feed) = watch::channel(None);
-        let tracker = Self { replica: log.replica(), link, requests, reviews, tallies, streak };
+        let tracker =
+            Self { replica: log.replica(), link, requests, reviews, tallies, streak, by_attester: watch::Sender::default() };
         (tracker, ReviewSender { rollup: None, reviews: send_reviews, tallies: send_tallies }, feed)
+    }
+
+    pub(crate) fn by_attester(&self) -> AttesterCountsFeed {
+        self.by_attester.subscribe()
     }
 
     /// Counts the reviewed slots and serves the other replicas, for as long as the signing log runs.
     pub(crate) async fn run(self) {
-        let Self { replica, link, mut requests, mut reviews, tallies, streak } = self;
+        let Self { replica, link, mut requests, mut reviews, tallies, streak, by_attester } = self;
         let serve = async {
             while let Some(ServiceRequest { bytes, reply, .. }) = requests.recv().await {
                 if let Some((rollup, slot)) = decode_request(&bytes) {
@@ -84,6 +90,7 @@ impl StreakTracker {
                     let opinions = gather_opinions(&link, replica, later_rollup, &review).await;
                     let (tally, recorded_by) = review.conclude(replica, &opinions);
                     add_to_metrics(&tally);
+                    by_attester.send_modify(|counts| review.attesters.add_to(counts, &tally));
                     let after = MissStreak::after(before, review.slot, &tally, recorded_by);
                     streaks.extend(after.map(|streak| (later_rollup, MissStreak { later_rollup, ..streak })));
                 }
